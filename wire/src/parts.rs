@@ -19,6 +19,11 @@ impl Parts {
             self.parts.push_back(part);
         }
     }
+
+    pub fn append(&mut self, mut behind: Parts) {
+        self.remaining += behind.remaining;
+        self.parts.append(&mut behind.parts);
+    }
 }
 
 impl From<BytesMut> for Parts {

@@ -8,6 +8,7 @@ use super::listen::Limits;
 use crate::api::{self, Begun, Broker, Caller, Outcome, Serving};
 use crate::budget::Share;
 use bytes::Buf as _;
+use futures_util::future::poll_immediate;
 use millrace_wire::Parts;
 use millrace_wire::frame::decode_request_header;
 use std::future::poll_fn;
@@ -17,7 +18,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, mpsc};
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +39,11 @@ struct InFlight {
     serving: Serving,
     /// When it was there before anything had to be waited for.
     outcome: Option<Outcome>,
+    hold: Hold,
+}
+
+/// What a request keeps from others until its answer is written.
+struct Hold {
     _turn: Turn,
     _memory: Option<Share>,
 }
@@ -96,7 +102,12 @@ async fn read_all(
         if !unmuted(&broker, &caller, &limits, &stop).await? {
             return Ok(());
         }
-        let (mut request, memory) = frame::read_body(&mut reader, length, &limits.requests).await?;
+        let arrived = match length > frame::FIRST_BYTES {
+            true => rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize,
+            false => 0,
+        };
+        let (mut request, memory) =
+            frame::read_body(&mut reader, length, arrived, &limits.requests).await?;
         let header = decode_request_header(&mut request);
         let overlaps = header
             .as_ref()
@@ -134,8 +145,10 @@ async fn read_all(
         let in_flight = InFlight {
             serving,
             outcome,
-            _turn: turn,
-            _memory: (!is_light).then_some(memory),
+            hold: Hold {
+                _turn: turn,
+                _memory: (!is_light).then_some(memory),
+            },
         };
         if queue.send(in_flight).await.is_err() {
             return Ok(());
@@ -180,39 +193,75 @@ async fn next_length(
     }
 }
 
+/// Answers that are there together leave together: appends that shared a sync wake their producer once.
 async fn write_all(
-    mut writer: OwnedWriteHalf,
+    mut writer: impl AsyncWrite + Unpin,
     mut queued: mpsc::Receiver<InFlight>,
     patience: Duration,
 ) -> Result<(), String> {
-    while let Some(in_flight) = queued.recv().await {
-        let outcome = match in_flight.outcome {
-            Some(outcome) => outcome,
-            None => in_flight.serving.await,
+    let mut answers = Answers::default();
+    loop {
+        let mut next = std::pin::pin!(next_outcome(&mut queued));
+        let ready = poll_immediate(&mut next).await;
+        let joins = matches!(ready, Some(Some((Outcome::Answer { .. }, _))));
+        if !joins
+            && !std::mem::take(&mut answers)
+                .send(&mut writer, patience)
+                .await?
+        {
+            return Ok(());
+        }
+        let next = match ready {
+            Some(next) => next,
+            None => next.await,
         };
-        match outcome {
-            Outcome::NoAnswer => {}
-            Outcome::Close(why) => return Err(why),
-            Outcome::Answer { frame, held } => {
-                let is_wanted = || held.iter().any(Share::is_wanted);
-                match write(&mut writer, frame, patience, is_wanted).await {
-                    Ok(Written::All) => {}
-                    // The client is gone.
-                    Err(_) => return Ok(()),
-                    Ok(Written::Unread) => {
-                        return Err(format!("an answer was not read for {patience:?}"));
-                    }
-                    Ok(Written::Pressed) => {
-                        return Err(format!(
-                            "an answer was not read for {PRESSED_PATIENCE:?} while others waited for its memory"
-                        ));
-                    }
-                }
-                drop(held);
+        match next {
+            None => return Ok(()),
+            Some((Outcome::NoAnswer, _)) => {}
+            Some((Outcome::Close(why), _)) => return Err(why),
+            Some((Outcome::Answer { frame, held }, hold)) => {
+                answers.frames.append(frame);
+                answers.memory.extend(held);
+                answers.holds.push(hold);
             }
         }
     }
-    Ok(())
+}
+
+async fn next_outcome(queued: &mut mpsc::Receiver<InFlight>) -> Option<(Outcome, Hold)> {
+    let in_flight = queued.recv().await?;
+    let outcome = match in_flight.outcome {
+        Some(outcome) => outcome,
+        None => in_flight.serving.await,
+    };
+    Some((outcome, in_flight.hold))
+}
+
+/// No more than were in flight: no request is read while they are gathered.
+#[derive(Default)]
+struct Answers {
+    frames: Parts,
+    memory: Vec<Share>,
+    holds: Vec<Hold>,
+}
+
+impl Answers {
+    /// False when the client is gone.
+    async fn send(
+        self,
+        writer: &mut (impl AsyncWrite + Unpin),
+        patience: Duration,
+    ) -> Result<bool, String> {
+        let is_wanted = || self.memory.iter().any(Share::is_wanted);
+        match write(writer, self.frames, patience, is_wanted).await {
+            Ok(Written::All) => Ok(true),
+            Err(_) => Ok(false),
+            Ok(Written::Unread) => Err(format!("an answer was not read for {patience:?}")),
+            Ok(Written::Pressed) => Err(format!(
+                "an answer was not read for {PRESSED_PATIENCE:?} while others waited for its memory"
+            )),
+        }
+    }
 }
 
 enum Written {
@@ -263,6 +312,46 @@ mod tests {
         let began = tokio::time::Instant::now();
         let written = write(&mut server, frame, PATIENCE, || held.is_wanted()).await;
         (written.expect("nothing fails"), began.elapsed())
+    }
+
+    /// What is written within a second of two answers with `behind` after them, and how the connection has ended by then.
+    async fn written_before(behind: Serving) -> (Vec<u8>, Option<Result<(), String>>) {
+        let answer = |bytes: &str| -> Serving {
+            let (frame, held) = (Parts::from(BytesMut::from(bytes)), Vec::new());
+            Box::pin(std::future::ready(Outcome::Answer { frame, held }))
+        };
+        let (queue, queued) = mpsc::channel(MAX_IN_FLIGHT);
+        for serving in [answer("one"), answer("two"), behind, answer("last")] {
+            let _guard = Arc::new(RwLock::new(())).read_owned().await;
+            let hold = Hold {
+                _turn: Turn::Shared { _guard },
+                _memory: None,
+            };
+            assert!(
+                queue
+                    .try_send(InFlight {
+                        serving,
+                        outcome: None,
+                        hold
+                    })
+                    .is_ok()
+            );
+        }
+        drop(queue);
+        let mut written = Vec::new();
+        let writes = write_all(&mut written, queued, PATIENCE);
+        let ended = tokio::time::timeout(Duration::from_secs(1), writes).await;
+        (written, ended.ok())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answers_leave_in_order_whatever_becomes_of_the_next_request() {
+        let waits = written_before(Box::pin(std::future::pending())).await;
+        assert_eq!(waits, (b"onetwo".to_vec(), None));
+        let closes = written_before(Box::pin(async { Outcome::Close("why".into()) })).await;
+        assert_eq!(closes, (b"onetwo".to_vec(), Some(Err("why".into()))));
+        let silent = written_before(Box::pin(async { Outcome::NoAnswer })).await;
+        assert_eq!(silent, (b"onetwolast".to_vec(), Some(Ok(()))));
     }
 
     #[tokio::test(start_paused = true)]

@@ -86,12 +86,19 @@ pub async fn read_length(
     }
 }
 
-/// Reads a frame of so many bytes.
+/// Reads a frame of so many bytes, in one piece where they are known to have `arrived`.
 pub async fn read_body(
     socket: &mut (impl AsyncRead + Unpin),
     bytes: usize,
+    arrived: usize,
     budget: &Budget,
 ) -> Result<(Bytes, Share), Ended> {
+    if arrived >= bytes.min(PROVEN_BYTES) {
+        let share = budget.take(bytes).await;
+        let mut frame = BytesMut::with_capacity(bytes);
+        fill(socket, &mut frame, bytes, Some(&share)).await?;
+        return Ok((frame.freeze(), share));
+    }
     let mut have = bytes.min(FIRST_BYTES);
     let mut frame = BytesMut::with_capacity(have);
     fill(socket, &mut frame, have, None).await?;
@@ -162,7 +169,7 @@ mod tests {
     async fn read(mut bytes: &[u8]) -> Result<Bytes, Ended> {
         let budget = Budget::new(1 << 20);
         let length = read_length(&mut bytes, IDLE, LIMIT).await?;
-        Ok(read_body(&mut bytes, length, &budget).await?.0)
+        Ok(read_body(&mut bytes, length, 0, &budget).await?.0)
     }
 
     fn frame(body: &[u8]) -> Vec<u8> {
@@ -183,6 +190,12 @@ mod tests {
         ] {
             let body: Vec<u8> = (0..length).map(|n| n as u8).collect();
             assert_eq!(read(&frame(&body)).await.unwrap(), body);
+            let sent = [&body[..], b"next"].concat();
+            let (mut socket, budget) = (&sent[..], Budget::new(8 << 20));
+            let whole = read_body(&mut socket, length, sent.len(), &budget).await;
+            assert!(budget.taken_bytes() >= length);
+            assert_eq!(whole.unwrap().0, body);
+            assert_eq!(socket, b"next");
         }
     }
 
@@ -213,7 +226,7 @@ mod tests {
         let sent = frame(&vec![7; 2 * PROVEN_BYTES]);
         client.write_all(&sent[..PROVEN_BYTES + 9]).await.unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-        let ended = read_body(&mut server, length, &budget).await.map(|_| ());
+        let ended = read_body(&mut server, length, 0, &budget).await.map(|_| ());
         assert!(matches!(ended, Err(Ended::Stalled)));
         assert_eq!(budget.taken_bytes(), 0);
         let ended = read_length(&mut server, IDLE, LIMIT).await;
@@ -228,7 +241,7 @@ mod tests {
         let sent = frame(&vec![7; 40_000]);
         client.write_all(&sent[..39_000]).await.unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-        let half = read_body(&mut server, length, &budget);
+        let half = read_body(&mut server, length, 0, &budget);
         let others = async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             let mut others = Vec::new();
@@ -258,7 +271,7 @@ mod tests {
         };
         let read = async {
             let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-            let read = read_body(&mut server, length, &budget).await.map(|_| ());
+            let read = read_body(&mut server, length, 0, &budget).await.map(|_| ());
             drop(server);
             read
         };
@@ -282,7 +295,7 @@ mod tests {
         sent.resize(4 + 10_000, 0);
         client.write_all(&sent).await.unwrap();
         let length = read_length(&mut server, IDLE, i32::MAX).await.unwrap();
-        let read = read_body(&mut server, length, &budget);
+        let read = read_body(&mut server, length, 10_000, &budget);
         tokio::pin!(read);
         assert!(timeout(STALL / 2, &mut read).await.is_err());
         assert!(
