@@ -40,6 +40,7 @@ use std::io::{self, BufWriter, Stdout, Write};
 use std::path::Path;
 use std::pin::Pin;
 use std::process::ExitCode;
+use tokio::runtime::{Builder, Runtime};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -125,11 +126,7 @@ fn main() -> ExitCode {
             None => unknown(args.get(1).map(String::as_str)),
         };
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-    {
+    let runtime = match runtime(tool) {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("cannot start: {error}");
@@ -152,6 +149,18 @@ fn main() -> ExitCode {
         eprintln!("{}", failure.stderr);
     }
     ExitCode::from(failure.exit_code)
+}
+
+/// Tools that measure run on one thread: to hand each record to another costs more than the record. Others may wait for their output, while heartbeats
+/// must go on.
+fn runtime(tool: &Tool) -> io::Result<Runtime> {
+    match tool.name.ends_with("-perf-test") {
+        true => Builder::new_current_thread().enable_all().build(),
+        false => Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build(),
+    }
 }
 
 fn unknown(name: Option<&str>) -> ExitCode {

@@ -10,6 +10,7 @@ use crate::wire::messages::traits::Request;
 use crate::wire::messages::{ApiVersionsRequest, ApiVersionsResponse, StrBytes};
 use crate::{ClientConfig, Error};
 use bytes::{Buf, Bytes, BytesMut};
+use millrace_wire::Parts;
 use millrace_wire::{ApiKey, ErrorCode, decode_response, encode_request, frame};
 use std::collections::VecDeque;
 use std::marker::PhantomData;
@@ -284,17 +285,28 @@ async fn write_requests(
     mut outgoing: mpsc::Receiver<Outgoing>,
     pending: Arc<Pending>,
 ) {
-    while let Some(Outgoing { mut frame, answer }) = outgoing.recv().await {
-        // Before the bytes leave, so that no answer can overtake its entry.
-        if let Some(answer) = answer {
-            pending.queue().push_back(answer);
-            pending.appended.notify_one();
+    let mut requests = Vec::new();
+    while outgoing.recv_many(&mut requests, MAX_IN_FLIGHT).await > 0 {
+        let mut frames = Parts::default();
+        for Outgoing { frame, answer } in requests.drain(..) {
+            // Before the bytes leave, so that no answer can overtake its entry.
+            if let Some(answer) = answer {
+                pending.queue().push_back(answer);
+                pending.appended.notify_one();
+            }
+            frames.push(frame.freeze());
         }
-        if write.write_all_buf(&mut frame).await.is_err() {
+        if write.write_all_buf(&mut frames).await.is_err() {
             break;
         }
     }
 }
+
+/// Room for one read between answers: small ones that left together are read together.
+const READ_BYTES: usize = 4 << 10;
+
+/// Room for so much of an answer is made before it has come: that to a usual fetch is not copied as it grows.
+const TRUSTED_BYTES: usize = 2 << 20;
 
 struct Reader {
     address: Address,
@@ -309,6 +321,9 @@ impl Reader {
         let mut has_writer = true;
         let error = loop {
             let head = self.pending.queue().front().map(|head| head.deadline);
+            if self.buffer.is_empty() {
+                self.buffer.reserve(READ_BYTES);
+            }
             let deadline = head.unwrap_or_else(|| Instant::now() + IDLE);
             tokio::select! {
                 read = self.read.read_buf(&mut self.buffer) => match read {
@@ -354,7 +369,7 @@ impl Reader {
             let whole = frame::LENGTH_BYTES + bytes;
             if self.buffer.len() < whole {
                 // Doubling what is there instead of trusting the length: memory follows bytes that came.
-                let wanted = (whole - self.buffer.len()).min(self.buffer.len().max(64 << 10));
+                let wanted = (whole - self.buffer.len()).min(self.buffer.len().max(TRUSTED_BYTES));
                 self.buffer.reserve(wanted);
                 return Ok(());
             }

@@ -132,6 +132,11 @@ impl BatchBuilder {
         }
     }
 
+    /// Makes room for so many bytes of records.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
     /// Adds a record at the offset after the last.
     pub fn push(
         &mut self,

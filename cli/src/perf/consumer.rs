@@ -247,11 +247,11 @@ async fn read(
     while read.records < wanted {
         let polled = tokio::select! {
             biased;
-            polled = consumer.poll(Duration::from_millis(100)) => polled?,
             _ = &mut interrupted => {
                 read.is_interrupted = true;
                 break;
             }
+            polled = consumer.poll(Duration::from_millis(100)) => polled?,
         };
         if assigned.is_none() && consumer.has_partitions() {
             assigned = Some(start.elapsed());

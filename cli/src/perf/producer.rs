@@ -10,12 +10,16 @@ use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerReco
 use millrace_client::properties::Properties;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// Records whose fate was not looked at yet; sending waits beyond it.
 const MAX_UNSEEN: usize = 1_000_000;
+
+/// So many are sent in a row, and looked at together; then the connections have their turn.
+const BUNCH: usize = 64;
 
 /// Timers are no finer: what is late by less is made up for by the next.
 const TIMER: Duration = Duration::from_millis(1);
@@ -165,6 +169,7 @@ struct Plan {
     interval_ms: u64,
 }
 
+#[derive(Clone)]
 enum Payload {
     Random { bytes: usize, rng: SmallRng },
     Listed { payloads: Vec<Bytes>, rng: SmallRng },
@@ -280,23 +285,13 @@ struct Ending {
 type Unseen = (Delivery, u64, Instant);
 
 async fn send_all(plan: &Plan, producer: Producer, out: &mut Output) -> Result<Ending, Failure> {
-    let (unseen, deliveries) = mpsc::channel::<Unseen>(MAX_UNSEEN);
+    let (unseen, deliveries) = mpsc::channel(MAX_UNSEEN / BUNCH);
     let start = Instant::now();
     let sending = tokio::spawn(send(
         plan.topic.clone(),
         plan.records,
         plan.per_second,
-        match &plan.payload {
-            Payload::Random { bytes, rng } => Payload::Random {
-                bytes: *bytes,
-                rng: rng.clone(),
-            },
-            Payload::Listed { payloads, rng } => Payload::Listed {
-                payloads: payloads.clone(),
-                rng: rng.clone(),
-            },
-            Payload::Monotonic => Payload::Monotonic,
-        },
+        plan.payload.clone(),
         producer,
         unseen,
     ));
@@ -315,10 +310,11 @@ async fn send(
     per_second: Option<f64>,
     mut payload: Payload,
     producer: Producer,
-    unseen: mpsc::Sender<Unseen>,
+    unseen: mpsc::Sender<Vec<Unseen>>,
 ) -> Result<(), millrace_client::Error> {
     let start = Instant::now();
     let mut due = start;
+    let mut bunch = Vec::with_capacity(BUNCH);
     for index in 0..records {
         let value = payload.next(index);
         let bytes = value.len() as u64;
@@ -328,16 +324,22 @@ async fn send(
             Some(_) if now > due + 2 * TIMER => due,
             _ => now,
         };
-        let delivery = producer
-            .send(ProducerRecord::new(Arc::clone(&topic), value))
-            .await?;
-        if unseen.send((delivery, bytes, sent_at)).await.is_err() {
-            break;
-        }
+        let record = ProducerRecord::new(Arc::clone(&topic), value);
+        let sent = producer.send(record).await;
+        let sent = sent.map(|delivery| bunch.push((delivery, bytes, sent_at)));
         if let Some(per_second) = per_second {
             due = start + Duration::from_secs_f64((index + 1) as f64 / per_second);
-            if due > Instant::now() + TIMER {
-                tokio::time::sleep_until(due.into()).await;
+        }
+        let is_early = per_second.is_some() && due > now + TIMER;
+        if is_early || sent.is_err() || bunch.len() == BUNCH || index + 1 == records {
+            let full = std::mem::replace(&mut bunch, Vec::with_capacity(BUNCH));
+            if unseen.send(full).await.is_err() {
+                break;
+            }
+            sent?;
+            match is_early {
+                true => tokio::time::sleep_until(due.into()).await,
+                false => tokio::task::yield_now().await,
             }
         }
     }
@@ -349,7 +351,7 @@ async fn send(
 async fn watch(
     plan: &Plan,
     start: Instant,
-    mut deliveries: mpsc::Receiver<Unseen>,
+    mut deliveries: mpsc::Receiver<Vec<Unseen>>,
     out: &mut Output,
 ) -> Result<Ending, Failure> {
     let since =
@@ -365,21 +367,22 @@ async fn watch(
     let mut last_ms = 0;
     let interrupted = tokio::signal::ctrl_c();
     tokio::pin!(interrupted);
+    let mut settled = VecDeque::with_capacity(BUNCH);
     loop {
-        let settled = async {
-            let (delivery, bytes, sent_at) = deliveries.recv().await?;
-            let (at, result) = delivery.wait_timed().await;
-            Some((at, result, bytes, sent_at))
-        };
-        let settled = tokio::select! {
-            biased;
-            settled = settled => settled,
-            _ = &mut interrupted => {
-                ending.is_interrupted = true;
-                None
+        if settled.is_empty() && !ending.is_interrupted {
+            let next_bunch = async {
+                for (delivery, bytes, sent_at) in deliveries.recv().await.unwrap_or_default() {
+                    let (at, result) = delivery.wait_timed().await;
+                    settled.push_back((at, result, bytes, sent_at));
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = &mut interrupted => ending.is_interrupted = true,
+                () = next_bunch => {}
             }
-        };
-        let Some((at, result, bytes, sent_at)) = settled else {
+        }
+        let Some((at, result, bytes, sent_at)) = settled.pop_front() else {
             break;
         };
         if let Err(error) = result {

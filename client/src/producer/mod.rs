@@ -18,10 +18,10 @@ pub use config::{Acks, ProducerConfig};
 use crate::client::Topics;
 use crate::{Client, Error, Metadata, TopicPartition};
 use bytes::Bytes;
+use foldhash::HashMap;
 use millrace_wire::record::{Headers, Record};
 use partitioner::Sticky;
 use queue::{PartitionQueue, Pushed};
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
@@ -201,13 +201,21 @@ impl Producer {
                 )),
             ));
         }
-        let give_up = tokio::time::Instant::now() + config.max_block;
-        let partitions = self
-            .partitions_of(&record.topic, record.partition, give_up)
-            .await?;
+        let mut now = Instant::now();
+        let give_up = tokio::time::Instant::from(now + config.max_block);
+        let partitions = match self.known_partitions(&record.topic, record.partition) {
+            Some(partitions) => partitions,
+            None => {
+                // Boxed, or every record would pay for the size of this future.
+                let asked =
+                    Box::pin(self.partitions_of(&record.topic, record.partition, give_up)).await;
+                now = Instant::now();
+                asked?
+            }
+        };
         loop {
             let freed = self.shared.freed.notified();
-            if let Some(delivery) = self.try_push(&record, &partitions, size_bytes)? {
+            if let Some(delivery) = self.try_push(&record, &partitions, size_bytes, now)? {
                 return Ok(delivery);
             }
             let waited = tokio::time::timeout_at(give_up, freed).await;
@@ -215,6 +223,9 @@ impl Producer {
                 what: "allocating memory for a record".to_owned(),
                 after: config.max_block,
             })?;
+            // The answer that freed it has made room for a request, too: that goes first.
+            tokio::task::yield_now().await;
+            now = Instant::now();
         }
     }
 
@@ -224,6 +235,7 @@ impl Producer {
         record: &ProducerRecord,
         partitions: &Partitions,
         size_bytes: usize,
+        now: Instant,
     ) -> Result<Option<Delivery>, Error> {
         let config = &self.shared.config;
         let mut queues = self.shared.queues();
@@ -270,18 +282,24 @@ impl Producer {
             outcome,
             index,
             wake,
-        } = queue.push(
-            timestamp_ms,
-            entry,
-            size_bytes,
-            config.batch_bytes,
-            Instant::now(),
-        );
+        } = queue.push(timestamp_ms, entry, size_bytes, config.batch_bytes, now);
         drop(queues);
         if wake {
             self.shared.work.notify_one();
         }
         Ok(Some(Delivery { outcome, index }))
+    }
+
+    /// Of a topic that is known to have some, and `partition` among them.
+    fn known_partitions(
+        &self,
+        topic: &Arc<str>,
+        partition: Option<i32>,
+    ) -> Option<Arc<Partitions>> {
+        let metadata = self.shared.client.metadata();
+        let is_known = !metadata.topics.get(&**topic)?.partitions.is_empty()
+            && partition.is_none_or(|wanted| metadata.partition(topic, wanted).is_some());
+        is_known.then(|| self.shared.queues().partitions_of(&metadata, topic))
     }
 
     async fn partitions_of(
@@ -293,12 +311,8 @@ impl Producer {
         let client = &self.shared.client;
         let mut attempt = 0;
         loop {
-            let metadata = client.metadata();
-            if let Some(known) = metadata.topics.get(&**topic)
-                && !known.partitions.is_empty()
-                && partition.is_none_or(|wanted| metadata.partition(topic, wanted).is_some())
-            {
-                return Ok(self.shared.queues().partitions_of(&metadata, topic));
+            if let Some(partitions) = self.known_partitions(topic, partition) {
+                return Ok(partitions);
             }
             let wait = async {
                 if attempt > 0 {

@@ -8,9 +8,10 @@ use crate::wire::messages::produce_request::{PartitionProduceData, TopicProduceD
 use crate::wire::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId};
 use crate::{Error, TopicPartition};
 use bytes::Bytes;
+use foldhash::{HashMap, HashMapExt};
 use millrace_wire::batch::Batch;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;

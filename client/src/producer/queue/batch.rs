@@ -44,12 +44,12 @@ pub(super) struct QueuedBatch {
 }
 
 impl QueuedBatch {
-    pub fn new(key: u64, now: Instant, outcome: Outcome) -> QueuedBatch {
+    pub fn new(key: u64, now: Instant, outcome: Outcome, expected_bytes: usize) -> QueuedBatch {
+        let mut records = BatchBuilder::new(BatchSettings::default());
+        records.reserve(expected_bytes.saturating_sub(HEADER_BYTES));
         QueuedBatch {
             key,
-            payload: Some(Payload::Records(
-                BatchBuilder::new(BatchSettings::default()),
-            )),
+            payload: Some(Payload::Records(records)),
             record_count: 0,
             size_bytes: HEADER_BYTES,
             created: now,

@@ -86,18 +86,25 @@ impl PartitionQueue {
         }
         let is_new = !self.batches.back().is_some_and(takes);
         if is_new {
+            // About as large as the one before, instead of being copied as it grows.
+            let expected_bytes = self
+                .batches
+                .back()
+                .map_or(0, |last| last.size_bytes.min(batch_bytes));
             let outcome = Outcome::new(self.partition.clone());
-            let batch = QueuedBatch::new(self.next_key, now, outcome);
+            let batch = QueuedBatch::new(self.next_key, now, outcome, expected_bytes);
             self.batches.push_back(batch);
             self.next_key += 1;
         }
         let at = self.batches.len() - 1;
+        // One that was full before still waits: nothing can be sent now that could not before.
+        let is_behind = at >= 2 && !self.batches[at - 2].is_in_flight();
         let batch = &mut self.batches[at];
         let index = batch.push(timestamp_ms, record, size_bytes, batch_bytes);
         Pushed {
             outcome: Arc::clone(&batch.outcome),
             index,
-            wake: is_new || batch.is_full,
+            wake: (is_new || batch.is_full) && !is_behind,
         }
     }
 
