@@ -14,7 +14,7 @@
 //!
 //! **Invariants.**
 //! - Nothing is durable before [`SharedLog::sync`] returned; after that, nothing of it is lost or reordered, or opening fails.
-//! - A segment is written front to back, once. Nothing is ever written behind a tear, in no segment: each opening starts a new one.
+//! - A segment is written front to back, each block once. Nothing is ever written behind a tear, in no segment: each opening starts a new one.
 //! - A segment's header is synced before its first block is written, and its predecessor's blocks before its header.
 //! - A segment's number is used for one file, ever: bytes left in a recycled file name another number and another salt.
 //! - After a failed write or sync nothing is written any more: what is on disk then is for the next opening to find out.

@@ -13,6 +13,9 @@ use tracing::warn;
 /// The write buffer is kept for the next block unless one huge block made it larger than this.
 const KEPT_BUFFER_BYTES: usize = 4 << 20;
 
+/// Writes end with a page, as segments do: of a recycled file that is no longer in memory, the kernel would else read the rest of it from the disk first.
+const PAGE_BYTES: u64 = 4096;
+
 pub struct SharedLog {
     options: LogOptions,
     salt_seed: u64,
@@ -320,7 +323,7 @@ impl SharedLog {
         let seed = segment.header.record_seed();
         let buffer = &mut self.buffer;
         buffer.clear();
-        buffer.reserve(BLOCK_HEADER_LEN + body_len as usize + format::ALIGNMENT as usize);
+        buffer.reserve(BLOCK_HEADER_LEN + body_len as usize + PAGE_BYTES as usize);
         buffer.extend_from_slice(&header.encode());
         for (record, len) in records.iter().zip(lens) {
             let start = buffer.len();
@@ -333,12 +336,14 @@ impl SharedLog {
                 len: *len,
             });
         }
-        buffer.resize(format::align(buffer.len() as u64) as usize, 0);
+        let end = active.end + format::align(buffer.len() as u64);
+        // The next block is written over these zeros.
+        buffer.resize((end.next_multiple_of(PAGE_BYTES) - active.end) as usize, 0);
         segment
             .file
             .write_at(buffer, active.end)
             .map_err(|error| Error::io("write", &segment.name, &error))?;
-        active.end += buffer.len() as u64;
+        active.end = end;
         if buffer.capacity() > KEPT_BUFFER_BYTES {
             *buffer = Vec::new();
         }

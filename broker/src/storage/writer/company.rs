@@ -33,7 +33,8 @@ impl Company {
         expected: usize,
         since: Instant,
     ) -> MutexGuard<'a, Queue> {
-        let before = queue.bytes();
+        // Batches of the same producer differ a little: the last bytes are not waited for.
+        let (before, expected) = (queue.bytes(), expected - expected / 16);
         if before >= expected || expected >= FEW_BYTES {
             return queue;
         }
@@ -42,6 +43,7 @@ impl Company {
             return queue;
         }
         let until = since + (self.took / 2).min(MAX_PATIENCE);
+        queue.awaited_bytes = expected;
         while queue.bytes() < expected && !queue.stopping {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -49,6 +51,7 @@ impl Company {
             }
             (queue, _) = shared.changed.wait_timeout(queue, left).expect(LOCK);
         }
+        queue.awaited_bytes = 0;
         let is_worth_it = (queue.bytes() - before) * 2 >= expected - before;
         self.rest = match is_worth_it {
             true => 0,

@@ -88,6 +88,8 @@ type Tell = Box<dyn FnOnce(&Error) + Send>;
 struct Queue {
     /// Bounded by the workers: each has only so many batches in flight.
     batches: VecDeque<Batch>,
+    /// While the log thread waits for company, less is not worth waking it.
+    awaited_bytes: usize,
     stopping: bool,
     /// The group that is to be synced next by the other thread, and whether that is at one.
     written: Option<Group>,
@@ -225,13 +227,13 @@ impl LogStore for Submitter {
             bytes,
             completion: self.completion.clone(),
         };
-        self.shared
-            .queue
-            .lock()
-            .expect(LOCK)
-            .batches
-            .push_back(batch);
-        self.shared.changed.notify_all();
+        let mut queue = self.shared.queue.lock().expect(LOCK);
+        queue.batches.push_back(batch);
+        let wakes = queue.is_due() && queue.bytes() >= queue.awaited_bytes;
+        drop(queue);
+        if wakes {
+            self.shared.changed.notify_all();
+        }
     }
 }
 
