@@ -10,7 +10,7 @@
 use super::entry::SnapshotHeader;
 use super::error::Error;
 use super::families::{Family, RowChange};
-use super::group_log::{CutPoint, Found, Sealable};
+use super::group_log::{CutPoint, Found, Piece, Sealable};
 use super::ids::Offset;
 use super::keys;
 use super::log::Position;
@@ -24,6 +24,9 @@ use std::sync::Arc;
 
 /// The bytes of one packed file, about; what one call holds in memory.
 const PACK_BYTES: u64 = 32 << 20;
+
+/// Of a large run so much is read at a time: it is still in the processor's cache when it is written.
+const STEP_BYTES: u64 = 256 << 10;
 
 /// The state of a group's machine at one moment, taken by the worker that owns it.
 #[derive(Clone, Debug)]
@@ -127,8 +130,13 @@ impl Shard {
             let place = self.place(checkpoint.group, bytes, &sealed.avoided);
             sealed.swept = false;
             drop(sealed);
-            let (run, rows) = match place.and_then(|packed| read_run(&group, found, packed)) {
-                Ok(read) => read,
+            let moved = match place {
+                Ok(Some(packed)) => pack.read(&group, &found, packed),
+                Ok(None) => self.write_run(&group, &found, pace)?,
+                Err(error) => Err(error),
+            };
+            let run = match moved {
+                Ok(run) => run,
                 Err(error) if error.is_damage() => {
                     report.damaged.push((checkpoint.group, error));
                     continue;
@@ -138,15 +146,11 @@ impl Shard {
             report.bytes += bytes;
             update.added.push(run);
             if run.packed.is_some() {
-                pack.add(keys::family(checkpoint.group, &run), rows, update);
+                pack.updates.push(update);
                 if pack.bytes >= PACK_BYTES {
                     self.write_pack(std::mem::take(&mut pack), &mut report, pace)?;
                 }
             } else {
-                let family = keys::record_family(checkpoint.group);
-                let bytes = self.families.ingest(family, &mut paced(rows, pace))?;
-                self.counters.ingested(bytes);
-                // One big run at a time: the next one's memory is this one's.
                 self.write_rows(vec![update], &mut report)?;
             }
         }
@@ -173,6 +177,28 @@ impl Shard {
         let released = log.release_next(needed.unwrap_or(active).min(active))?;
         drop(log);
         Ok(released.is_some())
+    }
+
+    /// A file of its own, read from the log as it is written. The outer error is the family's; the inner one the log's, and leaves a file that no row speaks of.
+    fn write_run(
+        &self,
+        group: &Group,
+        found: &Sealable,
+        pace: &mut dyn FnMut(u64),
+    ) -> Result<Result<Run, Error>, Error> {
+        let (mut bytes, mut unread) = (0, None);
+        let rows = steps(&found.pieces.pieces)
+            .map_while(|step| {
+                read_rows(group, step)
+                    .map_err(|error| unread = Some(error))
+                    .ok()
+            })
+            .flatten()
+            .inspect(|(_, data)| bytes += data.len() as u64);
+        let family = keys::record_family(group.log.id());
+        let written = self.families.ingest(family, &mut paced(rows, pace))?;
+        self.counters.ingested(written);
+        Ok(unread.map_or(Ok(run_of(found, bytes, None)), Err))
     }
 
     fn write_pack(
@@ -241,7 +267,10 @@ impl Shard {
 
 type Row = (Vec<u8>, Bytes);
 
-fn paced(rows: Vec<Row>, pace: &mut dyn FnMut(u64)) -> impl Iterator<Item = Row> {
+fn paced(
+    rows: impl IntoIterator<Item = Row>,
+    pace: &mut dyn FnMut(u64),
+) -> impl Iterator<Item = Row> {
     rows.into_iter()
         .inspect(move |(_, data)| pace(data.len() as u64))
 }
@@ -254,11 +283,15 @@ struct Pack<'a> {
     bytes: u64,
 }
 
-impl<'a> Pack<'a> {
-    fn add(&mut self, family: Family, rows: Vec<(Vec<u8>, Bytes)>, update: RowUpdate<'a>) {
-        self.bytes += rows.iter().map(|(_, data)| data.len() as u64).sum::<u64>();
+impl Pack<'_> {
+    fn read(&mut self, group: &Group, found: &Sealable, packed: u8) -> Result<Run, Error> {
+        let rows = read_rows(group, &found.pieces.pieces)?;
+        let bytes = rows.iter().map(|(_, data)| data.len() as u64).sum();
+        let run = run_of(found, bytes, Some(packed));
+        self.bytes += bytes;
+        let family = keys::family(group.log.id(), &run);
         self.rows.entry(family).or_default().extend(rows);
-        self.updates.push(update);
+        Ok(run)
     }
 }
 
@@ -339,33 +372,39 @@ impl<'a> RowUpdate<'a> {
     }
 }
 
-fn read_run(
-    group: &Group,
-    found: Sealable,
-    packed: Option<u8>,
-) -> Result<(Run, Vec<(Vec<u8>, Bytes)>), Error> {
-    let id = group.log.id();
-    let pieces = found.pieces;
-    let base = pieces.pieces.first().map_or(pieces.next, |(base, _)| *base);
-    let mut rows = Vec::with_capacity(pieces.pieces.len());
+/// In parts of [`STEP_BYTES`], or of one entry more.
+fn steps(pieces: &[(Offset, Piece)]) -> impl Iterator<Item = &[(Offset, Piece)]> {
     let mut bytes = 0;
-    group.log.read_all(&pieces.pieces, &mut |found| {
+    pieces.split_inclusive(move |(_, piece)| {
+        bytes += piece.len();
+        let is_enough = bytes >= STEP_BYTES;
+        bytes %= STEP_BYTES;
+        is_enough
+    })
+}
+
+fn read_rows(group: &Group, pieces: &[(Offset, Piece)]) -> Result<Vec<Row>, Error> {
+    let mut rows = Vec::with_capacity(pieces.len());
+    group.log.read_all(pieces, &mut |found| {
         let data = match found {
             Found::InMemory(data) => data.clone(),
             // It was read together with other groups' entries, which must not be kept along with it.
             Found::Read(data) => Bytes::copy_from_slice(data),
         };
-        bytes += data.len() as u64;
-        rows.push((keys::record(id, 0, pieces.pieces[rows.len()].0), data));
+        rows.push((keys::record(group.log.id(), 0, pieces[rows.len()].0), data));
         true
     })?;
-    let run = Run {
+    Ok(rows)
+}
+
+fn run_of(found: &Sealable, bytes: u64, packed: Option<u8>) -> Run {
+    let pieces = &found.pieces;
+    Run {
         generation: 0,
-        base,
+        base: pieces.pieces.first().map_or(pieces.next, |(base, _)| *base),
         next: pieces.next,
         bytes,
         max_timestamp_ms: pieces.max_timestamp_ms,
         packed,
-    };
-    Ok((run, rows))
+    }
 }

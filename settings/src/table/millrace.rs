@@ -8,10 +8,10 @@ settings! {
     "millrace.log.budget.bytes", Long, "1073741824", AtLeast(134_217_728), High, ReadOnly, Served,
         "Size of each directory's shared log; beyond it old records move into column families.";
     "millrace.log.limit.bytes", Long, "1610612736", AtLeast(134_217_728), High, ReadOnly, Served,
-        "The shared log gets no larger: from half way to it producers are slowed down to what that move bears. More than millrace.log.budget.bytes.";
+        "At this size of the shared log each write waits, 200 ms at most; from half way to it producers are slowed down to what that move bears. More than millrace.log.budget.bytes.";
     "millrace.min.free.bytes", Long, "536870912", AtLeast(0), High, ReadOnly, Served,
         "New records are refused while less than this is free on their disk.";
-    "millrace.cache.bytes", Long, "67108864", AtLeast(0), Medium, ReadOnly, Served,
+    "millrace.cache.bytes", Long, "33554432", AtLeast(0), Medium, ReadOnly, Served,
         "Memory for the newest records of each directory.";
     "millrace.block.cache.bytes", Long, "33554432", AtLeast(1_048_576), Medium, ReadOnly, Served,
         "Memory for what is read from the column families of each directory.";

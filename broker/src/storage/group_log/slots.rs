@@ -176,6 +176,8 @@ impl Slots {
         }
         let superfluous = self.payloads.len().saturating_sub(self.slots.len());
         self.payloads.drain(..superfluous);
+        shrink(&mut self.slots);
+        shrink(&mut self.payloads);
     }
 
     fn push_slot(&mut self, entry: &Entry) -> Result<(), String> {
@@ -241,6 +243,15 @@ impl Slots {
             self.payloads.pop_front();
             first += 1;
         }
+        shrink(&mut self.payloads);
+    }
+}
+
+/// Or each partition would keep for ever what it needed when it had the log to itself.
+fn shrink<T>(queue: &mut VecDeque<T>) {
+    let enough = (2 * queue.len()).max(16);
+    if queue.capacity() > 2 * enough {
+        queue.shrink_to(enough);
     }
 }
 
@@ -274,6 +285,17 @@ mod tests {
         (0..=slots.last_index())
             .filter(|index| slots.data(*index).is_some())
             .collect()
+    }
+
+    #[test]
+    fn a_partition_that_was_busy_gives_its_memory_back() {
+        let mut slots = slots(1..10_000);
+        (1..10_000).for_each(|index| slots.locate(index, 1, located(index as u32)));
+        slots.evict(9_990);
+        assert!(slots.payloads.capacity() < 100);
+        slots.cut_through(9_997);
+        assert!(slots.slots.capacity() < 100);
+        assert_eq!(in_memory(&slots), [9_998, 9_999]);
     }
 
     #[test]

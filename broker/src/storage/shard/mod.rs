@@ -59,7 +59,7 @@ impl Default for ShardOptions {
             log: LogOptions::default(),
             log_budget_bytes: 1 << 30,
             log_limit_bytes: 3 << 29,
-            cache_bytes: 64 << 20,
+            cache_bytes: 32 << 20,
             run_bytes: 32 << 20,
             packed_below_bytes: 1 << 20,
             min_free_bytes: 512 << 20,

@@ -66,20 +66,31 @@ pub(super) fn batch(base: Offset, records: i64, bytes: usize) -> Bytes {
 
 impl Rig {
     pub fn new() -> Rig {
-        Rig::open(TwinDisk::new(), TwinFamilies::new(), 1, BTreeMap::new())
-            .expect("a new directory opens")
+        Rig::with(options())
+    }
+
+    pub fn with(options: ShardOptions) -> Rig {
+        Rig::open(
+            TwinDisk::new(),
+            TwinFamilies::new(),
+            options,
+            1,
+            BTreeMap::new(),
+        )
+        .expect("a new directory opens")
     }
 
     fn open(
         disk: TwinDisk,
         families: TwinFamilies,
+        options: ShardOptions,
         openings: u64,
         log_start: BTreeMap<GroupId, Offset>,
     ) -> Result<Rig, Error> {
         let shard = Shard::open(
             Arc::new(disk.clone()),
             Arc::new(families.clone()),
-            options(),
+            options,
             openings,
         )?;
         Ok(Rig {
@@ -182,7 +193,13 @@ impl Rig {
         let mut pick = |below: usize| rng.random_range(0..below);
         let disk = self.disk.crash(Unsynced::Torn(&mut pick));
         let families = self.families.crash(&mut pick);
-        Rig::open(disk, families, self.openings + 1, self.log_start)
+        Rig::open(
+            disk,
+            families,
+            self.shard.options().clone(),
+            self.openings + 1,
+            self.log_start,
+        )
     }
 
     pub fn log_end(&self, id: u64) -> Offset {

@@ -1,6 +1,6 @@
 //! What a shard does when nothing goes wrong.
 
-use super::rig::{Rig, batch, group};
+use super::rig::{Rig, batch, group, options};
 use crate::raft::ports::GroupId;
 use crate::storage::Error;
 use crate::storage::families::{Families as _, Family};
@@ -8,6 +8,7 @@ use crate::storage::ids::Offset;
 use crate::storage::keys;
 use crate::storage::read::Range;
 use crate::storage::retention::Retention;
+use crate::storage::shard::ShardOptions;
 use bytes::Bytes;
 use raft::Storage as _;
 
@@ -511,4 +512,27 @@ fn a_damaged_row_takes_one_group_offline_and_names_it() {
     let error = rig.shard.damaged()[&group(1)].to_string();
     assert!(error.contains("checksum"), "{error}");
     rig.check_dense(2, Offset(0), 1);
+}
+
+#[test]
+fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
+    let rig = Rig::with(ShardOptions {
+        run_bytes: 1 << 20,
+        ..options()
+    });
+    rig.create(&[1]);
+    // One to a segment.
+    for _ in 0..80 {
+        rig.append(1, 10, 1000).expect("append");
+    }
+    let runs = || rig.shard.sealed_runs(group(1)).expect("runs").0;
+    let flip = || rig.disk.flip_bit("00000000000000000070.log", 5000, 0);
+    flip();
+    assert!(rig.seal(&[1]).is_err_and(|error| error.is_damage()));
+    assert!(runs().is_empty());
+    // What was written of it is in nobody's way when the disk reads right again.
+    flip();
+    rig.seal(&[1]).expect("seal");
+    assert!(matches!(runs()[..], [run] if run.next == Offset(800)));
+    rig.check_dense(1, Offset(0), 1 << 20);
 }
