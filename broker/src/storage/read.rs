@@ -18,8 +18,8 @@ use std::sync::TryLockError;
 /// How often a look-up is repeated because the entry was sealed, or its run replaced, between look-up and read.
 const TRIES: usize = 16;
 
-/// Cold reads fetch this much ahead.
-const READAHEAD_BYTES: usize = 1 << 20;
+/// Cold reads fetch this much ahead, and the kernel goes on from there. What a fetch does not take of it is read again for the next.
+const READAHEAD_BYTES: usize = 128 << 10;
 
 /// So much is copied in less time than it takes to wake a thread up.
 const AT_ONCE_BYTES: u64 = 128 << 10;

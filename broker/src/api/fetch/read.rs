@@ -13,6 +13,7 @@ use crate::partition::{Mark, Positions, WaitEnded};
 use crate::replicas::Hosting;
 use crate::storage::ids::Offset;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
@@ -26,6 +27,9 @@ const GOING: Duration = Duration::from_millis(10);
 
 /// Of smaller answers the next is read as fast as it is asked for.
 const AHEAD_BYTES: u64 = 64 << 10;
+
+/// Reads of one request that may wait for the disk at the same time.
+const MAX_TOGETHER: usize = 4;
 
 /// What of a request holds for all its partitions.
 #[derive(Clone, Copy, Debug)]
@@ -248,14 +252,32 @@ pub async fn all(call: &Call, partitions: Vec<Partition>, limits: &Limits) -> Ve
         call.hold(reads.take(readable.min(left) as usize).await);
     }
     let mut parts = Vec::with_capacity(partitions.len());
-    for partition in partitions {
-        let part = one(call, partition, limits, left, is_first).await;
-        let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
-        is_first &= bytes == 0;
-        left = left.saturating_sub(bytes);
-        parts.push(part);
+    let mut partitions = partitions.into_iter();
+    while partitions.len() > 0 {
+        let count = match is_first {
+            true => 1,
+            false => together(partitions.as_slice().iter().map(|one| one.max_bytes), left),
+        };
+        let reads = partitions.by_ref().take(count);
+        for part in
+            join_all(reads.map(|partition| one(call, partition, limits, left, is_first))).await
+        {
+            let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
+            is_first &= bytes == 0;
+            left = left.saturating_sub(bytes);
+            parts.push(part);
+        }
     }
     parts
+}
+
+/// How many of the next partitions are read side by side: one, or those for which enough is `left` whatever the others get.
+fn together(max_bytes: impl Iterator<Item = u64>, left: u64) -> usize {
+    let fitting = max_bytes.take(MAX_TOGETHER).scan(left, |left, bytes| {
+        *left = left.checked_sub(bytes)?;
+        Some(())
+    });
+    fitting.count().max(1)
 }
 
 async fn one(
@@ -427,4 +449,15 @@ fn aborted(held: &Held, from: Offset, records: &Bytes) -> Vec<AbortedTransaction
         entry
     };
     found.iter().map(entry).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_that_are_read_together_cannot_exceed_the_request() {
+        let count = |left| together([10, 10, 30, 1, 1, 1].into_iter(), left);
+        assert_eq!([0, 19, 20, 49, 50, 1000].map(count), [1, 1, 2, 2, 3, 4]);
+    }
 }
