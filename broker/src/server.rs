@@ -306,6 +306,10 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     options.shard.cache_bytes = config.cache_bytes;
     options.shard.run_bytes = config.run_bytes;
     options.shard.packed_below_bytes = config.packed_below_bytes;
+    options.families.block_cache_bytes = config.block_cache_bytes;
+    options.families.max_open_files = config.max_open_files;
+    // All of the log may be sealed in one round.
+    options.families.tight_bytes = config.min_free_bytes.saturating_add(config.log_limit_bytes);
     let ms = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let keep = &mut options.housekeeping;
     keep.initial_delay = ms(config.log_initial_task_delay_ms);
@@ -591,5 +595,36 @@ async fn own_name() -> String {
     match resolves {
         true => name,
         false => "localhost".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Sources;
+
+    #[test]
+    fn the_families_run_with_what_is_set_for_them() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let overrides = [
+            "node.id=1",
+            "listeners=PLAINTEXT://localhost:0",
+            &format!("log.dirs={}", folder.path().display()),
+            "millrace.max.open.files=77",
+            "millrace.block.cache.bytes=2000000",
+        ];
+        let sources = Sources {
+            overrides: overrides.map(str::to_owned).into(),
+            ..Sources::default()
+        };
+        let options = engine_options(&BrokerConfig::load(&sources).expect("it is valid").config);
+        assert_eq!(options.families.block_cache_bytes, 2_000_000);
+        drop(Engine::open(&options, &|_| Default::default()).expect("it opens"));
+        // RocksDB writes its options down.
+        let files = std::fs::read_dir(folder.path().join("families")).expect("it is there");
+        let mut texts = files
+            .flatten()
+            .filter_map(|file| std::fs::read_to_string(file.path()).ok());
+        assert!(texts.any(|text| text.contains("max_open_files=77\n")));
     }
 }

@@ -24,8 +24,8 @@ PEAK_S = 30
 PEAK_WARM_S = 10
 HELD_SHARE = 0.5
 SAMPLE_S = 10
-# After all topics are gone: retention's and the log's next rounds.
-SETTLE_S = 30
+# After all topics are gone: retention's and the log's next rounds, and the minute in which space is given back.
+SETTLE_S = 75
 
 
 def arguments():

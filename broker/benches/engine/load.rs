@@ -234,8 +234,12 @@ impl Bench {
         }
     }
 
+    /// Until the disk has its space back.
     pub fn retain(&self) {
         self.engine().run_retention();
+        while self.engine().directories()[0].trash_bytes > 0 {
+            std::thread::sleep(Duration::from_millis(100));
+        }
     }
 
     pub fn seal_all(&self) {

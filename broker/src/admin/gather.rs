@@ -268,6 +268,9 @@ fn directories(families: &mut Vec<Family>, broker: &Broker) {
         each(&table::FAMILY_SIZE, |directory| {
             directory.family_bytes.map(Value::Whole)
         }),
+        each(&table::TRASH_SIZE, |directory| {
+            Some(Value::Whole(directory.trash_bytes))
+        }),
         each(&table::LOG_WRITTEN, |directory| {
             Some(Value::Whole(directory.stats.log_bytes))
         }),

@@ -43,6 +43,7 @@ pub(super) struct Hosted {
     pub metadata: Option<MetadataHost>,
     pub log_thread: LogThread,
     pub shard: Arc<Shard>,
+    families: Arc<RocksFamilies>,
     partitions: RwLock<BTreeMap<GroupId, Arc<Shared>>>,
     max_entry_bytes: usize,
     turnovers: Arc<Turnovers>,
@@ -93,6 +94,7 @@ impl Hosted {
             stats: self.shard.stats(),
             log_bytes: self.shard.log_bytes(),
             family_bytes: self.shard.family_bytes().ok(),
+            trash_bytes: self.families.trash_bytes(),
             free_bytes: self.shard.free_bytes(),
             has_room: self.shard.has_room(),
             has_failed: self.log_thread.has_failed(),
@@ -128,10 +130,13 @@ impl Hosted {
         let disk = OsDisk::open(path.join("log")).map_err(io)?;
         #[cfg(feature = "proving")]
         let disk = storage::disk::ForgetfulDisk(disk);
-        let families = RocksFamilies::open(path.join("families"))?;
+        let families = Arc::new(RocksFamilies::open_with(
+            path.join("families"),
+            &options.families,
+        )?);
         let shard = Shard::open(
             Arc::new(disk),
-            Arc::new(families),
+            families.clone(),
             options.shard.clone(),
             fresh_salt(),
         )
@@ -185,6 +190,7 @@ impl Hosted {
             metadata,
             log_thread,
             shard,
+            families,
             partitions: RwLock::default(),
             max_entry_bytes,
             turnovers: turnovers.clone(),

@@ -7,7 +7,7 @@
 use super::LOCK;
 use super::catch_up::import_waiting;
 use super::hosted::{Hosted, fresh_salt};
-use super::pace::{Pace, RETENTION_FLOOR, SEALING_FLOOR};
+use super::pace::Pace;
 use super::shared::Shared;
 use crate::metadata;
 use crate::partition::cleaner::LastOfProducer;
@@ -30,9 +30,8 @@ const SEAL_AGAIN: Duration = Duration::from_secs(1);
 /// How long a round of retention waits for the log starts that it has proposed.
 const LOG_START_PATIENCE: Duration = Duration::from_secs(5);
 
-/// What one step of retention drops at most, about, and of how many partitions: each step is one change of rows. Small, because
-/// a file system that gives back much at once keeps the disk from the log's syncs.
-const EXPIRE_BYTES: u64 = 16 << 20;
+/// What one step of retention drops at most, about, and of how many partitions: each step is one change of rows.
+const EXPIRE_BYTES: u64 = 1 << 30;
 const EXPIRE_GROUPS: usize = 256;
 /// How many steps in a row may find everything busy.
 const EXPIRE_TRIES: usize = 16;
@@ -285,7 +284,7 @@ fn seal(host: &Hosted, ids: Vec<GroupId>, pace: &mut Pace) -> Result<Sealed, Vai
     let most = host.shard.options().run_bytes * checkpoints.len() as u64;
     pace.begin(host.shard.log_bytes().min(most));
     let sealed = host.shard.seal_paced(&checkpoints, &mut |bytes| {
-        pace.rest(&host.shard, bytes, SEALING_FLOOR);
+        pace.rest(&host.shard, bytes);
         host.log_thread.allow(pace.limit(&host.shard));
     });
     pace.end();
@@ -339,10 +338,7 @@ fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, pace: &mut Pace) {
                 in_vain += 1;
                 std::thread::sleep(TICK);
             }
-            Ok(bytes) => {
-                in_vain = 0;
-                pace.rest(&host.shard, bytes, RETENTION_FLOOR);
-            }
+            Ok(_) => in_vain = 0,
             Err(error) => {
                 host.report_fault("cannot drop expired records", &error);
                 return;

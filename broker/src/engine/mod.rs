@@ -35,6 +35,7 @@ use crate::metadata::{self, BrokerId};
 use crate::partition::{TopicConfig, Turnovers};
 use crate::raft::ports::{GroupId, PeerId};
 use crate::raft::settings::Settings;
+use crate::storage::families::rocks;
 use crate::storage::shard::{Shard, ShardOptions};
 use crate::storage::stats::Stats;
 use crate::storage::{self, families, moving};
@@ -63,6 +64,7 @@ pub struct EngineOptions {
     pub founds_metadata: bool,
     pub network: SharedNetwork,
     pub shard: ShardOptions,
+    pub families: rocks::Settings,
     /// Raft workers of each directory.
     pub workers: usize,
     pub raft: Settings,
@@ -80,6 +82,7 @@ impl EngineOptions {
             founds_metadata: true,
             network: SharedNetwork(Arc::new(Nobody)),
             shard: ShardOptions::default(),
+            families: rocks::Settings::default(),
             workers: 1,
             raft: Settings::default(),
             tick: Duration::from_millis(100),
@@ -150,6 +153,8 @@ pub struct Directory {
     pub log_bytes: u64,
     /// `None` when the families do not say.
     pub family_bytes: Option<u64>,
+    /// Of deleted records whose space is yet to be given back.
+    pub trash_bytes: u64,
     pub free_bytes: Option<u64>,
     /// Whether new records are taken, as far as the disk's space goes.
     pub has_room: bool,

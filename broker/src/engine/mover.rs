@@ -10,7 +10,7 @@
 use super::LOCK;
 use super::hosted::{Hosted, Released, fresh_salt};
 use super::housekeeper::Request;
-use super::pace::{Pace, SEALING_FLOOR};
+use super::pace::Pace;
 use super::shared::Shared;
 use crate::raft::ports::{GroupId, StateMachine as _};
 use crate::storage;
@@ -249,7 +249,7 @@ impl Moves {
             let copied = target
                 .shard
                 .copy_runs(&source.shard, group, &mut |bytes| {
-                    pace.rest(&source.shard, bytes, SEALING_FLOOR)
+                    pace.rest(&source.shard, bytes)
                 })
                 .map_err(stopped)?;
             if let Copied::Some(bytes) = copied {

@@ -1,4 +1,4 @@
-//! How fast background work may use the disk, so that appends wait little for it.
+//! How fast sealing, and a move between directories, may use the disk, so that appends wait little for it.
 //!
 //! It runs at twice the speed at which records come in, so it always catches up, and at a floor when little comes in. When it
 //! falls behind all the same, because the log has used up a part of the room above its budget, it takes no rests; nor while the
@@ -10,10 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Bytes a second of sealing when little comes in.
-pub(super) const SEALING_FLOOR: u64 = 64 << 20;
-/// Bytes a second of retention: dropping files is cheap for us, but the file system does it within its journal, and the disk
-/// may have to be told of every block. 5 GB at once kept appends waiting for 30 ms.
-pub(super) const RETENTION_FLOOR: u64 = 128 << 20;
+const FLOOR: u64 = 64 << 20;
 
 /// Rests come after so many bytes: what RocksDB hands to the disk at once.
 const STEP_BYTES: u64 = 1 << 20;
@@ -108,8 +105,8 @@ impl Pace {
         self.hurry.store(false, Ordering::Relaxed);
     }
 
-    /// Rests as is due for so many bytes, at no less than `floor` bytes a second.
-    pub fn rest(&mut self, shard: &Shard, bytes: u64, floor: u64) {
+    /// Rests as is due for so many bytes.
+    pub fn rest(&mut self, shard: &Shard, bytes: u64) {
         self.owed += bytes;
         self.moved += bytes;
         self.left = self.left.saturating_sub(bytes);
@@ -117,7 +114,7 @@ impl Pace {
             return;
         }
         self.look(shard);
-        let due = time_for(std::mem::take(&mut self.owed), self.bytes_per_second, floor);
+        let due = time_for(std::mem::take(&mut self.owed), self.bytes_per_second, FLOOR);
         let rests = !self.late && self.stepped.elapsed() < due;
         while rests
             && let left = due.saturating_sub(self.stepped.elapsed())
@@ -148,7 +145,7 @@ impl Pace {
         let options = shard.options();
         let (budget, limit) = (options.log_budget_bytes, options.log_limit_bytes);
         let will_be = self
-            .allowance(shard)
+            .bearable(shard)
             .is_some_and(|rate| rate < self.bytes_per_second);
         // Once it is, producers are slowed down, and it would no longer seem so.
         let stays = self.late && self.left > 0;
@@ -160,11 +157,11 @@ impl Pace {
     /// for a short while; but not when the round before fell behind, too.
     pub fn limit(&self, shard: &Shard) -> Option<u64> {
         let is_slowed = self.late && (self.fell_behind || is_half_full(shard));
-        is_slowed.then(|| self.allowance(shard)).flatten()
+        is_slowed.then(|| self.bearable(shard)).flatten()
     }
 
     /// How many bytes a second the log can take until this round has made room.
-    fn allowance(&self, shard: &Shard) -> Option<u64> {
+    fn bearable(&self, shard: &Shard) -> Option<u64> {
         let options = shard.options();
         // All of its last segment counts as used.
         let limit = options.log_limit_bytes + options.log.segment_bytes;

@@ -140,6 +140,8 @@ metrics! {
     FAMILY_SIZE: Gauge "millrace_family_size_bytes" ["directory"]
         "Bytes of the column families' files."
         ; "kafka.log:type=Log,name=Size",
+    TRASH_SIZE: Gauge "millrace_trash_size_bytes" ["directory"]
+        "Bytes of deleted records whose space is being given back, bit by bit.",
     LOG_WRITTEN: Counter "millrace_log_written_bytes" ["directory"]
         "Bytes written to the shared log.",
     LOG_SYNC_DURATION: Histogram "millrace_log_sync_duration_seconds" ["directory"]

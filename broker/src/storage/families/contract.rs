@@ -61,8 +61,9 @@ pub(super) fn copy(from: &Path, to: &Path) {
         if entry.file_type().unwrap().is_dir() {
             fs::create_dir(&to).unwrap();
             copy(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).unwrap();
+        } else if let Err(error) = fs::copy(entry.path(), to) {
+            // That is emptied meanwhile.
+            assert!(from.ends_with("trash"), "{error}");
         }
     }
 }

@@ -13,6 +13,7 @@ mod packed;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod trash;
 
 pub use inspect::{ReadOnlyFamilies, Table};
 pub use settings::Settings;
@@ -21,12 +22,17 @@ use super::{Error, Families, Family, PACKED_FAMILIES, RECORD_FAMILIES, RowChange
 use bytes::Bytes;
 use database::Database;
 use packed::Packed;
-use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, Options, WriteBatch};
+use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, LiveFile, Options, WriteBatch};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use trash::Trash;
 
 /// The column families of one directory. One process has it open at a time; RocksDB's own lock file sees to that.
 pub struct RocksFamilies {
+    /// Ends before the database lets another process in.
+    trash: Trash,
+    /// The main database's tables, until one is added: to list all of them for each partition of a topic that is deleted would take long.
+    listed: Mutex<Option<Vec<LiveFile>>>,
     main: Database,
     packed: Vec<Packed>,
     records: Options,
@@ -63,7 +69,11 @@ impl RocksFamilies {
         });
         let packed = packed?;
         let main = main.unwrap_or_else(open_main)?;
+        let trash = Trash::open(path, settings.tight_bytes)
+            .map_err(|error| main.refused(format!("cannot start a thread: {error}")))?;
         Ok(RocksFamilies {
+            trash,
+            listed: Mutex::default(),
             main,
             packed,
             records: settings::records(&cache),
@@ -75,6 +85,34 @@ impl RocksFamilies {
     /// latest an hour and a quarter after the flush.
     pub fn compact_packed(&self) -> Result<(), Error> {
         self.packed.iter().try_for_each(Packed::compact)
+    }
+
+    /// Of dropped records whose space is yet to be given back.
+    pub fn trash_bytes(&self) -> u64 {
+        self.trash.bytes()
+    }
+
+    fn listed(&self) -> MutexGuard<'_, Option<Vec<LiveFile>>> {
+        self.listed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Names and sizes of the tables whose rows all lie in `from <= key < to`; some may be gone already.
+    fn tables_within(&self, family: Family, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
+        let (mut listed, family) = (self.listed(), name(family));
+        let tables = listed.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
+        let within = tables.iter().filter(|table| {
+            table.column_family_name == family
+                && table.start_key.as_deref() >= Some(from)
+                && table.end_key.as_deref() < Some(to)
+        });
+        within
+            .map(|table| {
+                (
+                    table.name.trim_start_matches('/').to_owned(),
+                    table.size as u64,
+                )
+            })
+            .collect()
     }
 
     fn packed(&self, family: u8) -> Result<&Packed, Error> {
@@ -96,7 +134,7 @@ impl RocksFamilies {
         }
     }
 
-    fn changing(&self, family: u8) -> Option<std::sync::MutexGuard<'_, ()>> {
+    fn changing(&self, family: u8) -> Option<MutexGuard<'_, ()>> {
         let lock = self.changing.get(usize::from(family))?;
         // What it guards is in RocksDB: a panic elsewhere leaves nothing half done here.
         Some(lock.lock().unwrap_or_else(PoisonError::into_inner))
@@ -105,7 +143,9 @@ impl RocksFamilies {
     fn drop_records(&self, family: u8, from: &[u8], to: &[u8]) -> Result<(), Error> {
         let cf = self.main.cf(&name(Family::Records(family)))?;
         let _changing = self.changing(family);
-        self.main.unlink(cf, from, to)?;
+        let tables = self.tables_within(Family::Records(family), from, to);
+        self.trash
+            .catch(&tables, || self.main.unlink(cf, from, to))?;
         // Damage in a file that was to be cut ends it here, before a compaction meets it.
         if self.main.is_empty(cf, from, to)? {
             return Ok(());
@@ -140,6 +180,7 @@ impl Families for RocksFamilies {
         self.main.check_room()?;
         let _changing = self.changing(n);
         self.main.adopt(cf, &table, false)?;
+        *self.listed() = None;
         Ok(table.bytes)
     }
 

@@ -15,6 +15,8 @@ pub struct Settings {
     pub block_cache_bytes: usize,
     /// Bound of the open table files; those beyond are closed and opened again when read.
     pub max_open_files: i32,
+    /// With less free on the disk, the space of dropped records is given back at once instead of bit by bit.
+    pub tight_bytes: u64,
 }
 
 impl Default for Settings {
@@ -22,6 +24,7 @@ impl Default for Settings {
         Settings {
             block_cache_bytes: 32 * MIB,
             max_open_files: 1000,
+            tight_bytes: 2 << 30,
         }
     }
 }

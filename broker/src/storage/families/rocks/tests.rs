@@ -90,6 +90,80 @@ fn runs_lie_on_the_bottom_level_and_leave_it_as_whole_files() {
     assert_eq!(level(&families, RECORDS, 6), 3);
 }
 
+/// With the runs `a` and `b`, of a MiB each, and their files.
+fn two_runs(tight_bytes: u64) -> (TempDir, RocksFamilies, Vec<PathBuf>) {
+    let folder = TempDir::new().unwrap();
+    let settings = Settings {
+        tight_bytes,
+        ..Settings::default()
+    };
+    let families = RocksFamilies::open_with(folder.path(), &settings).unwrap();
+    for name in ["a", "b"] {
+        families.ingest(RECORDS, &mut run(name, 16)).unwrap();
+    }
+    let tables = files(folder.path(), "sst");
+    (folder, families, tables)
+}
+
+fn await_empty_trash(folder: &TempDir, families: &RocksFamilies) {
+    let began = std::time::Instant::now();
+    while !files(&folder.path().join(trash::FOLDER), "sst").is_empty() || families.trash_bytes() > 0
+    {
+        assert!(began.elapsed().as_secs() < 60, "the trash is not emptied");
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+}
+
+#[test]
+fn dropped_tables_are_shortened_unless_a_backup_has_linked_them() {
+    let (folder, families, tables) = two_runs(0);
+    let watched = fs::File::open(&tables[0]).unwrap();
+    let (backup, whole) = (folder.path().join("backup"), fs::read(&tables[1]).unwrap());
+    fs::hard_link(&tables[1], &backup).unwrap();
+    families.drop_range(RECORDS, b"a", b"c").unwrap();
+    await_empty_trash(&folder, &families);
+    assert_eq!(watched.metadata().unwrap().len(), 0);
+    assert!(fs::read(backup).unwrap() == whole);
+}
+
+#[test]
+fn a_reader_ends_a_table_that_is_dropped_meanwhile() {
+    let (folder, families, _) = two_runs(0);
+    let mut rows = 0;
+    let read = families.scan(RECORDS, b"a", b"c", 0, &mut |_, _| {
+        if rows == 0 {
+            families.drop_range(RECORDS, b"a", b"c").unwrap();
+            await_empty_trash(&folder, &families);
+        }
+        rows += 1;
+        true
+    });
+    read.unwrap();
+    assert_eq!(rows, 32);
+}
+
+#[test]
+fn a_tight_disk_gets_its_space_back_at_once() {
+    let (folder, families, tables) = two_runs(u64::MAX);
+    families.drop_range(RECORDS, b"a", b"b").unwrap();
+    assert!(!tables[0].exists());
+    assert!(!folder.path().join(trash::FOLDER).exists());
+}
+
+#[test]
+fn what_a_crash_left_in_the_trash_goes_and_takes_no_records_along() {
+    let (folder, families, tables) = two_runs(0);
+    drop(families);
+    let trash = folder.path().join(trash::FOLDER);
+    fs::create_dir(&trash).unwrap();
+    // Caught and not yet dropped, and half gone.
+    fs::hard_link(&tables[0], trash.join(tables[0].file_name().unwrap())).unwrap();
+    fs::write(trash.join("000001.sst"), vec![1; 1 << 20]).unwrap();
+    let families = RocksFamilies::open(folder.path()).unwrap();
+    await_empty_trash(&folder, &families);
+    assert_eq!(keys(&families, RECORDS).unwrap().len(), 32);
+}
+
 #[test]
 fn a_cut_run_leaves_no_tombstone_behind() {
     let folder = TempDir::new().unwrap();
