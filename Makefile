@@ -125,11 +125,12 @@ bench: build ## Measure a broker beside Apache Kafka (16 minutes) and write docs
 
 .PHONY: bench-more
 bench-more: build ## The same of more cases (26 minutes): acks, codecs, many clients, latency at parts of the peak, half a minute at full speed, idle cost, full brokers
-	MORE=1 ROUNDS=3 OUT=docs/performance/more bench/kafka/run.sh
+	CASES=rebalance PROTOCOLS="range consumer" TIMES=5 bench/kafka/groups.sh 1 | tee docs/performance/more/groups.md
+	MORE=1 OUT=docs/performance/more bench/kafka/run.sh
 
 .PHONY: bench-quick
 bench-quick: build ## A few of its cases (2 minutes): what has become worse beside Apache Kafka than docs/performance says?
-	ROUNDS=2 RUN_SECONDS=3 CASES="produce-1KiB-1 produce-1KiB-100 produce-100B-1" bench/kafka/run.sh
+	ROUNDS=2 CASES="produce-1KiB-1 produce-1KiB-100 produce-100B-1" bench/kafka/run.sh
 
 .PHONY: bench-engine
 bench-engine: deps ## Measure the engine alone, in process, beside a plain file
@@ -137,9 +138,9 @@ bench-engine: deps ## Measure the engine alone, in process, beside a plain file
 
 .PHONY: bench-cluster
 bench-cluster: build ## Clusters of three beside Apache Kafka: producing, failover; then 10,000 partitions (hours; see bench/{replicated,failover,scale}/run.sh)
-	bench/replicated/run.sh | tee docs/performance/replicated.md
-	bench/failover/run.sh | tee docs/performance/failover.md
-	python3 bench/kafka/report.py docs/performance
+	OUT=docs/performance/cluster bench/replicated/run.sh
+	bench/failover/run.sh | tee docs/performance/cluster/failover.md
+	python3 bench/kafka/report.py docs/performance/cluster
 	bench/scale/run.sh
 
 .PHONY: deps

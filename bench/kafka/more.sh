@@ -1,35 +1,32 @@
 # Sourced by run.sh where MORE is set: what else is asked of a broker, in place of its own cases. Kafka is as it comes.
 
 # Both look for what is due every five minutes otherwise.
-PEER_SETTINGS=log.retention.check.interval.ms=5000
+PEER_SETTINGS=$'log.retention.check.interval.ms=1000\nlog.initial.task.delay.ms=1000'
 
 # Rates are parts of what the system that goes first in a round takes at most, and the same for both.
 PEAK=
 
 cases() {
-    local codec part topic
+    local codec part
     # Latencies come before anything large is deleted. The first is no comparison of its own: it says what PEAK is.
-    KEPT=()
-    produce produce-peak rust 100 1024 -1
+    KEPT=1 produce produce-peak rust 100 1024 -1
     [[ $PEAK == "$round "* ]] || PEAK="$round $(awk -F '\t' -v round="$round" '$1 == round && $3 == "produce-peak" && $4 == "mib" { print int($5 * 1024); exit }' "$RESULTS")"
     for part in 25 50 75; do
-        [[ -z ${PEAK#* } ]] || produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
+        [[ -z ${PEAK#* } ]] || KEPT=1 FOLLOWED=1 produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
     done
-    for topic in "${KEPT[@]}"; do drop_topic "$topic" || true; done
-    unset KEPT
-    calm
     produce produce-acks1-1 rust 1 1024 -1 acks=1
     produce produce-acks1-100 rust 100 1024 -1 acks=1
     for codec in gzip snappy lz4 zstd; do produce "produce-$codec" rust 100 1024 -1 "compression.type=$codec"; done
     together producers-10 10
-    RUN_SECONDS=12 together producers-100 100
+    RUN_SECONDS=8 together producers-100 100
     sustained
     readers
-    topics
+    note_memory VmHWM
     full
+    topics
 }
 
-# Several producers, each a process of its own, of 1 KiB records for 100 partitions.
+# Several producers, each a process of its own, of 1 KiB records for 100 partitions. With small buffers, or filling these is what is measured.
 together() { # case producers
     local name=$1 said mib records pids=()
     wanted "$name" || return 0
@@ -39,7 +36,7 @@ together() { # case producers
     TICKS=$(ticks)
     for _ in $(seq "$2"); do
         timeout -s INT -k 20 "$RUN_SECONDS" "$TOOLS" kafka-producer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic "$name" --record-size 1024 \
-            --throughput -1 --num-records 100000000 --command-property acks=all >"$SAID.${#pids[@]}" 2>&1 &
+            --throughput -1 --num-records 100000000 --command-property acks=all buffer.memory=$((2 << 20)) >"$SAID.${#pids[@]}" 2>&1 &
         pids+=($!)
     done
     wait "${pids[@]}" || true
@@ -62,10 +59,6 @@ sustained() {
     calm
 }
 
-consumer() { # records
-    timeout 60 "$TOOLS" kafka-consumer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic readers --num-records "$1" --hide-header
-}
-
 # Twenty consumers of the same records, each by itself; then one that reads them again and again from the disk, beside a producer of another topic.
 readers() {
     local name=consume-20 mib pids=() reading
@@ -74,7 +67,7 @@ readers() {
     settle
     TICKS=$(ticks)
     for _ in $(seq 20); do
-        consumer $((READ / 5)) >"$SAID.${#pids[@]}" 2>&1 &
+        consumer readers $((READ / 5)) >"$SAID.${#pids[@]}" 2>&1 &
         pids+=($!)
     done
     wait "${pids[@]}" || true
@@ -87,11 +80,12 @@ readers() {
         note_cpu $((READ * 1024 * 4))
     fi
     outcome "${mib:+$mib MiB/s}"
+    calm
     produce latency-alone rust 1 1024 5000 linger.ms=0
     touch "$WORK/reading"
     while [[ -e $WORK/reading ]]; do
         { echo 3 >/proc/sys/vm/drop_caches; } 2>/dev/null || true
-        consumer "$READ" >/dev/null 2>&1 || true
+        consumer readers "$READ" >/dev/null 2>&1 || true
     done &
     reading=$!
     produce latency-beside rust 1 1024 5000 linger.ms=0
@@ -100,33 +94,52 @@ readers() {
     drop_topic readers
 }
 
-# What 1,000 partitions cost when they are made, when nothing happens, and when they go.
+# What 1,000 topics cost when they are made, when nothing happens, and when they go; and 10,000 partitions when nothing happens. Of a broker that has nothing else.
 topics() {
-    local name began idle=10
     wanted topics || return 0
-    name=topic-made began=$(date +%s%3N)
-    make_topic thousand 1000
-    note ms $(($(date +%s%3N) - began))
-    sleep 5
-    name=idle-1000 TICKS=$(ticks)
-    sleep "$idle"
-    note core "$(awk -v ticks=$(($(ticks) - TICKS)) -v hz="$(getconf CLK_TCK)" -v seconds="$idle" 'BEGIN { print 100 * ticks / hz / seconds }')"
-    name=topic-gone began=$(date +%s%3N)
-    drop_topic thousand
-    until (($(serving thousand) == 0)); do sleep 0.05; done
-    note ms $(($(date +%s%3N) - began))
-    outcome "1,000 partitions made, idle and gone"
+    end_peer
+    calm
+    start "$folder" start-anew
+    many_topics topic-made create 1000
+    idle idle-1000
+    many_topics topic-gone delete 0
+    # Kafka takes no more than 10,000 changes at once.
+    make_topic idle-a 5000
+    make_topic idle-b 5000
+    idle idle-10000
 }
 
-# The start of a broker that has 10 GB, after an orderly end; then they are deleted beside a producer of another topic.
+many_topics() { # case create|delete partitions-that-serve-then
+    local name=$1 ms
+    ms=$(date +%s%3N)
+    python3 "$HERE/many_topics.py" "$PEER_ADDRESS" "$2" many- 1000
+    # With the topic of the first record: a broker that does not answer is not taken for one that is done.
+    await_serving '.*' $(($3 + 1))
+    ms=$(($(date +%s%3N) - ms))
+    note ms "$ms"
+    outcome "$ms ms"
+}
+
+idle() { # case
+    local name=$1 seconds=5
+    sleep 3
+    TICKS=$(ticks)
+    sleep "$seconds"
+    note core "$(awk -v ticks=$(($(ticks) - TICKS)) -v hz="$(getconf CLK_TCK)" -v seconds="$seconds" 'BEGIN { print 100 * ticks / hz / seconds }')"
+    name=memory-$1 note_memory VmRSS
+    outcome measured
+}
+
+# The start of a broker that has 10 GB, after an orderly end; then retention deletes half of them beside a producer of another topic.
 full() {
-    local folder=$WORK/$round-$system deleting TOPIC_CONFIG=(--config file.delete.delay.ms=1000)
+    local deleting TOPIC_CONFIG=(--config segment.bytes=$((16 << 20)) --config file.delete.delay.ms=100)
     wanted full || return 0
     fill full 100 10000000
     stop_peer
     start "$folder" start-full
-    (sleep 3 && drop_topic full) &
+    calm
+    (sleep 2 && timeout 60 "$TOOLS" kafka-configs --bootstrap-server "$PEER_ADDRESS" --alter --topic full --add-config retention.bytes=$((42 << 20)) >/dev/null) &
     deleting=$!
-    produce latency-deleting rust 1 1024 5000 linger.ms=0
-    wait "$deleting" || true
+    RUN_SECONDS=8 produce latency-deleting rust 1 1024 5000 linger.ms=0
+    wait "$deleting" || die "$system has not taken another retention"
 }

@@ -13,8 +13,7 @@ from statistics import median
 from chart import bars
 
 ROOT = Path(__file__).resolve().parents[2]
-MORE = "more"
-PUBLISHED = ROOT / "docs" / "performance" / (MORE if os.environ.get("MORE") else ".") / "results.json"
+PUBLISHED = ROOT / "docs" / "performance" / os.environ.get("PAGE", "") / "results.json"
 PEERS = ("kafka", "millrace")
 
 SYSTEMS = {"kafka": "Kafka", "kafka-synced": "Kafka, synced", "millrace": "Millrace", "file": "a plain file"}
@@ -40,19 +39,27 @@ CASES = {
     "latency-peak-25": "1 KiB, 100 partitions, at 25 % of the peak",
     "latency-peak-50": "at 50 %",
     "latency-peak-75": "at 75 %",
+    "latency-peak-25-consumed": "until consumed, at 25 %",
+    "latency-peak-50-consumed": "until consumed, at 50 %",
+    "latency-peak-75-consumed": "until consumed, at 75 %",
     "latency-alone": "1 KiB, 1 partition, 5,000 a second",
     "latency-beside": "the same beside a consumer that reads another topic from the disk",
-    "latency-deleting": "the same while 10 GB of another topic are deleted",
+    "latency-deleting": "the same as retention drops 5 GB of another topic",
     "consume-warm": "1 KiB, 1 partition, just written",
     "consume-cold": "1 KiB, 1 partition, from the disk",
+    "consume-100": "1 KiB, 100 partitions, just written",
     "consume-20": "20 consumers of the same partition",
     "start": "empty directory",
     "start-full": "10 GB on 100 partitions",
     "topic-made": "made, and all of them led",
     "topic-gone": "deleted",
     "idle-1000": "1,000 partitions",
+    "idle-10000": "10,000 partitions",
+    "away": "300 MB were written to 100 partitions meanwhile",
     "memory-fresh": "after the first record",
-    "memory-peak": "at its peak, over all cases",
+    "memory-peak": "at its peak, producing and consuming",
+    "memory-idle-1000": "with 1,000 idle partitions",
+    "memory-idle-10000": "with 10,000",
 }
 # What the name of a case begins with, what is measured of it, and the title.
 SECTIONS = (
@@ -64,13 +71,20 @@ SECTIONS = (
     ("consume", "mib", "Consuming, MiB/s"),
     ("consume", "cpu", "CPU of the broker while consuming, seconds per GB"),
     ("start", "ms", "From the start to the first acknowledged record, ms"),
-    ("topic", "ms", "A topic of 1,000 partitions, ms"),
+    ("topic", "ms", "1,000 topics at once, ms"),
+    ("away", "ms", "From the start of a broker that was away until it is in sync, ms"),
     ("idle", "core", "CPU of the broker when nothing happens, percent of a core"),
     ("memory", "rss", "Memory of the broker (RSS), MiB"),
 )
 MORE_IS_BETTER = "mib"
-# What `make bench-cluster` has printed into the folder.
-CLUSTERS = {"replicated": "Three brokers: producing", "failover": "Three brokers: failover"}
+# By folder: title, what writes the page, and how many brokers it is about.
+PAGES = {
+    "": ("Beside Apache Kafka", "make bench", "one broker each"),
+    "more": ("More beside Apache Kafka", "make bench-more", "one broker each"),
+    "cluster": ("Three brokers beside three of Apache Kafka", "make bench-cluster", "three brokers each (three replicas, `acks=all`; CPU is that of all three)"),
+}
+# What other benchmarks have printed into a page's folder.
+PRINTED = {"failover": "Failover", "groups": "Consumer groups"}
 # Less than this part of a ratio is nothing to tell of, however narrow its range was.
 NOTABLE = 0.1
 
@@ -109,7 +123,7 @@ def gathered(results, version, heap):
     commit = subprocess.run(["git", "-C", ROOT, "describe", "--always", "--dirty"], capture_output=True, text=True, check=False).stdout.strip()
     with open("/proc/meminfo", encoding="ascii") as meminfo:
         memory_gib = round(int(meminfo.readline().split()[1]) / (1 << 20))
-    return {"date": time.strftime("%Y-%m-%d"), "millrace": commit, "kafka": version, "kafka_heap": heap, "cores": os.cpu_count(), "memory_gib": memory_gib, "figures": figures}
+    return {"page": os.environ.get("PAGE", ""), "date": time.strftime("%Y-%m-%d"), "millrace": commit, "kafka": version, "kafka_heap": heap, "cores": os.cpu_count(), "memory_gib": memory_gib, "figures": figures}
 
 
 def of_section(figures, prefix, measure):
@@ -137,7 +151,7 @@ def page(data, has_charts):
     measures = [measures for of in figures.values() for measures in of.values()]
     rounds = len({r for of in measures for by_round in of.values() for r in by_round})
     loads = [load for of in measures for load in of.get("load", {}).values()]
-    yield f"Apache Kafka {data['kafka']} (heap {data['kafka_heap']}) and Millrace {data['millrace']}, one broker each,"
+    yield f"Apache Kafka {data['kafka']} (heap {data['kafka_heap']}) and Millrace {data['millrace']}, {PAGES[data['page']][2]},"
     yield f"on the machine of their clients: {data['cores']} cores, {data['memory_gib']} GiB."
     yield f"Rounds: {rounds}, on {data['date']}, load average {spread(loads)}. Medians with ranges; a ratio is of one round, then the median of those."
     for prefix, measure, title in SECTIONS:
@@ -155,13 +169,13 @@ def write(folder):
             groups = [(CASES[case], [(system, SYSTEMS[system], median(of[system].values())) for system in of]) for case, of in cases.items()]
             (folder / f"{prefix}-{measure}.svg").write_text(bars(title, groups, number), encoding="utf-8")
     with open(folder / "README.md", "w", encoding="utf-8") as out:
-        if folder.name == MORE:
-            print("# More beside Apache Kafka\n\n`make bench-more` writes this page. [How it is measured](../../benchmark.md), [the main cases](../README.md)\n", file=out)
-        else:
-            print("# Beside Apache Kafka\n\n`make bench` writes this page. [How it is measured](../benchmark.md), [more cases](more/README.md)\n", file=out)
+        title, command, _ = PAGES[data["page"]]
+        up = "../" if data["page"] else ""
+        others = ", ".join(f"[{other[0]}]({up}{Path(name, 'README.md')})" for name, other in PAGES.items() if name != data["page"])
+        print(f"# {title}\n\n`{command}` writes this page. [What to expect, and which settings matter]({up}tuning.md), [How it is measured]({up}../benchmark.md), {others}\n", file=out)
         print("By itself Kafka acknowledges records before they are on disk; **synced** (`flush.messages=1`) after that, as Millrace always does.\n", file=out)
         print(*page(data, has_charts=True), sep="\n", file=out)
-        for name, title in CLUSTERS.items():
+        for name, title in PRINTED.items():
             if (printed := folder / f"{name}.md").exists():
                 print(f"\n## {title}\n\n{printed.read_text(encoding='utf-8').rstrip()}", file=out)
 

@@ -8,7 +8,7 @@
 #
 # Environment (defaults in brackets):
 #   ROUNDS [5]           in each of which both brokers start anew, are warmed up, and run every case once
-#   RUN_SECONDS [4]      how long records are produced for a case
+#   RUN_SECONDS [3]      how long records are produced for a case
 #   CASES [all]          their names, with blanks between: see `cases` below, and consume
 #   MORE [none]          anything, for the cases of more.sh in place of these
 #   OUT [none]           a folder for the figures (results.json) and the page and charts made from them (report.py)
@@ -24,12 +24,12 @@ export KAFKA_HEAP=${KAFKA_HEAP:-1G}
 # How soon a broker takes a record is measured, so nobody else asks it before.
 await_peer() { :; }
 
-ROUNDS=${ROUNDS:-5} RUN_SECONDS=${RUN_SECONDS:-4} CASES=${CASES:-}
+ROUNDS=${ROUNDS:-5} RUN_SECONDS=${RUN_SECONDS:-3} CASES=${CASES:-}
 RESULTS=$WORK/results.tsv SAID=$WORK/said
 # Of every topic that is made.
 TOPIC_CONFIG=()
-# Of 1 KiB, to warm a broker up, and for a topic that is there to be read: about a second's.
-FILLING=300000 READ=1000000
+# Records of 1 KiB in a topic that is there to be read: about a second's.
+READ=1000000
 : >"$RESULTS"
 
 cases() {
@@ -54,10 +54,14 @@ make_topic() { # topic partitions
     local config=("${TOPIC_CONFIG[@]}")
     [[ $system != kafka-synced ]] || config+=(--config flush.messages=1)
     timeout 60 "$TOOLS" kafka-topics --bootstrap-server "$PEER_ADDRESS" --create --topic "$1" --partitions "$2" "${config[@]}" >/dev/null
-    # Kafka names leaders long before they serve: it makes 1,000 partitions in ten seconds.
-    local deadline=$((SECONDS + 60))
+    await_serving "$1" "$2"
+}
+
+# Kafka names leaders long before they serve: it makes 1,000 partitions in ten seconds.
+await_serving() { # topics partitions
+    local deadline=$((SECONDS + 180))
     until (($(serving "$1") == $2)); do
-        ((SECONDS < deadline)) || die "$system does not serve all of $1"
+        ((SECONDS < deadline)) || die "$system does not serve $2 partitions of $1"
         sleep 0.2
     done
 }
@@ -66,7 +70,11 @@ make_topic() { # topic partitions
 serving() { { timeout 20 "$TOOLS" kafka-get-offsets --bootstrap-server "$PEER_ADDRESS" --topic "$1" 2>/dev/null || true; } | grep -c "^$1:" || true; }
 
 # What was deleted is off the disk's mind.
-calm() { settle && python3 "$HERE/calm.py" "$WORK"; }
+calm() {
+    local deadline=$((SECONDS + 90))
+    while compgen -G "$WORK/*/data/families/trash/*" >/dev/null && ((SECONDS < deadline)); do sleep 0.2; done
+    settle && python3 "$HERE/calm.py" "$WORK"
+}
 
 drop_topic() { timeout 60 "$TOOLS" kafka-topics --bootstrap-server "$PEER_ADDRESS" --delete --topic "$1" >/dev/null; }
 
@@ -126,7 +134,9 @@ produce() { # case rust|java partitions bytes records-a-second|-1 [property...]
     elif (($5 > 0)); then
         records=$(($5 * RUN_SECONDS))
     fi
+    [[ ! -v FOLLOWED ]] || follow "$name"
     measured "$seconds" "${program[@]}" "${flags[@]}" "$records"
+    [[ ! -v FOLLOWED ]] || note_followed
     if read -r records mib mean p99 < <(sed -nE "$PRODUCED" "$SAID"); then
         note mib "$mib"
         note mean "$mean"
@@ -135,7 +145,25 @@ produce() { # case rust|java partitions bytes records-a-second|-1 [property...]
         [[ -z $WRITTEN ]] || note written "$(awk -v written="$WRITTEN" -v bytes=$((records * bytes)) 'BEGIN { print written / bytes }')"
     fi
     outcome "${mib:+$mib MiB/s, $mean ms in the mean, p99 $p99 ms}"
-    if [[ -v KEPT ]]; then KEPT+=("$name"); else drop_topic "$name"; fi
+    [[ -v KEPT ]] || drop_topic "$name"
+}
+
+# A consumer at the end of one of a topic's partitions tells how old records are when it has them.
+follow() { # topic
+    settle
+    timeout 60 "$TOOLS" kafka-console-consumer --bootstrap-server "$PEER_ADDRESS" --topic "$1" --partition 0 --timeout-ms 1500 \
+        --formatter-property print.timestamp=true --formatter-property print.value=false 2>/dev/null | python3 "$HERE/age.py" >"$WORK/age" &
+    following=$!
+    sleep 0.2
+}
+
+note_followed() {
+    local name=$name-consumed mean p99
+    wait "$following" || true
+    read -r mean p99 <"$WORK/age" || return 0
+    note mean "$mean"
+    note p99 "$p99"
+    outcome "$mean ms in the mean, p99 $p99 ms"
 }
 
 # One record after the other, each read by a consumer before the next is sent.
@@ -157,6 +185,10 @@ end_to_end() { # case
 fill() { # topic partitions records
     make_topic "$1" "$2"
     client 180 "$TOOLS" kafka-producer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic "$1" --record-size 1024 --throughput -1 --num-records "$3"
+}
+
+consumer() { # topic records [option...]
+    timeout 60 "$TOOLS" kafka-consumer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic "$1" --num-records "$2" --hide-header "${@:3}"
 }
 
 # Reads a topic that was just written, then once more after the kernel has forgotten it, which only root can ask for.
@@ -196,15 +228,24 @@ start() { # folder [case]
         { sub(/.*\) /, ""); printf "%.0f", (now - $20 / hz) * 1000 }' /proc/uptime "/proc/$PEER_PID/stat")"
 }
 
+# Both are measured as they are for most of their lives: Kafka's JVM has compiled what serves requests, which takes tens of thousands of them, and
+# Millrace's log has come round to files that it has written before.
+warm_up() {
+    fill warm-up-1 1 600000
+    fill warm-up-100 100 400000
+    consumer warm-up-1 500000 --fetch-size 32768 >/dev/null
+    drop_topic warm-up-1
+    drop_topic warm-up-100
+    calm
+}
+
 run_peer() { # kafka|millrace
     local folder=$WORK/$round-$1 system=$1 name=memory-peak
     calm
     start "$folder"
     sleep 2
     name=memory-fresh note_memory VmRSS
-    # A fresh JVM is another program than one that has compiled its loops.
-    fill warm-up 100 "$FILLING"
-    drop_topic warm-up
+    warm_up
     cases
     if [[ -z ${MORE:-} ]]; then
         consume
@@ -213,9 +254,15 @@ run_peer() { # kafka|millrace
             cases
             system=kafka
         fi
+        note_memory VmHWM
     fi
-    note_memory VmHWM
-    stop_peer
+    end_peer
+}
+
+# Nothing of it is kept, so it need not end in order: that takes Kafka long with many partitions.
+end_peer() {
+    { kill -9 "$PEER_PID" && wait "$PEER_PID"; } 2>/dev/null || true
+    PEER_PID=
     rm -rf "$folder"
 }
 
@@ -242,4 +289,4 @@ for round in $(seq "$ROUNDS"); do
     fi
     for peer in $(in_turns "$round" kafka millrace); do run_peer "$peer"; done
 done
-python3 "$HERE/report.py" "$RESULTS" "$KAFKA_VERSION" "$KAFKA_HEAP" ${OUT:+"$OUT"}
+PAGE=${MORE:+more} python3 "$HERE/report.py" "$RESULTS" "$KAFKA_VERSION" "$KAFKA_HEAP" ${OUT:+"$OUT"}

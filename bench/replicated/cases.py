@@ -1,0 +1,143 @@
+"""cases.py kafka|millrace FOLDER RESULTS ROUND SECONDS: one cluster of three, every case once; its figures go to RESULTS as bench/kafka/report.py reads them."""
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
+
+from confluent_kafka.admin import NewTopic
+
+from admin import Admin, answer
+from cluster import Cluster
+from network import Loopback, Namespaces
+from systems import SYSTEMS
+
+NODES = 3
+# Name, partitions, bytes of a record, records a second, properties of the producer, and whether Kafka runs it synced, too.
+CASES = [
+    ("latency-5000", 1, 1024, 5000, ["linger.ms=0"], True),
+    ("produce-1KiB-1", 1, 1024, -1, [], True),
+    ("produce-1KiB-100", 100, 1024, -1, [], True),
+    ("produce-100B-1", 1, 100, -1, [], False),
+    ("produce-small-100", 100, 100, -1, ["batch.size=1024"], False),
+]
+# Records of 1 KiB that are written while a broker is away.
+MISSED = 300_000
+# Three JVMs on few cores take long to compile what serves requests.
+WARM_UP_S = {"kafka": 25, "millrace": 3}
+GIVE_UP_S, IN_SYNC_S = 300, 120
+
+
+def cpu_s(cluster):
+    total = 0
+    for node in cluster.nodes.values():
+        with open(f"/proc/{node.process.pid}/stat", encoding="ascii") as file:
+            fields = file.read().rsplit(")", 1)[1].split()
+        total += int(fields[11]) + int(fields[12])
+    return total / os.sysconf("SC_CLK_TCK")
+
+
+def create(admin, topic, partitions, syncs):
+    config = {"min.insync.replicas": "2"} | ({"flush.messages": "1"} if syncs else {})
+    for future in admin.client.create_topics([NewTopic(topic, partitions, NODES, config=config)], request_timeout=60).values():
+        answer(future)
+    if amiss := admin.await_in_sync([topic], IN_SYNC_S):
+        raise OSError(f"{topic} is not in sync: {amiss}")
+
+
+class Round:
+    def __init__(self, cluster, results, number, seconds):
+        self.cluster, self.results, self.number, self.seconds = cluster, results, number, seconds
+        self.admin, self.system = Admin(cluster), cluster.system.name
+
+    def note(self, case, figures, syncs=False):
+        system = f"{self.system}-synced" if syncs else self.system
+        print(f"{time.strftime('%T')} round {self.number}, {system}, {case}: {figures}", flush=True)
+        with open(self.results, "a", encoding="utf-8") as out:
+            for measure, value in (figures | {"load": os.getloadavg()[0]}).items():
+                print(self.number, system, case, measure, value, sep="\t", file=out)
+
+    def tool(self, seconds, name, topic, *options):
+        """What it says; when its time is over it is interrupted, and still tells how far it came."""
+        command = ["timeout", "-s", "INT", "-k", 20, seconds, os.environ["TOOLS"], name, "--bootstrap-server", self.cluster.bootstrap, "--topic", topic, *options]
+        return subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
+
+    def produce(self, topic, seconds, size=1024, rate=-1, properties=(), records=20_000_000):
+        said = self.tool(seconds, "kafka-producer-perf-test", topic, "--num-records", records, "--record-size", size, "--throughput", rate,
+                         "--command-property", "acks=all", *properties)
+        # 12345 records sent, 678.9 records/sec (0.66 MB/sec), 1.20 ms avg latency, ..., 3 ms 99th, 4 ms 99.9th.
+        found = re.search(r"^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th", said, re.M)
+        if not found:
+            raise OSError(f"no record arrived in {topic}: {said[-500:]}")
+        return dict(zip(("records", "mib", "mean", "p99"), map(float, found.groups())))
+
+    def topic(self, name, partitions, syncs=False):
+        """Followers have begun to follow, and files are made."""
+        create(self.admin, name, partitions, syncs)
+        self.produce(name, GIVE_UP_S, records=partitions * 50)
+
+    def delete(self, topic):
+        answer(self.admin.client.delete_topics([topic], request_timeout=60)[topic])
+
+    def case(self, case, partitions, size, rate, properties, syncs):
+        topic = f"{case}-{syncs}"
+        self.topic(topic, partitions, syncs)
+        os.sync()
+        before = cpu_s(self.cluster)
+        figures = self.produce(topic, self.seconds, size, rate, properties)
+        gigabytes = figures.pop("records") * size / 1e9
+        self.note(case, figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)}, syncs)
+        self.delete(topic)
+
+    def catch_up_and_consume(self):
+        topic = "away"
+        self.topic(topic, 100)
+        self.cluster.stop(NODES)
+        if self.produce(topic, GIVE_UP_S, records=MISSED)["records"] != MISSED:
+            raise OSError("not all records arrived while a broker was away")
+        began = time.monotonic()
+        self.cluster.start(NODES)
+        if amiss := self.admin.await_in_sync([topic], IN_SYNC_S):
+            raise OSError(f"the broker that was away is not in sync: {amiss}")
+        self.note("away", {"ms": round((time.monotonic() - began) * 1000)})
+        said = self.tool(GIVE_UP_S, "kafka-consumer-perf-test", topic, "--num-records", MISSED, "--hide-header")
+        # Of its ten columns the fifth counts the records, and the ninth is MiB a second since it had its partitions.
+        rows = [row for line in said.splitlines() if len(row := line.split(", ")) == 10]
+        if not rows or int(rows[0][4]) < MISSED:
+            raise OSError(f"not all records were read: {said[-500:]}")
+        self.note("consume-100", {"mib": float(rows[0][8])})
+
+    def run(self):
+        self.topic("warm-up", NODES)
+        self.produce("warm-up", WARM_UP_S[self.system])
+        self.delete("warm-up")
+        for *case, is_synced_too in CASES:
+            self.case(*case, syncs=False)
+            if is_synced_too and self.system == "kafka":
+                self.case(*case, syncs=True)
+        self.catch_up_and_consume()
+
+
+def main():
+    system, folder, results, number, seconds = sys.argv[1:]
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    nodes = range(1, NODES + 1)
+    network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
+    cluster = Cluster(SYSTEMS[system](), network, NODES, os.path.join(folder, "nodes"), disks=False)
+    try:
+        cluster.start_all()
+        Round(cluster, results, number, seconds).run()
+    except OSError as trouble:
+        print(f"replicated: {trouble}", file=sys.stderr)
+        return 2
+    finally:
+        cluster.end()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
