@@ -8,19 +8,22 @@ PEAK=
 
 cases() {
     local codec part
-    # Latencies come before anything large is deleted. The first is no comparison of its own: it says what PEAK is.
-    KEPT=1 produce produce-peak rust 100 1024 -1
+    # The first is no comparison of its own: it says what PEAK is.
+    produce produce-peak rust 100 1024 -1
     [[ $PEAK == "$round "* ]] || PEAK="$round $(awk -F '\t' -v round="$round" '$1 == round && $3 == "produce-peak" && $4 == "mib" { print int($5 * 1024); exit }' "$RESULTS")"
     for part in 25 50 75; do
-        [[ -z ${PEAK#* } ]] || KEPT=1 FOLLOWED=1 produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
+        calm
+        [[ -z ${PEAK#* } ]] || FOLLOWED=1 produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
     done
     produce produce-acks1-1 rust 1 1024 -1 acks=1
     produce produce-acks1-100 rust 100 1024 -1 acks=1
     for codec in gzip snappy lz4 zstd; do produce "produce-$codec" rust 100 1024 -1 "compression.type=$codec"; done
     together producers-10 10
     RUN_SECONDS=8 together producers-100 100
-    sustained
     readers
+    # Those above end before Millrace's log has outgrown its budget. This is about half of what either broker sustains on two cores.
+    FOLLOWED=1 RUN_SECONDS=18 produce latency-long rust 100 1024 100000 linger.ms=0
+    sustained
     note_memory VmHWM
     full
     topics
@@ -56,7 +59,6 @@ together() { # case producers
 sustained() {
     local TOPIC_CONFIG=(--config retention.bytes=$((16 << 20)) --config segment.bytes=$((4 << 20)) --config file.delete.delay.ms=1000)
     RUN_SECONDS=30 produce produce-sustained rust 100 1024 -1
-    calm
 }
 
 # Twenty consumers of the same records, each by itself; then one that reads them again and again from the disk, beside a producer of another topic.

@@ -42,6 +42,8 @@ CASES = {
     "latency-peak-25-consumed": "until consumed, at 25 %",
     "latency-peak-50-consumed": "until consumed, at 50 %",
     "latency-peak-75-consumed": "until consumed, at 75 %",
+    "latency-long": "100,000 a second for 18 s: with records moving out of the log",
+    "latency-long-consumed": "the same, until consumed",
     "latency-alone": "1 KiB, 1 partition, 5,000 a second",
     "latency-beside": "the same beside a consumer that reads another topic from the disk",
     "latency-deleting": "the same as retention drops 5 GB of another topic",

@@ -145,7 +145,7 @@ produce() { # case rust|java partitions bytes records-a-second|-1 [property...]
         [[ -z $WRITTEN ]] || note written "$(awk -v written="$WRITTEN" -v bytes=$((records * bytes)) 'BEGIN { print written / bytes }')"
     fi
     outcome "${mib:+$mib MiB/s, $mean ms in the mean, p99 $p99 ms}"
-    [[ -v KEPT ]] || drop_topic "$name"
+    drop_topic "$name"
 }
 
 # A consumer at the end of one of a topic's partitions tells how old records are when it has them.
