@@ -120,16 +120,16 @@ build: deps ## Build the programs, optimised, into target/release (not where PRO
 	$(if $(PROGRAMS),,cargo build $(LOCKED) --release --bins)
 
 .PHONY: bench
-bench: build ## Measure a broker beside Apache Kafka (16 minutes) and write docs/performance; needs java and mvn
+bench: build ## Measure a broker beside Apache Kafka (20 minutes) and write docs/performance; needs java and mvn
 	OUT=docs/performance bench/kafka/run.sh
 
 .PHONY: bench-more
-bench-more: build ## The same of more cases (26 minutes): acks, codecs, many clients, latency at parts of the peak, half a minute at full speed, idle cost, full brokers
+bench-more: build ## The same of more cases (an hour): acks, codecs, many clients, latency at parts of the peak, half a minute at full speed, idle cost, full brokers
 	CASES=rebalance PROTOCOLS="range consumer" TIMES=5 bench/kafka/groups.sh 1 | tee docs/performance/more/groups.md
 	MORE=1 OUT=docs/performance/more bench/kafka/run.sh
 
 .PHONY: bench-quick
-bench-quick: build ## A few of its cases (2 minutes): what has become worse beside Apache Kafka than docs/performance says?
+bench-quick: build ## A few of its cases (3 minutes): what has become worse beside Apache Kafka than docs/performance says?
 	ROUNDS=2 CASES="produce-1KiB-1 produce-1KiB-100 produce-100B-1" bench/kafka/run.sh
 
 .PHONY: bench-engine
