@@ -14,6 +14,7 @@ use super::{Inner, lock};
 use crate::metadata::{BrokerId, Command, Held};
 use crate::raft::Status;
 use crate::raft::ports::PeerId;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How often it is written down how much each replica has.
@@ -73,12 +74,16 @@ impl Inner {
         }
     }
 
-    /// Where this broker's replica leads the metadata: writes down who has what, when it is time or somebody was lost.
-    pub(super) async fn note_held(&self, status: &Status, noted: &mut Instant, is_one_lost: bool) {
-        if status.progress.len() < 2 || (noted.elapsed() < NOTE_INTERVAL && !is_one_lost) {
+    /// Where this broker's replica leads the metadata: writes down who has what, when it is time or one that is away had more than is known.
+    pub(super) async fn note_held(
+        &self,
+        status: &Status,
+        noted: &mut Instant,
+        away: &BTreeMap<PeerId, Instant>,
+    ) {
+        if status.progress.len() < 2 {
             return;
         }
-        *noted = Instant::now();
         let held: Vec<Held> = {
             let mut runs = lock(&self.runs);
             runs.retain(|replica, _| status.progress.iter().any(|one| one.peer == *replica));
@@ -100,6 +105,19 @@ impl Inner {
         let Some(metadata) = self.metadata.get() else {
             return;
         };
+        // Not whether it is newly away: it may have come and gone again between two looks.
+        let is_news = |one: &Held| {
+            let image = metadata.image();
+            let known = image.held.get(&one.replica).map(|known| known.index);
+            let mut brokers = image.brokers.values();
+            away.contains_key(&one.replica)
+                && known < Some(one.index)
+                && brokers.any(|broker| broker.metadata_replica == one.replica)
+        };
+        if noted.elapsed() < NOTE_INTERVAL && !held.iter().any(is_news) {
+            return;
+        }
+        *noted = Instant::now();
         let by = self.me;
         if let Err(error) = metadata.submit_here(Command::NoteHeld { by, held }).await {
             tracing::debug!(%error, "what each replica of the metadata has is not written down");

@@ -348,7 +348,6 @@ impl Inner {
             _ => return away.clear(),
         };
         let now = Instant::now();
-        let mut is_one_lost = false;
         let is_there = |one: &Progress| one.peer == status.peer || self.is_connected(one.peer);
         for one in &status.progress {
             match is_there(one) {
@@ -356,12 +355,11 @@ impl Inner {
                     away.remove(&one.peer);
                 }
                 false => {
-                    is_one_lost |= !away.contains_key(&one.peer);
                     away.entry(one.peer).or_insert(now);
                 }
             }
         }
-        self.note_held(&status, noted, is_one_lost).await;
+        self.note_held(&status, noted, away).await;
         let is_lost = |peer: &PeerId| {
             let since = away.get(peer);
             since.is_some_and(|since| now.duration_since(*since) >= VOTER_PATIENCE)
