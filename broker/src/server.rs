@@ -300,7 +300,8 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
     options.shard.log_budget_bytes = config.log_budget_bytes;
-    options.shard.log.kept_bytes = config.log_limit_bytes;
+    // With the segment that takes it beyond its limit, and the next: a file that is removed keeps the disk from syncing.
+    options.shard.log.kept_bytes = config.log_limit_bytes + 2 * options.shard.log.segment_bytes;
     options.shard.log_limit_bytes = config.log_limit_bytes;
     options.shard.min_free_bytes = config.min_free_bytes;
     options.shard.cache_bytes = config.cache_bytes;

@@ -99,6 +99,7 @@ async fn the_names_types_and_labels_of_metrics_are_promised() {
         millrace_trash_size_bytes gauge [directory]
         millrace_log_written_bytes counter [directory]
         millrace_log_sync_duration_seconds histogram [directory]
+        millrace_log_stall_duration_seconds histogram [directory]
         millrace_sealed_bytes counter [directory]
         millrace_sealed_runs counter [directory]
         millrace_family_written_bytes counter [directory]

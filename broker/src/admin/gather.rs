@@ -277,6 +277,9 @@ fn directories(families: &mut Vec<Family>, broker: &Broker) {
         each(&table::LOG_SYNC_DURATION, |directory| {
             Some(Value::Times(Box::new(directory.stats.sync_times)))
         }),
+        each(&table::LOG_STALL_DURATION, |directory| {
+            Some(Value::Times(Box::new(directory.stats.stall_times)))
+        }),
         each(&table::SEALED_BYTES, |directory| {
             Some(Value::Whole(directory.stats.sealed_bytes))
         }),

@@ -16,7 +16,7 @@ use crate::partition::{Command, Role, SetLogStart};
 use crate::raft::ports::{Ack, GroupId};
 use crate::storage;
 use crate::storage::retention::Retention;
-use crate::storage::seal::{Checkpoint, SealReport};
+use crate::storage::seal::{Checkpoint, Reach, SealReport};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -103,10 +103,10 @@ impl Housekeeper {
         let (requests, receiver) = channel();
         host.imports.serve(requests.clone());
         let hurry = Arc::new(AtomicBool::new(false));
-        let pace = Pace::new(hurry.clone());
+        let hurried = hurry.clone();
         let thread = std::thread::Builder::new()
             .name(name.to_owned())
-            .spawn(move || run(&host, &options, &receiver, pace))?;
+            .spawn(move || run(&host, &options, &receiver, &hurried))?;
         Ok(Housekeeper {
             requests,
             hurry,
@@ -142,7 +142,12 @@ impl Drop for Housekeeper {
     }
 }
 
-fn run(host: &Hosted, options: &HousekeepingOptions, requests: &Receiver<Request>, mut pace: Pace) {
+fn run(
+    host: &Hosted,
+    options: &HousekeepingOptions,
+    requests: &Receiver<Request>,
+    hurry: &AtomicBool,
+) {
     let start = Instant::now();
     let mut failed_at: Option<Instant> = None;
     let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
@@ -152,31 +157,31 @@ fn run(host: &Hosted, options: &HousekeepingOptions, requests: &Receiver<Request
         match requests.recv_timeout(TICK) {
             Ok(Request::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             Ok(Request::SealAll(done)) => {
-                if seal_all(host, &mut pace).is_err() {
+                if seal_all(host, hurry).is_err() {
                     failed_at = Some(Instant::now());
                 }
-                pace.calm();
+                hurry.store(false, Ordering::Relaxed);
                 let _ = done.send(());
             }
             Ok(Request::Seal(group, done)) => {
-                if seal(host, vec![group], &mut pace).is_err() {
+                if seal(host, vec![group], Reach::All, hurry).is_err() {
                     failed_at = Some(Instant::now());
                 }
                 let _ = done.send(());
             }
             Ok(Request::Retention(done)) => {
-                retain(host, &mut pace);
+                retain(host, hurry);
                 let _ = done.send(());
             }
             Ok(Request::Compaction(done)) => {
-                compact(host, options, &mut pace);
+                compact(host, options, hurry);
                 let _ = done.send(());
             }
             Ok(Request::Import) | Err(RecvTimeoutError::Timeout) => {}
         }
         import_waiting(host);
         if failed_at.is_none_or(|at| at.elapsed() >= SEAL_AGAIN) {
-            failed_at = seal_while_over_budget(host, &mut pace)
+            failed_at = seal_while_over_budget(host, hurry)
                 .err()
                 .map(|_| Instant::now());
         }
@@ -191,10 +196,10 @@ fn run(host: &Hosted, options: &HousekeepingOptions, requests: &Receiver<Request
             if !host.partitions().is_empty() {
                 retention_wait = options.retention_check_interval;
             }
-            retain(host, &mut pace);
+            retain(host, hurry);
         }
         if due(&mut cleaner_at, options.cleaner_backoff) {
-            compact(host, options, &mut pace);
+            compact(host, options, hurry);
         }
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
@@ -224,15 +229,15 @@ pub(super) fn now_ms() -> i64 {
 struct Vain;
 
 /// The runs that wait to be made come in between the steps of all other work, as sealing does.
-fn seal_while_over_budget(host: &Hosted, pace: &mut Pace) -> Result<(), Vain> {
+fn seal_while_over_budget(host: &Hosted, hurry: &AtomicBool) -> Result<(), Vain> {
     loop {
         import_waiting(host);
-        if !host.shard.over_budget() && !pace.is_due(&host.shard) {
+        if !host.shard.over_budget() {
             return Ok(());
         }
         let before = host.shard.log_bytes();
         let ids = host.shard.oldest_groups();
-        let Sealed { groups, runs } = seal(host, ids, pace)?;
+        let Sealed { groups, runs } = seal(host, ids, Reach::OlderHalf, hurry)?;
         if groups == 0 {
             return Ok(());
         }
@@ -244,14 +249,14 @@ fn seal_while_over_budget(host: &Hosted, pace: &mut Pace) -> Result<(), Vain> {
 }
 
 /// Also where a run is smaller than a segment, and frees none.
-fn seal_all(host: &Hosted, pace: &mut Pace) -> Result<(), Vain> {
+fn seal_all(host: &Hosted, hurry: &AtomicBool) -> Result<(), Vain> {
     let options = host.shard.options();
     // Two runs in a row hold more than one may. What is written meanwhile would never come to an end.
     let rounds = 1 + 2 * host.shard.log_bytes() / options.run_bytes.max(1);
     for _ in 0..rounds {
         let ids = host.shard.group_ids();
         let before = host.shard.log_bytes();
-        let Sealed { groups, runs } = seal(host, ids, pace)?;
+        let Sealed { groups, runs } = seal(host, ids, Reach::All, hurry)?;
         if groups == 0 || (runs == 0 && host.shard.log_bytes() >= before) {
             break;
         }
@@ -279,15 +284,19 @@ fn release(host: &Hosted) -> Result<(), storage::Error> {
 }
 
 /// One run of each group.
-fn seal(host: &Hosted, ids: Vec<GroupId>, pace: &mut Pace) -> Result<Sealed, Vain> {
+fn seal(
+    host: &Hosted,
+    ids: Vec<GroupId>,
+    reach: Reach,
+    hurry: &AtomicBool,
+) -> Result<Sealed, Vain> {
     let checkpoints = host.checkpoints(ids);
-    let most = host.shard.options().run_bytes * checkpoints.len() as u64;
-    pace.begin(host.shard.log_bytes().min(most));
-    let sealed = host.shard.seal_paced(&checkpoints, &mut |bytes| {
-        pace.rest(&host.shard, bytes);
-        host.log_thread.allow(pace.limit(&host.shard));
+    let bytes = host.shard.most_sealed(checkpoints.len(), reach);
+    let mut pace = Pace::new(&host.shard, hurry, bytes);
+    let sealed = host.shard.seal_paced(&checkpoints, reach, &mut |bytes| {
+        pace.rest(bytes);
+        host.log_thread.allow(Some(pace.allowance()));
     });
-    pace.end();
     host.log_thread.allow(None);
     match sealed.and_then(|report| release(host).map(|()| report)) {
         Ok(SealReport {
@@ -310,7 +319,7 @@ fn seal(host: &Hosted, ids: Vec<GroupId>, pace: &mut Pace) -> Result<Sealed, Vai
     }
 }
 
-fn retain(host: &Hosted, pace: &mut Pace) {
+fn retain(host: &Hosted, hurry: &AtomicBool) {
     move_log_starts(host, now_ms());
     let log_start = |shared: &Shared| shared.view.positions().log_start;
     let partitions = host.partitions();
@@ -319,7 +328,7 @@ fn retain(host: &Hosted, pace: &mut Pace) {
         .filter(|p| host.shard.has_expired(p.group, log_start(p)));
     let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
     for ids in expired.chunks(EXPIRE_GROUPS) {
-        expire_all(host, ids.to_vec(), pace);
+        expire_all(host, ids.to_vec(), hurry);
     }
     if let Err(error) = host.shard.renew_held() {
         host.report_fault("cannot renew a packed family", &error);
@@ -327,7 +336,7 @@ fn retain(host: &Hosted, pace: &mut Pace) {
 }
 
 /// Step by step, until nothing is left or what is left stays busy: the next round finds it.
-fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, pace: &mut Pace) {
+fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, hurry: &AtomicBool) {
     let mut in_vain = 0;
     while !ids.is_empty() && in_vain < EXPIRE_TRIES {
         // Checkpoints anew for each step: sealing comes in between.
@@ -345,7 +354,7 @@ fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, pace: &mut Pace) {
             }
         }
         // What goes wrong is reported there, and met again after this round.
-        let _ = seal_while_over_budget(host, pace);
+        let _ = seal_while_over_budget(host, hurry);
         let expired = |checkpoint: &Checkpoint| {
             host.shard
                 .has_expired(checkpoint.group, checkpoint.log_start())
@@ -399,7 +408,7 @@ fn move_log_starts(host: &Hosted, now_ms: i64) {
     {}
 }
 
-fn compact(host: &Hosted, options: &HousekeepingOptions, pace: &mut Pace) {
+fn compact(host: &Hosted, options: &HousekeepingOptions, hurry: &AtomicBool) {
     let now_ms = now_ms();
     for shared in host.partitions() {
         let config = shared.config.read().expect(LOCK).clone();
@@ -419,13 +428,13 @@ fn compact(host: &Hosted, options: &HousekeepingOptions, pace: &mut Pace) {
         limits.is_overdue = due == compaction::Due::Overdue;
         if due != compaction::Due::No {
             // It failed, and that was reported, or the partition is gone: what is sealed can be compacted all the same.
-            let _ = seal(host, vec![shared.group], pace);
+            let _ = seal(host, vec![shared.group], Reach::All, hurry);
         }
         // The log fills meanwhile, and who stops this thread does not wait for the whole of a large partition.
         let mut goes_on = || {
             // What goes wrong is reported there, and met again after this round.
-            let _ = seal_while_over_budget(host, pace);
-            !pace.is_hurried()
+            let _ = seal_while_over_budget(host, hurry);
+            !hurry.load(Ordering::Relaxed)
         };
         if !goes_on() {
             return;

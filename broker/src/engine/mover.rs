@@ -238,7 +238,7 @@ impl Moves {
 
     fn go(&self, site: &Site, target: &Hosted, shared: &Arc<Shared>) -> Result<(), Ended> {
         let (source, group) = (&*site.hosted, shared.group);
-        let mut pace = Pace::new(self.hurry.clone());
+        let mut pace = Pace::new(&source.shard, &self.hurry, 0);
         let mut came_further = Instant::now();
         loop {
             self.check(source, target, shared)?;
@@ -248,9 +248,7 @@ impl Moves {
             }
             let copied = target
                 .shard
-                .copy_runs(&source.shard, group, &mut |bytes| {
-                    pace.rest(&source.shard, bytes)
-                })
+                .copy_runs(&source.shard, group, &mut |bytes| pace.rest(bytes))
                 .map_err(stopped)?;
             if let Copied::Some(bytes) = copied {
                 self.moved_bytes.fetch_add(bytes, Ordering::Relaxed);

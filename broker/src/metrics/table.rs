@@ -147,6 +147,8 @@ metrics! {
     LOG_SYNC_DURATION: Histogram "millrace_log_sync_duration_seconds" ["directory"]
         "Syncs of the shared log: each makes one group of appends durable."
         ; "kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
+    LOG_STALL_DURATION: Histogram "millrace_log_stall_duration_seconds" ["directory"]
+        "Writes to the shared log that waited for old records to move out of it: more comes in than the disk sustains.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
         "Bytes of records that moved from the shared log into column families.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]

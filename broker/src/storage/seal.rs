@@ -22,7 +22,7 @@ use raft::eraftpb::ConfState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The bytes of one packed file, about; what one call holds in memory.
+/// Runs of about so many bytes share a change of rows, and the small ones a file; what one call holds in memory.
 const PACK_BYTES: u64 = 32 << 20;
 
 /// Of a large run so much is read at a time: it is still in the processor's cache when it is written.
@@ -43,6 +43,14 @@ impl Checkpoint {
     pub fn log_start(&self) -> Offset {
         SnapshotHeader::decode(&self.machine).map_or(Offset(0), |header| header.log_start)
     }
+}
+
+/// How much of the log a round of sealing looks at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    All,
+    /// Where all groups are busy it makes room in half the time, and followers that are a little behind still find their entries.
+    OlderHalf,
 }
 
 /// What one call of [`Shard::seal`] did.
@@ -84,20 +92,43 @@ impl Shard {
         self.log_bytes() > self.options.log_budget_bytes
     }
 
+    /// What a round moves at most of so many groups.
+    pub fn most_sealed(&self, groups: usize, reach: Reach) -> u64 {
+        let reached = match reach {
+            Reach::All => self.log_bytes(),
+            Reach::OlderHalf => self.log_bytes() / 2,
+        };
+        reached.min(self.options.run_bytes * groups as u64)
+    }
+
+    /// The last segment whose entries are moved.
+    fn last_reached(&self, reach: Reach) -> u64 {
+        match reach {
+            Reach::All => u64::MAX,
+            Reach::OlderHalf => {
+                let log = self.log.lock().expect(LOCK);
+                let (oldest, active) = (log.oldest_segment(), log.active_segment());
+                oldest + (active - oldest).saturating_sub(1) / 2
+            }
+        }
+    }
+
     /// Moves what is committed, up to one run of each group, out of the log.
     ///
     /// A group whose records cannot be moved because they are damaged is named in the report, and holds up no other.
     pub fn seal(&self, checkpoints: &[Checkpoint]) -> Result<SealReport, Error> {
-        self.seal_paced(checkpoints, &mut |_| ())
+        self.seal_paced(checkpoints, Reach::All, &mut |_| ())
     }
 
-    /// The same; `pace` is told of each so many bytes before they are written, and may take its time.
+    /// The same as far as it reaches; `pace` is told of each so many bytes before they are written, and may take its time.
     pub fn seal_paced(
         &self,
         checkpoints: &[Checkpoint],
+        reach: Reach,
         pace: &mut dyn FnMut(u64),
     ) -> Result<SealReport, Error> {
         let _placing = self.placing.read().expect(LOCK);
+        let last_segment = self.last_reached(reach);
         let mut report = SealReport::default();
         let mut pack = Pack::default();
         let mut cuts = Vec::new();
@@ -110,6 +141,7 @@ impl Shard {
                 checkpoint.applied,
                 checkpoint.log_start(),
                 self.options.run_bytes,
+                last_segment,
             );
             let mut update = RowUpdate::of(group.clone(), checkpoint);
             let Some(mut found) = found else {
@@ -145,13 +177,10 @@ impl Shard {
             };
             report.bytes += bytes;
             update.added.push(run);
-            if run.packed.is_some() {
-                pack.updates.push(update);
-                if pack.bytes >= PACK_BYTES {
-                    self.write_pack(std::mem::take(&mut pack), &mut report, pace)?;
-                }
-            } else {
-                self.write_rows(vec![update], &mut report)?;
+            pack.updates.push(update);
+            pack.bytes += bytes;
+            if pack.bytes >= PACK_BYTES {
+                self.write_pack(std::mem::take(&mut pack), &mut report, pace)?;
             }
         }
         self.write_pack(pack, &mut report, pace)?;
@@ -275,7 +304,7 @@ fn paced(
         .inspect(move |(_, data)| pace(data.len() as u64))
 }
 
-/// Small runs on their way into a shared file.
+/// Runs that wait for their rows, and the records of the small ones on their way into a shared file.
 #[derive(Default)]
 struct Pack<'a> {
     rows: BTreeMap<Family, Vec<(Vec<u8>, Bytes)>>,
@@ -288,7 +317,6 @@ impl Pack<'_> {
         let rows = read_rows(group, &found.pieces.pieces)?;
         let bytes = rows.iter().map(|(_, data)| data.len() as u64).sum();
         let run = run_of(found, bytes, Some(packed));
-        self.bytes += bytes;
         let family = keys::family(group.log.id(), &run);
         self.rows.entry(family).or_default().extend(rows);
         Ok(run)

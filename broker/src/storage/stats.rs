@@ -9,6 +9,7 @@ pub(super) struct Counters {
     log_bytes: AtomicU64,
     log_syncs: AtomicU64,
     sync_times: Histogram,
+    stall_times: Histogram,
     sealed_bytes: AtomicU64,
     sealed_runs: AtomicU64,
     family_bytes: AtomicU64,
@@ -23,6 +24,8 @@ pub struct Stats {
     pub log_syncs: u64,
     /// How long those took that the log thread made.
     pub sync_times: Times,
+    /// How long writes waited for the sealer, of those that did.
+    pub stall_times: Times,
     /// Records moved into families, and in how many runs.
     pub sealed_bytes: u64,
     pub sealed_runs: u64,
@@ -37,12 +40,20 @@ impl Counters {
         self.log_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
+    }
+
     pub fn synced(&self) {
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
     }
 
     pub fn sync_took(&self, took: Duration) {
         self.sync_times.record(took);
+    }
+
+    pub fn stalled(&self, took: Duration) {
+        self.stall_times.record(took);
     }
 
     pub fn sealed(&self, runs: u64, bytes: u64) {
@@ -64,6 +75,7 @@ impl Counters {
             log_bytes: get(&self.log_bytes),
             log_syncs: get(&self.log_syncs),
             sync_times: self.sync_times.read(),
+            stall_times: self.stall_times.read(),
             sealed_bytes: get(&self.sealed_bytes),
             sealed_runs: get(&self.sealed_runs),
             family_bytes: get(&self.family_bytes),

@@ -7,7 +7,7 @@ use millrace_broker::partition::cleaner::LastOfProducer;
 use millrace_broker::partition::compaction::{self, Limits};
 use millrace_broker::raft::ports::GroupId;
 use millrace_broker::storage::Error;
-use millrace_broker::storage::seal::Checkpoint;
+use millrace_broker::storage::seal::{Checkpoint, Reach};
 use rand::Rng;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -72,7 +72,8 @@ impl World {
         }
         self.note(format!("broker {broker} seals {}", checkpoints.len()));
         let shard = self.running(broker).shard.clone();
-        let sealed = shard.seal(&checkpoints);
+        let reach = if all { Reach::All } else { Reach::OlderHalf };
+        let sealed = shard.seal_paced(&checkpoints, reach, &mut |_| ());
         let mut done = sealed.and_then(|report| match report.damaged.into_iter().next() {
             Some((_, error)) => Err(error),
             None => Ok(()),

@@ -134,18 +134,20 @@ impl GroupLog {
         bytes
     }
 
-    /// The oldest entries that may be sealed: committed, persisted, at or below `applied`, at most `max_bytes` unless the
+    /// The oldest entries that may be sealed: committed, persisted, at or below `applied` and `last_segment`, at most `max_bytes` unless the
     /// first one alone is larger. Records below `log_start` are passed over. `None` when there is nothing.
     pub(in crate::storage) fn sealable(
         &self,
         applied: u64,
         log_start: Offset,
         max_bytes: u64,
+        last_segment: u64,
     ) -> Option<Sealable> {
         let inner = self.lock();
         let (slots, limit) = (&inner.slots, applied.min(inner.hard_state.commit));
         let mut found = collect(slots, 0, max_bytes, |index, slot| {
-            index <= limit && slot.located().is_some()
+            let is_reached = |at: Located| at.position.segment <= last_segment;
+            index <= limit && slot.located().is_some_and(is_reached)
         });
         found.pieces.pieces.retain(|(base, _)| {
             *base >= log_start || {

@@ -328,9 +328,21 @@ impl Shard {
         self.counters.read()
     }
 
+    /// To the log, since the shard was opened.
+    pub fn written_bytes(&self) -> u64 {
+        self.counters.log_bytes()
+    }
+
     /// Asked in the middle of sealing, too, while the log may wait for the families: its lock is not taken.
     pub fn log_bytes(&self) -> u64 {
         self.reader.get().map_or(0, LogReader::bytes_in_use)
+    }
+
+    /// The same without what the newest segment can still take.
+    pub fn filled_log_bytes(&self) -> u64 {
+        let log = self.log.lock().expect(LOCK);
+        let with_newest = log.bytes_in_use() + u64::from(log.position().offset);
+        with_newest.saturating_sub(self.options.log.segment_bytes)
     }
 
     /// The data of one entry at most: it must fit a segment of the log, with its headers.

@@ -8,6 +8,7 @@ use crate::storage::ids::Offset;
 use crate::storage::keys;
 use crate::storage::read::Range;
 use crate::storage::retention::Retention;
+use crate::storage::seal::Reach;
 use crate::storage::shard::ShardOptions;
 use bytes::Bytes;
 use raft::Storage as _;
@@ -57,6 +58,33 @@ fn an_old_checkpoint_takes_nothing_back_of_what_is_committed() {
     let log = rig.shard.start(group(1)).expect("it is there").log;
     let state = log.initial_state().expect("a state");
     assert_eq!(state.hard_state.commit, durable);
+}
+
+#[test]
+fn sealing_the_older_half_gives_that_back_and_leaves_the_rest() {
+    let rig = Rig::with(ShardOptions {
+        run_bytes: 1 << 20,
+        ..options()
+    });
+    rig.create(&[1, 2]);
+    while rig.shard.log_bytes() < 9 * options().log.segment_bytes {
+        rig.append(1, 1, 1000).expect("append");
+        rig.append(2, 1, 0).expect("append");
+    }
+    let checkpoints = [rig.checkpoint(1), rig.checkpoint(2)];
+    let most = rig.shard.most_sealed(2, Reach::OlderHalf);
+    let sealed = rig
+        .shard
+        .seal_paced(&checkpoints, Reach::OlderHalf, &mut |_| ());
+    assert!(sealed.expect("seal").bytes <= most);
+    while rig.shard.release_next().expect("release") {}
+    assert_eq!(rig.shard.log_bytes(), 5 * options().log.segment_bytes);
+    let end = rig.log_end(1);
+    let rig = rig.crash(1).expect("it opens again");
+    for id in [1, 2] {
+        assert_eq!(rig.log_end(id), end);
+        rig.check_dense(id, Offset(0), 4000);
+    }
 }
 
 #[test]

@@ -5,7 +5,6 @@ use crate::raft::ports::LogStore as _;
 use crate::storage::writer::LogThread;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
 
 #[test]
 fn the_log_grows_no_faster_than_the_sealer_allows() {
@@ -22,11 +21,14 @@ fn the_log_grows_no_faster_than_the_sealer_allows() {
         submitter.submit(token, writes);
         assert_eq!(wait.recv(), Ok((token, true)));
     };
-    log.allow(Some(20_000));
-    let began = Instant::now();
-    // Each waits until there was time for the one before.
-    (1..5).for_each(&mut write);
-    assert!(began.elapsed() >= Duration::from_millis(120));
+    let stalls = || rig.shard.stats().stall_times.count();
+    log.allow(Some(2_500));
+    (1..4).for_each(&mut write);
+    assert_eq!(stalls(), 0);
+    // It waits as long as it may, and is written all the same.
+    write(4);
+    assert_eq!(stalls(), 1);
     log.allow(None);
     write(5);
+    assert_eq!(stalls(), 1);
 }

@@ -28,7 +28,7 @@ pub const GROUP_BYTES: usize = 1 << 20;
 /// How long one batch waits at most for the sealer when the log is over its limit. Votes and heartbeats' answers wait in the
 /// same queue, so it is well below an election time-out.
 const MAX_STALL: Duration = Duration::from_millis(200);
-const STALL_NAP: Duration = Duration::from_millis(10);
+const STALL_NAP: Duration = Duration::from_millis(1);
 
 /// How often a write that found the disk full is tried again.
 const FULL_RETRY: Duration = Duration::from_millis(100);
@@ -74,7 +74,7 @@ struct Shared {
     /// For the thread that syncs.
     written: Condvar,
     under_way: Mutex<UnderWay>,
-    /// How many bytes a second may be written; `u64::MAX` when it does not matter.
+    /// How far [`Shard::written_bytes`] may get; `u64::MAX` when it does not matter.
     allowance: AtomicU64,
     /// The first one: after it nothing is written any more.
     failure: OnceLock<Error>,
@@ -193,10 +193,10 @@ impl LogThread {
         wait.recv_timeout(patience).is_ok()
     }
 
-    /// How many bytes a second may be written from now on.
-    pub fn allow(&self, bytes_per_second: Option<u64>) {
-        let rate = bytes_per_second.unwrap_or(u64::MAX);
-        self.shared.allowance.store(rate, Ordering::Relaxed);
+    /// Beyond so many [`Shard::written_bytes`] records wait for the sealer.
+    pub fn allow(&self, written_bytes: Option<u64>) {
+        let allowance = written_bytes.unwrap_or(u64::MAX);
+        self.shared.allowance.store(allowance, Ordering::Relaxed);
     }
 }
 
@@ -242,12 +242,11 @@ const LOCK: &str = "no holder of this lock panics";
 /// The log thread.
 fn write_queued(shared: &Shared) {
     let mut company = Company::default();
-    let mut due = Instant::now();
     while let Some(group) = next_group(shared, &mut company) {
         let began = Instant::now();
         shared.begin();
         if shared.failure.get().is_none() {
-            due = stall(shared, due, group.bytes);
+            stall(shared, group.bytes);
             if let Err(error) = write(shared, &group.writes) {
                 shared.fail(&error);
             }
@@ -404,30 +403,18 @@ fn write(shared: &Shared, writes: &[(GroupId, Write)]) -> Result<(), Error> {
     }
 }
 
-/// Waits until a group may be written: not before it is `due`, and not while the log is over its limit. Returns when the next one is due.
-fn stall(shared: &Shared, due: Instant, bytes: usize) -> Instant {
-    let limit = shared.shard.options().log_limit_bytes;
-    let began = Instant::now();
-    loop {
-        let now = Instant::now();
-        let allowance = shared.allowance.load(Ordering::Relaxed);
-        // Votes and terms are no load.
-        let early = match (allowance, bytes) {
-            (u64::MAX, _) | (_, 0) => Duration::ZERO,
-            _ => due.saturating_duration_since(now),
-        };
-        let waits = !early.is_zero() || shared.shard.log_bytes() > limit;
-        let queue = waits.then(|| shared.queue.lock().expect(LOCK));
-        let Some(queue) = queue.filter(|queue| !queue.stopping && now - began < MAX_STALL) else {
-            // A nap that lasted a little longer is made up for.
-            let is_on_time = now.saturating_duration_since(due) < STALL_NAP;
-            let takes = Duration::from_secs_f64(bytes as f64 / allowance.max(1) as f64);
-            return if is_on_time { due } else { now } + takes.min(MAX_STALL);
-        };
-        let nap = if early.is_zero() { STALL_NAP } else { early };
-        let _ = shared
-            .changed
-            .wait_timeout(queue, nap.min(STALL_NAP))
-            .expect(LOCK);
+/// Waits while the log is over its limit, or has written more than the sealer allows.
+fn stall(shared: &Shared, bytes: usize) {
+    let shard = &shared.shard;
+    // Votes and terms are no load.
+    let is_ahead = || bytes > 0 && shard.written_bytes() > shared.allowance.load(Ordering::Relaxed);
+    let must_wait = || is_ahead() || shard.log_bytes() > shard.options().log_limit_bytes;
+    if !must_wait() {
+        return;
     }
+    let began = Instant::now();
+    while must_wait() && began.elapsed() < MAX_STALL && !shared.queue.lock().expect(LOCK).stopping {
+        std::thread::sleep(STALL_NAP);
+    }
+    shard.counters.stalled(began.elapsed());
 }

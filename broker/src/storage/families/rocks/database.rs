@@ -109,11 +109,7 @@ impl Database {
     }
 
     pub fn check_room(&self) -> Result<(), Error> {
-        let stat = rustix::fs::statvfs(&self.path).map_err(|errno| Error::Io {
-            path: self.path.display().to_string(),
-            reason: errno.to_string(),
-        })?;
-        let free_bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
+        let free_bytes = free_bytes(&self.path).map_err(|error| self.refused(error.to_string()))?;
         match free_bytes < RESERVE_BYTES {
             true => Err(Error::Full {
                 path: self.path.display().to_string(),
@@ -321,6 +317,12 @@ impl Drop for Scratch {
         // After an ingest it is gone already; what cannot be removed is removed at the next open.
         let _ = fs::remove_file(&self.0);
     }
+}
+
+/// Of the disk that `path` is on.
+pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Whether a database was made in `path`.

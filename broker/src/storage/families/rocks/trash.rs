@@ -161,7 +161,6 @@ impl Shared {
     }
 
     fn is_tight(&self) -> bool {
-        let disk = rustix::fs::statvfs(&self.database);
-        !disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= self.tight_bytes)
+        !super::database::free_bytes(&self.database).is_ok_and(|free| free >= self.tight_bytes)
     }
 }
