@@ -11,7 +11,7 @@ use millrace_wire::Batch;
 use millrace_wire::batch::{self, BatchMut, split};
 
 impl Append {
-    /// `batches` as a client sent them, if they are fit to be appended as far as they themselves can tell. Hand over the only reference.
+    /// `batches` as a client sent them, if they are fit to be appended as far as they themselves can tell. They are copied unless this is the only reference.
     pub fn new(
         batches: Bytes,
         now_ms: i64,
@@ -43,7 +43,8 @@ impl Append {
             return Err(invalid(0, "there is no batch".to_owned()));
         }
         Ok(Append {
-            batches,
+            // Copied here, where they were just read, and not by the worker that all partitions wait for.
+            batches: BytesMut::from(batches).freeze(),
             tracked,
             records: next.0,
             max_timestamp_ms,
@@ -137,9 +138,7 @@ pub(super) fn assign(
     leader_epoch: i32,
     log_append_time_ms: Option<i64>,
 ) -> Result<Bytes, batch::Error> {
-    let mut bytes = batches
-        .try_into_mut()
-        .unwrap_or_else(|shared| BytesMut::from(&shared[..]));
+    let mut bytes = BytesMut::from(batches);
     let mut rest = &mut bytes[..];
     let mut next = base_offset.0;
     while !rest.is_empty() {
