@@ -1,6 +1,6 @@
 //! Fetch: what comes back, sessions, long polls, epochs; and that a restart keeps all of it.
 
-use crate::rig::{Broker, batch, error, fetch_request, name, values};
+use crate::rig::{Broker, Client, batch, error, fetch_request, name, values};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use millrace_wire::messages::fetch_request::ForgottenTopic;
@@ -281,4 +281,71 @@ async fn who_reads_a_lot_gets_what_was_asked_for() {
     client.ask(2, &request).await;
     let gone = client.fetch("t", 0, 6).await;
     assert_eq!(error(gone.error_code), ErrorCode::OffsetOutOfRange);
+}
+
+const BACKLOG_PARTITIONS: i32 = 12;
+const BACKLOG_BATCHES: usize = 7;
+
+fn of_backlog(partition: i32, offset: usize) -> String {
+    format!("{partition:02}{offset:02}").repeat(75_000)
+}
+
+/// Of 25 MB, and a request for all of it.
+async fn backlog(client: &mut Client) -> FetchRequest {
+    client.topic("t", BACKLOG_PARTITIONS, &[]).await;
+    let mut request = fetch_request("t", 0, 0);
+    let first = request.topics[0].partitions.remove(0);
+    for partition in 0..BACKLOG_PARTITIONS {
+        for offset in 0..BACKLOG_BATCHES {
+            let records = batch(&[&of_backlog(partition, offset)]);
+            client.produce("t", partition, records).await;
+        }
+        let wanted = first.clone().with_partition(partition);
+        request.topics[0].partitions.push(wanted);
+    }
+    request
+}
+
+fn bytes_of(told: &[(i32, Vec<String>)]) -> usize {
+    let values = told.iter().flat_map(|(_, values)| values);
+    values.map(String::len).sum()
+}
+
+/// Those that got nothing are read ahead, whether the client asks for them first or not.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_of_many_partitions_comes_whole_in_modest_answers() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    let from_the_start = backlog(&mut client).await;
+    for takes_turns in [true, false] {
+        let mut request = from_the_start.clone();
+        let mut left = BACKLOG_PARTITIONS as usize * BACKLOG_BATCHES;
+        while left > 0 {
+            let answer = told(&client.ask(11, &request).await);
+            assert!((1..=8 << 20).contains(&bytes_of(&answer)));
+            let wanted = &mut request.topics[0].partitions;
+            for (wanted, (partition, values)) in wanted.iter_mut().zip(answer) {
+                for value in values {
+                    assert!(value == of_backlog(partition, wanted.fetch_offset as usize));
+                    wanted.fetch_offset += 1;
+                    left -= 1;
+                }
+            }
+            if takes_turns {
+                wanted.sort_by_key(|wanted| wanted.fetch_offset);
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_asks_for_much_at_least_or_of_one_partition_gets_it() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    let mut of_one = backlog(&mut client).await;
+    let at_least = of_one.clone().with_min_bytes(10_000_000);
+    of_one.topics[0].partitions[0].partition_max_bytes = 11_000_000;
+    for request in [at_least, of_one] {
+        assert!(bytes_of(&told(&client.ask(11, &request).await)) >= 10_000_000);
+    }
 }

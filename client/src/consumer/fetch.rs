@@ -6,7 +6,7 @@ use crate::client::topic_name;
 use crate::wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use crate::wire::messages::{BrokerId, FetchRequest};
 use crate::{Client, Error, TopicPartition};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// The last version with names of topics; later ones have ids.
@@ -70,7 +70,6 @@ impl Fetch {
 
     fn request(&self, version: i16) -> FetchRequest {
         let config = &self.config;
-        let mut topics: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         let mut request = FetchRequest::default();
         request.replica_id = BrokerId(-1);
         request.max_wait_ms = i32::try_from(config.fetch_max_wait.as_millis()).unwrap_or(i32::MAX);
@@ -80,18 +79,22 @@ impl Fetch {
         if version >= 7 {
             request.session_epoch = SESSIONLESS_EPOCH;
         }
-        for wanted in &self.wanted {
+        let partition = |wanted: &Wanted| {
             let mut partition = FetchPartition::default();
             partition.partition = wanted.partition.partition;
             partition.fetch_offset = wanted.offset;
             partition.partition_max_bytes = config.partition_max_bytes;
-            let at = *topics.entry(&wanted.partition.topic).or_insert_with(|| {
-                let mut topic = FetchTopic::default();
-                topic.topic = topic_name(&wanted.partition.topic);
-                request.topics.push(topic);
-                request.topics.len() - 1
-            });
-            request.topics[at].partitions.push(partition);
+            partition
+        };
+        // A topic may come more than once: the order of the partitions counts.
+        for of_topic in self
+            .wanted
+            .chunk_by(|a, b| a.partition.topic == b.partition.topic)
+        {
+            let mut topic = FetchTopic::default();
+            topic.topic = topic_name(&of_topic[0].partition.topic);
+            topic.partitions = of_topic.iter().map(partition).collect();
+            request.topics.push(topic);
         }
         request
     }

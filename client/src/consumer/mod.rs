@@ -62,6 +62,8 @@ struct Position {
     is_fetching: bool,
     /// Not asked for before this.
     pause_until: Option<Instant>,
+    /// When it last had records.
+    served_at: Option<Instant>,
 }
 
 /// What a fetch task sends back.
@@ -362,9 +364,8 @@ impl Consumer {
             if !self.busy.insert(broker) {
                 continue;
             }
-            // A broker fills its answer in the order asked: what comes first must not always be the same.
-            let rotation = rand::random_range(0..wanted.len());
-            wanted.rotate_left(rotation);
+            // A broker fills its answer in the order asked: those that have waited longest come first (KIP-74).
+            wanted.sort_by_cached_key(|want| self.positions[&want.partition].served_at);
             let asked: Vec<TopicPartition> =
                 wanted.iter().map(|want| want.partition.clone()).collect();
             for partition in &asked {
@@ -423,6 +424,9 @@ impl Consumer {
                 // An answer to a position that was left since is not ours.
                 Ok(read) if position.next_offset == Some(fetched.offset) => {
                     position.next_offset = Some(read.next_offset);
+                    if read.next_offset > fetched.offset {
+                        position.served_at = Some(Instant::now());
+                    }
                     for record in read.records {
                         self.buffered_bytes += record.size_bytes();
                         self.buffer.push_back(record);
@@ -471,6 +475,7 @@ impl Position {
             next_offset: None,
             is_fetching: false,
             pause_until: None,
+            served_at: None,
         }
     }
 }

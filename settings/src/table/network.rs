@@ -59,7 +59,7 @@ settings! {
     "background.threads", Int, "10", AtLeast(1), High, ClusterWide, Accepted(THREADS),
         "Threads for housekeeping.";
     "fetch.max.bytes", Int, "57671680", AtLeast(1024), Medium, ReadOnly, Served,
-        "The most one Fetch answer carries, whatever the client asks for.";
+        "The most one Fetch answer carries, whatever the client asks for. More than 8 MiB only go to a client that asks for more of one partition, or at least.";
     "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), Medium, ReadOnly, Served,
         "Fetch sessions remembered at once.";
     "max.request.partition.size.limit", Int, "2000", AtLeast(1), Medium, ReadOnly, Served,

@@ -1,5 +1,5 @@
 //! Reading ahead: a client that got as much as it takes at once, and has more before it, asks for that next. It is read while the client
-//! looks at what it has.
+//! looks at what it has. Where an answer had no room for all partitions, those that got nothing come first in the next (KIP-74), and are read instead.
 //!
 //! What lies below a mark does not change, so it may be sent later than it was read. Whether the client may have it is looked at when it asks.
 
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// For one client; partitions beyond are read when they are asked for.
-const MAX_READS: usize = 4;
+const MAX_READS: usize = 8;
 
 /// What a client does not ask for by then is let go.
 const KEPT: Duration = Duration::from_secs(1);
@@ -55,7 +55,8 @@ impl Ahead {
     /// Reads on a thread that may wait for the disk, if there is memory to spare.
     pub fn begin(&self, handle: &Handle, wanted: Wanted, memory: &Budget) {
         let mut reads = self.lock();
-        if reads.reads.len() >= MAX_READS {
+        let is_of_it = |read: &Read| read.wanted.group == wanted.group;
+        if reads.reads.len() >= MAX_READS || reads.reads.iter().any(is_of_it) {
             return;
         }
         let Some(share) = memory.take_spare(wanted.max_bytes as usize) else {
@@ -65,7 +66,9 @@ impl Ahead {
         let task = tokio::task::spawn_blocking(move || {
             // What fails here fails again when it is asked for, and is said then.
             let records = handle.read(wanted.from, wanted.mark, wanted.max_bytes);
-            records.ok().map(|records| (records, share))
+            // One batch may be larger than what is counted for it.
+            let fits = |records: &Bytes| records.len() as u64 <= wanted.max_bytes;
+            records.ok().filter(fits).map(|records| (records, share))
         });
         reads.reads.push(Read {
             wanted,

@@ -49,6 +49,9 @@ const READ_COMMITTED: i8 = 1;
 /// Records of an answer that has fewer are copied into its frame.
 const COPIED_BYTES: usize = 32 << 10;
 
+/// An answer is in memory whole, and is not on its way while it is read: a client that would take more than this gets it sooner in several.
+const AMPLE_BYTES: u64 = 8 << 20;
+
 /// The longest wait, whatever a client asks for: it is told that there is nothing, and asks again. One that is gone holds its place for so long.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
@@ -66,10 +69,12 @@ pub async fn handle(call: &Call, request: FetchRequest) -> Reply<FetchResponse> 
         Err(error) => return Reply::Answer(failed(error)),
     };
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0);
+    let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0);
     let most_bytes = call.most_bytes(Kind::Fetch).unwrap_or(u64::MAX);
     let limits = Limits {
         max_bytes: max_bytes
             .min(u64::try_from(call.broker.config().fetch_max_bytes).unwrap_or(0))
+            .min(ample_bytes(begun.wanted(), min_bytes))
             .min(most_bytes),
         mark: match request.isolation_level {
             _ if planted::is(Planted::ReadAboveCommit) => Mark::LogEnd,
@@ -82,7 +87,6 @@ pub async fn handle(call: &Call, request: FetchRequest) -> Reply<FetchResponse> 
     let reader = Reader::of(call, &request).filter(|_| limits.may_follow);
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     let deadline = Instant::now() + wait;
-    let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0);
     let wish = Wish {
         wanted: begun.wanted(),
         reader,
@@ -97,6 +101,13 @@ pub async fn handle(call: &Call, request: FetchRequest) -> Reply<FetchResponse> 
         return Reply::Answer(response);
     }
     Reply::Answer(answer(call, begun, parts))
+}
+
+/// Who asks for more at least, or of one partition, gets that.
+fn ample_bytes(wanted: &[Wanted], min_bytes: u64) -> u64 {
+    let of_one = wanted.iter().map(|one| one.partition.partition_max_bytes);
+    let of_one = u64::try_from(of_one.max().unwrap_or(0)).unwrap_or(0);
+    AMPLE_BYTES.max(min_bytes + of_one)
 }
 
 /// Takes the answer of the client's quotas, unless it must not have it.

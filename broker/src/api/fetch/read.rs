@@ -170,10 +170,14 @@ impl Partition {
         matches!(self.state, State::Readable(_))
     }
 
+    fn has_records(&self, limits: &Limits) -> bool {
+        matches!(&self.state, State::Readable(held) if held.positions.at(limits.mark) > self.offset)
+    }
+
     /// About how many bytes could be read: exactly as many as there are would take the read itself.
     pub fn readable_bytes(&self, limits: &Limits) -> u64 {
         match &self.state {
-            State::Readable(held) if held.positions.at(limits.mark) > self.offset => {
+            State::Readable(held) if self.has_records(limits) => {
                 let upto = held.positions.at(limits.mark);
                 let most = self.max_bytes.max(1);
                 let bytes = held.handle.bytes_between(self.offset, upto, most);
@@ -231,7 +235,6 @@ fn diverging(
 /// if it is larger (KIP-74).
 pub async fn all(call: &Call, partitions: Vec<Partition>, limits: &Limits) -> Vec<Part> {
     let mut left = limits.max_bytes;
-    let mut is_first = true;
     let readable: u64 = partitions
         .iter()
         .map(|partition| partition.readable_bytes(limits))
@@ -251,24 +254,60 @@ pub async fn all(call: &Call, partitions: Vec<Partition>, limits: &Limits) -> Ve
         }
         call.hold(reads.take(readable.min(left) as usize).await);
     }
+    let mut turn = Turn {
+        left,
+        is_first: true,
+        is_crowded: readable > left && partitions.len() > 1,
+    };
     let mut parts = Vec::with_capacity(partitions.len());
     let mut partitions = partitions.into_iter();
     while partitions.len() > 0 {
-        let count = match is_first {
-            true => 1,
-            false => together(partitions.as_slice().iter().map(|one| one.max_bytes), left),
-        };
+        let count = turn.together(partitions.as_slice(), limits);
         let reads = partitions.by_ref().take(count);
-        for part in
-            join_all(reads.map(|partition| one(call, partition, limits, left, is_first))).await
-        {
-            let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
-            is_first &= bytes == 0;
-            left = left.saturating_sub(bytes);
-            parts.push(part);
+        let mut reads = reads.map(move |partition| one(call, partition, limits, turn));
+        if count > 1 {
+            parts.extend(join_all(reads).await.into_iter().map(|got| turn.count(got)));
+        } else if let Some(read) = reads.next() {
+            parts.push(turn.count(read.await));
         }
     }
     parts
+}
+
+/// How far an answer has come when it is a partition's turn.
+#[derive(Clone, Copy)]
+struct Turn {
+    left: u64,
+    /// None before it had records.
+    is_first: bool,
+    /// There is no room for all of them.
+    is_crowded: bool,
+}
+
+/// What a partition gives an answer.
+struct Got {
+    part: Part,
+    /// The answer is nearly full, and its next batch has no room. Those of the others are not read to see whether one of them has.
+    fills: bool,
+}
+
+impl Turn {
+    fn together(&self, next: &[Partition], limits: &Limits) -> usize {
+        match self.is_first || !next.first().is_some_and(|one| one.has_records(limits)) {
+            true => 1,
+            false => together(next.iter().map(|one| one.max_bytes), self.left),
+        }
+    }
+
+    fn count(&mut self, Got { part, fills }: Got) -> Part {
+        let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
+        self.is_first &= bytes == 0;
+        self.left = match fills {
+            true => 0,
+            false => self.left.saturating_sub(bytes),
+        };
+        part
+    }
 }
 
 /// How many of the next partitions are read side by side: one, or those for which enough is `left` whatever the others get.
@@ -280,13 +319,7 @@ fn together(max_bytes: impl Iterator<Item = u64>, left: u64) -> usize {
     fitting.count().max(1)
 }
 
-async fn one(
-    call: &Call,
-    partition: Partition,
-    limits: &Limits,
-    left: u64,
-    is_first: bool,
-) -> Part {
+async fn one(call: &Call, partition: Partition, limits: &Limits, turn: Turn) -> Got {
     let Partition {
         key,
         offset,
@@ -298,6 +331,7 @@ async fn one(
     data.records = Some(Bytes::new());
     // Told to those who read committed records only.
     data.aborted_transactions = None;
+    let mut fills = false;
     match state {
         State::Refused(error) => refuse(&mut data, error),
         State::Diverges { held, epoch, end } => {
@@ -321,18 +355,24 @@ async fn one(
                 data.aborted_transactions = Some(Vec::new());
             }
             let upto = held.positions.at(limits.mark);
-            let max_bytes = max_bytes.min(left);
-            if upto > offset && (max_bytes > 0 || is_first) {
-                let wanted = ahead::Wanted {
-                    group: held.handle.group(),
-                    from: offset,
-                    mark: limits.mark,
-                    max_bytes,
-                };
-                match read(call, &held, wanted, is_first).await {
+            let mut wanted = ahead::Wanted {
+                group: held.handle.group(),
+                from: offset,
+                mark: limits.mark,
+                max_bytes,
+            };
+            if upto > offset && max_bytes.min(turn.left) == 0 && !turn.is_first {
+                read_ahead(call, &held, wanted);
+            } else if upto > offset {
+                wanted.max_bytes = max_bytes.min(turn.left);
+                match read(call, &held, wanted, turn.is_first).await {
                     Ok(records) => {
                         held.topic.counters.fetched(records.len());
-                        read_ahead(call, &held, wanted, &records);
+                        fills = turn.left < max_bytes.min(limits.max_bytes / 8)
+                            && end_of(&records, offset) < upto;
+                        if !turn.is_crowded {
+                            read_on(call, &held, wanted, &records);
+                        }
                         if limits.mark == Mark::LastStable {
                             data.aborted_transactions = Some(aborted(&held, offset, &records));
                         }
@@ -348,7 +388,8 @@ async fn one(
             }
         }
     }
-    Part { key, data }
+    let part = Part { key, data };
+    Got { part, fills }
 }
 
 /// On a thread that may wait for the disk, unless what is wanted is in memory. Empty when the first batch is larger than `max_bytes` and need not come.
@@ -384,21 +425,26 @@ async fn read(
     Ok(fitting(records))
 }
 
-/// When the client got about as much as it takes at once, and there is as much behind it.
-fn read_ahead(call: &Call, held: &Held, got: ahead::Wanted, records: &Bytes) {
-    let much = got.max_bytes / 2;
-    let bytes = records.len() as u64;
+/// When the client got about as much as it takes at once.
+fn read_on(call: &Call, held: &Held, got: ahead::Wanted, records: &Bytes) {
     // One batch may be larger than what the client takes, and than what is counted for it.
-    if bytes < much.max(AHEAD_BYTES) || bytes > got.max_bytes {
-        return;
+    if (much_of(&got)..=got.max_bytes).contains(&(records.len() as u64)) {
+        let from = end_of(records, got.from);
+        read_ahead(call, held, ahead::Wanted { from, ..got });
     }
-    let from = end_of(records, got.from);
-    let upto = held.positions.at(got.mark);
-    if held.handle.bytes_between(from, upto, much) >= much {
-        let wanted = ahead::Wanted { from, ..got };
+}
+
+/// When there is about as much as the client takes at once.
+fn read_ahead(call: &Call, held: &Held, wanted: ahead::Wanted) {
+    let (much, upto) = (much_of(&wanted), held.positions.at(wanted.mark));
+    if much <= wanted.max_bytes && held.handle.bytes_between(wanted.from, upto, much) >= much {
         let memory = &call.broker.reads;
         call.caller.ahead.begin(&held.handle, wanted, memory);
     }
+}
+
+fn much_of(wanted: &ahead::Wanted) -> u64 {
+    (wanted.max_bytes / 2).max(AHEAD_BYTES)
 }
 
 /// Where the client goes on.
