@@ -2,6 +2,9 @@
 
 use crate::rig::{Broker, Client, TIMESTAMP_MS, batch, batch_with, error, name, produce_request};
 use bytes::{Bytes, BytesMut};
+use millrace_client::ClientConfig;
+use millrace_client::address::Address;
+use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_wire::batch::{BatchMut, HEADER_BYTES, TimestampType};
 use millrace_wire::messages::ProduceRequest;
 use millrace_wire::{BatchBuilder, BatchHeader, BatchSettings, Compression, ErrorCode};
@@ -470,4 +473,39 @@ async fn a_topic_that_asks_for_a_codec_keeps_records_in_it() {
         assert_eq!(header.attributes.compression(), Ok(Compression::Gzip));
         assert_eq!(client.values("t", 0, sent.base_offset).await, ["a", "b"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_that_our_client_sends_together_keep_their_order_up_to_one_that_is_refused() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.topic("t", 1, &[]).await;
+    client.topic("other", 1, &[]).await;
+    let address = Address::parse_list(&broker.server.addresses[0].1.to_string());
+    let ours = millrace_client::Client::new(ClientConfig::new(address.expect("an address")));
+    // Some have to wait for memory.
+    let config = ProducerConfig {
+        batch_bytes: 200,
+        buffer_bytes: 1_000,
+        max_request_bytes: 1_000,
+        ..ProducerConfig::default()
+    };
+    let producer = Producer::new(ours, config).expect("a producer");
+    let sent: Vec<String> = (0..200).map(|number| number.to_string()).collect();
+    let mut records: Vec<_> = sent
+        .iter()
+        .map(|value| ProducerRecord::new("t", value.clone()))
+        .collect();
+    records.insert(7, ProducerRecord::new("other", "between"));
+    records.extend([vec![0; 2_000], vec![0]].map(|value| ProducerRecord::new("t", value)));
+    let mut deliveries = Vec::new();
+    let refused = producer.send_all(records, &mut deliveries).await;
+    assert_eq!(
+        refused.expect_err("too large").code(),
+        Some(ErrorCode::MessageTooLarge)
+    );
+    assert_eq!(deliveries.len(), 201);
+    producer.close().await;
+    assert_eq!(client.values("t", 0, 0).await, sent);
+    assert_eq!(client.values("other", 0, 0).await, ["between"]);
 }

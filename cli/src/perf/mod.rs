@@ -3,6 +3,7 @@
 pub mod consumer;
 pub mod end_to_end;
 pub mod producer;
+mod records;
 mod stats;
 
 const MIB: f64 = 1024.0 * 1024.0;

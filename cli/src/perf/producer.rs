@@ -1,16 +1,15 @@
 //! `kafka-producer-perf-test`: how fast records go in, and how long each takes.
 
+use super::records::{Keys, Payload, payloads};
 use super::spread;
 use super::stats::Stats;
 use crate::args::{Args, Spec, flag, value};
 use crate::failure::{Failure, describe};
-use crate::{Output, connect};
-use bytes::Bytes;
+use crate::{Output, clock, connect};
 use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 use millrace_client::properties::Properties;
+use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use rand::{Rng, RngCore, SeedableRng};
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -20,12 +19,10 @@ const MAX_UNSEEN: usize = 1_000_000;
 
 /// So many are sent in a row, and looked at together; then the connections have their turn.
 const BUNCH: usize = 64;
+const BUNCH_BYTES: usize = 64 << 10;
 
 /// Timers are no finer: what is late by less is made up for by the next.
 const TIMER: Duration = Duration::from_millis(1);
-
-/// Payloads are read whole.
-const MAX_PAYLOAD_FILE_BYTES: u64 = 1 << 30;
 
 const SPEC: Spec = Spec {
     about: "This tool is used to verify the producer performance.",
@@ -59,6 +56,21 @@ const SPEC: Spec = Spec {
             "payload-delimiter",
             "PAYLOAD-DELIMITER",
             "Provides the delimiter to be used when --payload-file is provided. Defaults to new line.",
+        ),
+        value(
+            "key-distribution",
+            "KEY-DISTRIBUTION",
+            "Which keys records get: none, range (each of --record-key-range in turn) or random (any of them). (default: none)",
+        ),
+        value(
+            "record-key-range",
+            "KEY-RANGE",
+            "Keys are the numbers from 0 to below this one.",
+        ),
+        value(
+            "random-seed",
+            "RANDOM-SEED",
+            "The same seed makes the same random keys and payloads. (default: 0)",
         ),
         value(
             "throughput",
@@ -142,19 +154,32 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
     let producer = Producer::new(client, config)?;
-    let ending = send_all(&plan, producer, out).await?;
+    let mut tally = Tally::new(&plan);
+    let (unseen, deliveries) = mpsc::channel(MAX_UNSEEN / BUNCH);
+    let sending = tokio::spawn(send(plan, producer, unseen));
+    let is_interrupted = tokio::select! {
+        biased;
+        _ = tokio::signal::ctrl_c() => true,
+        watched = tally.watch(deliveries, out) => watched.map(|()| false)?,
+    };
+    tally.sum_up(out)?;
+    if is_interrupted {
+        sending.abort();
+    } else if let Ok(Err(error)) = sending.await {
+        return Err(Failure::plain(describe(&error)));
+    }
     if args.has("print-metrics") {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
-            ("record-send-total", ending.sent),
-            ("record-error-total", ending.failed),
-            ("byte-total", ending.bytes),
+            ("record-send-total", tally.sent),
+            ("record-error-total", tally.failed),
+            ("byte-total", tally.bytes),
         ] {
             let name = format!("producer-metrics:{name}:{{client-id=perf-producer-client}}");
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
-    match ending.is_interrupted {
+    match is_interrupted {
         true => Err(Failure::silent(130)),
         false => Ok(()),
     }
@@ -164,36 +189,10 @@ struct Plan {
     topic: Arc<str>,
     records: u64,
     per_second: Option<f64>,
+    keys: Keys,
     payload: Payload,
     warmup: u64,
     interval_ms: u64,
-}
-
-#[derive(Clone)]
-enum Payload {
-    Random { bytes: usize, rng: SmallRng },
-    Listed { payloads: Vec<Bytes>, rng: SmallRng },
-    Monotonic,
-}
-
-impl Payload {
-    fn next(&mut self, index: u64) -> Bytes {
-        match self {
-            Payload::Random { bytes, rng } => {
-                // Letters, as in Kafka's tool: what a compression makes of them can be compared.
-                let mut payload = vec![0; *bytes];
-                rng.fill_bytes(&mut payload);
-                for byte in &mut payload {
-                    *byte = b'A' + (u16::from(*byte) * 26 / 256) as u8;
-                }
-                Bytes::from(payload)
-            }
-            Payload::Listed { payloads, rng } => {
-                payloads[rng.random_range(0..payloads.len())].clone()
-            }
-            Payload::Monotonic => Bytes::from(index.to_string()),
-        }
-    }
 }
 
 impl Plan {
@@ -214,7 +213,9 @@ impl Plan {
                 "one of the arguments --record-size --payload-file --payload-monotonic is required",
             ));
         }
-        let rng = SmallRng::seed_from_u64(0);
+        let seed: i64 = args.number("random-seed")?.unwrap_or(0);
+        let mut rng = SmallRng::seed_from_u64(seed.cast_unsigned());
+        let keys = keys(args, SmallRng::from_rng(&mut rng))?;
         let payload = match (args.value("record-size")?, args.value("payload-file")?) {
             (Some(bytes), _) => match number::<usize>(bytes, "record-size")? {
                 0 => return Err(error("--record-size should be greater than zero.")),
@@ -236,10 +237,30 @@ impl Plan {
             topic: Arc::from(topic),
             records,
             per_second: Some(throughput).filter(|throughput| *throughput > 0.0),
+            keys,
             payload,
             warmup,
             interval_ms: args.number("reporting-interval")?.unwrap_or(5000),
         })
+    }
+}
+
+fn keys(args: &Args, rng: SmallRng) -> Result<Keys, Failure> {
+    let distribution = args.value("key-distribution")?.unwrap_or("none");
+    match (distribution, args.number("record-key-range")?) {
+        ("none", None) => Ok(Keys::None),
+        ("none", Some(_)) => Err(error(
+            "--record-key-range needs --key-distribution range or random.",
+        )),
+        ("range" | "random", None) => Err(error(format!(
+            "--key-distribution {distribution} needs --record-key-range."
+        ))),
+        (_, Some(0)) => Err(error("--record-key-range should be greater than zero.")),
+        ("range", Some(below)) => Ok(Keys::InTurns { below }),
+        ("random", Some(below)) => Ok(Keys::Random { below, rng }),
+        _ => Err(error(format!(
+            "argument --key-distribution: invalid choice: '{distribution}' (choose from {{none,range,random}})"
+        ))),
     }
 }
 
@@ -251,169 +272,134 @@ fn number<T: std::str::FromStr>(text: &str, name: &str) -> Result<T, Failure> {
     })
 }
 
-fn payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
-    let unreadable =
-        |reason: std::io::Error| Failure::plain(format!("cannot read {path}: {reason}"));
-    let bytes = std::fs::metadata(path).map_err(unreadable)?.len();
-    if bytes > MAX_PAYLOAD_FILE_BYTES {
-        return Err(Failure::plain(format!(
-            "{path} has {bytes} bytes; {MAX_PAYLOAD_FILE_BYTES} are allowed"
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
-    let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t");
-    let parts = text.split(&*delimiter).filter(|part| !part.is_empty());
-    let payloads: Vec<Bytes> = parts
-        .map(|part| Bytes::copy_from_slice(part.as_bytes()))
-        .collect();
-    match payloads.is_empty() {
-        true => Err(Failure::plain(format!(
-            "File does not exist or empty file provided: {path}"
-        ))),
-        false => Ok(payloads),
-    }
-}
-
-struct Ending {
-    sent: u64,
-    failed: u64,
-    bytes: u64,
-    is_interrupted: bool,
-}
-
 /// Sent, of so many bytes, at that time.
-type Unseen = (Delivery, u64, Instant);
-
-async fn send_all(plan: &Plan, producer: Producer, out: &mut Output) -> Result<Ending, Failure> {
-    let (unseen, deliveries) = mpsc::channel(MAX_UNSEEN / BUNCH);
-    let start = Instant::now();
-    let sending = tokio::spawn(send(
-        plan.topic.clone(),
-        plan.records,
-        plan.per_second,
-        plan.payload.clone(),
-        producer,
-        unseen,
-    ));
-    let ending = watch(plan, start, deliveries, out).await?;
-    if ending.is_interrupted {
-        sending.abort();
-    } else if let Ok(Err(error)) = sending.await {
-        return Err(Failure::plain(describe(&error)));
-    }
-    Ok(ending)
-}
+type Unseen = (Delivery, (u64, Instant));
 
 async fn send(
-    topic: Arc<str>,
-    records: u64,
-    per_second: Option<f64>,
-    mut payload: Payload,
+    mut plan: Plan,
     producer: Producer,
     unseen: mpsc::Sender<Vec<Unseen>>,
 ) -> Result<(), millrace_client::Error> {
     let start = Instant::now();
-    let mut due = start;
-    let mut bunch = Vec::with_capacity(BUNCH);
-    for index in 0..records {
-        let value = payload.next(index);
-        let bytes = value.len() as u64;
+    let start_ms = clock::now_ms();
+    let due = |index: u64| Some(start + Duration::from_secs_f64(index as f64 / plan.per_second?));
+    let mut next = 0;
+    while next < plan.records {
+        match due(next).filter(|due| *due > Instant::now() + TIMER) {
+            Some(due) => tokio::time::sleep_until(due.into()).await,
+            None => tokio::task::yield_now().await,
+        }
         let now = Instant::now();
-        // One that those before it have held up has waited since it was due.
-        let sent_at = match per_second {
-            Some(_) if now > due + 2 * TIMER => due,
-            _ => now,
-        };
-        let record = ProducerRecord::new(Arc::clone(&topic), value);
-        let sent = producer.send(record).await;
-        let sent = sent.map(|delivery| bunch.push((delivery, bytes, sent_at)));
-        if let Some(per_second) = per_second {
-            due = start + Duration::from_secs_f64((index + 1) as f64 / per_second);
+        let (mut records, mut facts) = (Vec::with_capacity(BUNCH), Vec::with_capacity(BUNCH));
+        let mut bytes = 0;
+        while next < plan.records
+            && records.len() < BUNCH
+            && bytes < BUNCH_BYTES
+            && due(next).is_none_or(|due| due <= now + TIMER)
+        {
+            // One that those before it have held up has waited since it was due, and tells consumers so.
+            let late = due(next).filter(|due| now > *due + 2 * TIMER);
+            let value = plan.payload.next(next);
+            bytes += value.len();
+            facts.push((value.len() as u64, late.unwrap_or(now)));
+            records.push(ProducerRecord {
+                key: plan.keys.next(next),
+                timestamp_ms: late.map(|due| start_ms + ms_between(start, due) as i64),
+                ..ProducerRecord::new(Arc::clone(&plan.topic), value)
+            });
+            next += 1;
         }
-        let is_early = per_second.is_some() && due > now + TIMER;
-        if is_early || sent.is_err() || bunch.len() == BUNCH || index + 1 == records {
-            let full = std::mem::replace(&mut bunch, Vec::with_capacity(BUNCH));
-            if unseen.send(full).await.is_err() {
-                break;
-            }
-            sent?;
-            match is_early {
-                true => tokio::time::sleep_until(due.into()).await,
-                false => tokio::task::yield_now().await,
-            }
+        let mut deliveries = Vec::with_capacity(records.len());
+        let sent = producer.send_all(records, &mut deliveries).await;
+        if unseen
+            .send(deliveries.into_iter().zip(facts).collect())
+            .await
+            .is_err()
+        {
+            break;
         }
+        sent?;
     }
     drop(unseen);
     producer.close().await;
     Ok(())
 }
 
-async fn watch(
-    plan: &Plan,
+fn ms_between(from: Instant, to: Instant) -> u64 {
+    u64::try_from(to.saturating_duration_since(from).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// What has become of the records so far.
+struct Tally {
     start: Instant,
-    mut deliveries: mpsc::Receiver<Vec<Unseen>>,
-    out: &mut Output,
-) -> Result<Ending, Failure> {
-    let since =
-        |at: Instant| u64::try_from(at.duration_since(start).as_millis()).unwrap_or(u64::MAX);
-    let mut stats = Stats::new(plan.records, plan.interval_ms, 0, false);
-    let mut steady: Option<(Stats, u64)> = None;
-    let mut ending = Ending {
-        sent: 0,
-        failed: 0,
-        bytes: 0,
-        is_interrupted: false,
-    };
-    let mut last_ms = 0;
-    let interrupted = tokio::signal::ctrl_c();
-    tokio::pin!(interrupted);
-    let mut settled = VecDeque::with_capacity(BUNCH);
-    loop {
-        if settled.is_empty() && !ending.is_interrupted {
-            let next_bunch = async {
-                for (delivery, bytes, sent_at) in deliveries.recv().await.unwrap_or_default() {
-                    let (at, result) = delivery.wait_timed().await;
-                    settled.push_back((at, result, bytes, sent_at));
+    records: u64,
+    warmup: u64,
+    stats: Stats,
+    /// Of those behind the warm-up, and when the first of them was acknowledged.
+    steady: Option<(Stats, u64)>,
+    last_ms: u64,
+    sent: u64,
+    failed: u64,
+    bytes: u64,
+}
+
+impl Tally {
+    fn new(plan: &Plan) -> Tally {
+        Tally {
+            start: Instant::now(),
+            records: plan.records,
+            warmup: plan.warmup,
+            stats: Stats::new(plan.records, plan.interval_ms, 0, false),
+            steady: None,
+            last_ms: 0,
+            sent: 0,
+            failed: 0,
+            bytes: 0,
+        }
+    }
+
+    async fn watch(
+        &mut self,
+        mut deliveries: mpsc::Receiver<Vec<Unseen>>,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        while let Some(bunch) = deliveries.recv().await {
+            for (delivery, (bytes, sent_at)) in bunch {
+                let (at, result) = delivery.wait_timed().await;
+                if let Err(error) = result {
+                    self.failed += 1;
+                    eprintln!("{}", describe(&error));
+                } else if let Some(line) = self.acknowledged(bytes, sent_at, at) {
+                    writeln!(out, "{line}")?;
+                    out.flush()?;
                 }
-            };
-            tokio::select! {
-                biased;
-                _ = &mut interrupted => ending.is_interrupted = true,
-                () = next_bunch => {}
             }
         }
-        let Some((at, result, bytes, sent_at)) = settled.pop_front() else {
-            break;
-        };
-        if let Err(error) = result {
-            ending.failed += 1;
-            eprintln!("{}", describe(&error));
-            continue;
-        }
-        let latency_ms =
-            u64::try_from(at.saturating_duration_since(sent_at).as_millis()).unwrap_or(u64::MAX);
-        let now_ms = since(at.max(start));
-        last_ms = last_ms.max(now_ms);
-        ending.sent += 1;
-        ending.bytes += bytes;
-        let line = stats.record(bytes, latency_ms, now_ms);
-        if plan.warmup > 0 && ending.sent > plan.warmup {
-            let left = plan.records - plan.warmup;
-            let (steady, _) =
-                steady.get_or_insert_with(|| (Stats::new(left, u64::MAX, now_ms, true), now_ms));
+        Ok(())
+    }
+
+    /// With a line where an interval has ended.
+    fn acknowledged(&mut self, bytes: u64, sent_at: Instant, at: Instant) -> Option<String> {
+        let (latency_ms, now_ms) = (ms_between(sent_at, at), ms_between(self.start, at));
+        self.last_ms = self.last_ms.max(now_ms);
+        self.sent += 1;
+        self.bytes += bytes;
+        if self.warmup > 0 && self.sent > self.warmup {
+            let left = self.records - self.warmup;
+            let begin = || (Stats::new(left, u64::MAX, now_ms, true), now_ms);
+            let (steady, _) = self.steady.get_or_insert_with(begin);
             steady.record(bytes, latency_ms, now_ms);
         }
-        if let Some(line) = line {
-            writeln!(out, "{line}")?;
-            out.flush()?;
+        self.stats.record(bytes, latency_ms, now_ms)
+    }
+
+    fn sum_up(&mut self, out: &mut Output) -> std::io::Result<()> {
+        writeln!(out, "{}", self.stats.total(0, self.last_ms))?;
+        if let Some((steady, start_ms)) = &mut self.steady {
+            writeln!(out, "{}", steady.total(*start_ms, self.last_ms))?;
         }
+        out.flush()
     }
-    writeln!(out, "{}", stats.total(0, last_ms))?;
-    if let Some((mut steady, start_ms)) = steady {
-        writeln!(out, "{}", steady.total(start_ms, last_ms))?;
-    }
-    out.flush()?;
-    Ok(ending)
 }
 
 #[cfg(test)]
@@ -450,15 +436,22 @@ mod tests {
     }
 
     #[test]
-    fn random_payloads_are_letters_and_differ() {
-        let mut payload = Payload::Random {
-            bytes: 1000,
-            rng: SmallRng::seed_from_u64(0),
-        };
-        let first = payload.next(0);
-        assert!(first.iter().all(u8::is_ascii_uppercase));
-        assert!(first.contains(&b'A') && first.contains(&b'Z'));
-        assert_ne!(first, payload.next(1));
-        assert_eq!(Payload::Monotonic.next(12), "12");
+    fn keys_need_a_distribution_and_a_range() {
+        for (options, why) in [
+            ("--record-key-range 3", "needs --key-distribution"),
+            ("--key-distribution range", "needs --record-key-range"),
+            (
+                "--key-distribution random --record-key-range 0",
+                "greater than zero",
+            ),
+            (
+                "--key-distribution zipf --record-key-range 3",
+                "invalid choice: 'zipf'",
+            ),
+        ] {
+            let line =
+                format!("--topic t --num-records 1 --throughput -1 --record-size 1 {options}");
+            assert!(refused(&line).contains(why), "{}", refused(&line));
+        }
     }
 }

@@ -43,8 +43,11 @@ impl ProducerRecord {
     pub fn new(topic: impl Into<Arc<str>>, value: impl Into<Bytes>) -> ProducerRecord {
         ProducerRecord {
             topic: topic.into(),
+            partition: None,
+            timestamp_ms: None,
+            key: None,
             value: Some(value.into()),
-            ..ProducerRecord::default()
+            headers: Headers::default(),
         }
     }
 
@@ -92,6 +95,10 @@ impl Outcome {
     }
 
     async fn wait(&self) -> &(Instant, Result<Written, Error>) {
+        // Most records of a batch find it so.
+        if let Some(result) = self.result.get() {
+            return result;
+        }
         loop {
             let settled = self.settled.notified();
             if let Some(result) = self.result.get() {
@@ -189,7 +196,7 @@ impl Producer {
     }
 
     /// Queues a record, waiting for its topic's metadata and for memory if need be, at most `max.block.ms`.
-    pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, Error> {
+    pub async fn send(&self, mut record: ProducerRecord) -> Result<Delivery, Error> {
         let config = &self.shared.config;
         let size_bytes = queue::record_bytes(&record);
         if size_bytes > config.max_request_bytes {
@@ -215,7 +222,14 @@ impl Producer {
         };
         loop {
             let freed = self.shared.freed.notified();
-            if let Some(delivery) = self.try_push(&record, &partitions, size_bytes, now)? {
+            let pushed = self.try_push(
+                &mut self.shared.queues(),
+                &mut record,
+                &partitions,
+                size_bytes,
+                now,
+            )?;
+            if let Some(delivery) = pushed {
                 return Ok(delivery);
             }
             let waited = tokio::time::timeout_at(give_up, freed).await;
@@ -229,16 +243,49 @@ impl Producer {
         }
     }
 
-    /// `None` when there is no memory.
+    /// The same of several, in their order; `deliveries` gets those that were taken, also before an error. Those of one topic that follow one another pay for locks, clocks and metadata once.
+    pub async fn send_all(
+        &self,
+        records: Vec<ProducerRecord>,
+        deliveries: &mut Vec<Delivery>,
+    ) -> Result<(), Error> {
+        let mut records = records.into_iter().peekable();
+        while let Some(first) = records.next() {
+            let topic = Arc::clone(&first.topic);
+            deliveries.push(self.send(first).await?);
+            let Some(partitions) = self.known_partitions(&topic, None) else {
+                continue;
+            };
+            let (now, now_ms) = (Instant::now(), now_ms());
+            let mut queues = self.shared.queues();
+            // Whatever is in the way, `send` waits for it or says what it is.
+            while let Some(record) = records.peek_mut()
+                && record.topic == topic
+                && record.partition.is_none()
+                && let size_bytes = queue::record_bytes(record)
+                && size_bytes <= self.shared.config.max_request_bytes
+            {
+                record.timestamp_ms.get_or_insert(now_ms);
+                match self.try_push(&mut queues, record, &partitions, size_bytes, now) {
+                    Ok(Some(delivery)) => deliveries.push(delivery),
+                    Ok(None) | Err(_) => break,
+                }
+                records.next();
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` when there is no memory; else the record is left empty.
     fn try_push(
         &self,
-        record: &ProducerRecord,
+        queues: &mut Queues,
+        record: &mut ProducerRecord,
         partitions: &Partitions,
         size_bytes: usize,
         now: Instant,
     ) -> Result<Option<Delivery>, Error> {
         let config = &self.shared.config;
-        let mut queues = self.shared.queues();
         if let Some(fatal) = &queues.fatal {
             return Err(fatal.clone());
         }
@@ -264,9 +311,9 @@ impl Producer {
         };
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(now_ms);
         let entry = Record {
-            key: record.key.clone(),
-            value: record.value.clone(),
-            headers: record.headers.clone(),
+            key: record.key.take(),
+            value: record.value.take(),
+            headers: std::mem::take(&mut record.headers),
             ..Record::default()
         };
         queues.buffered_bytes += size_bytes;
@@ -283,7 +330,6 @@ impl Producer {
             index,
             wake,
         } = queue.push(timestamp_ms, entry, size_bytes, config.batch_bytes, now);
-        drop(queues);
         if wake {
             self.shared.work.notify_one();
         }
