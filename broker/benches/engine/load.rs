@@ -77,6 +77,7 @@ pub struct Run {
     pub seconds: f64,
     pub log_bytes: u64,
     pub family_bytes: u64,
+    pub expired_bytes: u64,
     pub syncs: u64,
     /// Of the whole process, client included.
     pub cpu_seconds: f64,
@@ -105,6 +106,7 @@ fn options(dir: &Path, shape: Shape) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
     options.shard.log_budget_bytes = shape.budget_bytes;
     options.shard.log_limit_bytes = shape.budget_bytes / 2 * 3;
+    options.shard.log.kept_bytes = 2 * shape.budget_bytes;
     options
 }
 
@@ -164,6 +166,18 @@ impl Bench {
         self.run_while(None, |sent| sent < bytes)
     }
 
+    /// The same with a round of retention for each segment or so: its own interval is longer than the run.
+    pub fn run_retaining(&self, bytes: u64) -> Run {
+        std::thread::scope(|scope| {
+            let run = scope.spawn(|| self.run_bytes(bytes));
+            while !run.is_finished() {
+                self.engine().run_retention();
+                std::thread::sleep(Duration::from_millis(200));
+            }
+            run.join().expect("the run ends")
+        })
+    }
+
     /// One append to each partition.
     pub fn append_once(&self) {
         let bytes = self.shape.partitions * self.batch.len() as u64;
@@ -217,6 +231,7 @@ impl Bench {
             seconds: start.elapsed().as_secs_f64(),
             log_bytes: after.log_bytes - before.log_bytes,
             family_bytes: after.family_bytes - before.family_bytes,
+            expired_bytes: after.expired_bytes - before.expired_bytes,
             syncs: after.log_syncs - before.log_syncs,
             cpu_seconds: cpu_seconds() - cpu,
             latencies,

@@ -171,8 +171,8 @@ fn sustained(options: &Options) {
         "\n## sustained over three budgets of {} MiB, sealing and retention on",
         budget_bytes >> 20
     );
-    println!("| batch | partitions | MB/s | of a plain file | written per byte |");
-    println!("|---|---|---|---|---|");
+    println!("| batch | partitions | MB/s | of a plain file | written per byte | MB dropped |");
+    println!("|---|---|---|---|---|---|");
     for (batch_bytes, partitions) in [
         (16 << 10, 1),
         (16 << 10, 100),
@@ -180,7 +180,7 @@ fn sustained(options: &Options) {
         (64 << 10, 1000),
     ] {
         let mut ratio = Ratio::default();
-        let mut amplification = Vec::new();
+        let (mut amplification, mut expired) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds.min(3) {
             let bench = Bench::new(
                 &options.dir,
@@ -190,18 +190,20 @@ fn sustained(options: &Options) {
                     budget_bytes,
                 },
             );
-            bench.keep_bytes(budget_bytes / partitions);
-            let run = bench.run_bytes(4 * budget_bytes);
+            bench.keep_bytes(2 * budget_bytes / partitions);
+            let run = bench.run_retaining(4 * budget_bytes);
+            expired.push(run.expired_bytes as f64 / 1e6);
             let raw = raw::append_bytes(&options.dir, run.group_bytes(), 4 * budget_bytes);
             ratio.push(run.bytes_per_second(), raw);
             amplification.push((run.log_bytes + run.family_bytes) as f64 / run.bytes as f64);
         }
         println!(
-            "| {} | {partitions} | {} | {} | {:.3} |",
+            "| {} | {partitions} | {} | {} | {:.3} | {:.0} |",
             size(batch_bytes),
             ratio.megabytes(),
             ratio.text(),
-            median(&amplification)
+            median(&amplification),
+            median(&expired)
         );
     }
 }
@@ -261,7 +263,8 @@ fn retention(options: &Options) {
         Shape {
             partitions: 10,
             batch_bytes: 64 << 10,
-            budget_bytes: 256 << 20,
+            // What is appended meanwhile fits: nothing is sealed before, during or after.
+            budget_bytes: 1 << 30,
         },
     );
     bench.run_bytes(5 << 30);
