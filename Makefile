@@ -123,10 +123,14 @@ build: deps ## Build the programs, optimised, into target/release (not where PRO
 bench: build ## Measure a broker beside Apache Kafka (20 minutes) and write docs/performance; needs java and mvn
 	OUT=docs/performance bench/kafka/run.sh
 
+.PHONY: bench-latency
+bench-latency: build ## The same of latency (15 minutes): at parts of the peak, for long, and beside a consumer that reads from the disk
+	PAGE=latency OUT=docs/performance/latency bench/kafka/run.sh
+
 .PHONY: bench-more
-bench-more: build ## The same of more cases (an hour): acks, codecs, many clients, latency at parts of the peak, half a minute at full speed, idle cost, full brokers
+bench-more: build ## The same of more cases (an hour): acks, codecs, many clients, half a minute at full speed, idle cost, full brokers
 	CASES=rebalance PROTOCOLS="range consumer" TIMES=5 bench/kafka/groups.sh 1 | tee docs/performance/more/groups.md
-	MORE=1 OUT=docs/performance/more bench/kafka/run.sh
+	PAGE=more OUT=docs/performance/more bench/kafka/run.sh
 
 .PHONY: bench-quick
 bench-quick: build ## A few of its cases (3 minutes): what has become worse beside Apache Kafka than docs/performance says?

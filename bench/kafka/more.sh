@@ -1,28 +1,17 @@
-# Sourced by run.sh where MORE is set: what else is asked of a broker, in place of its own cases. Kafka is as it comes.
+# Sourced by run.sh for PAGE=more: what else is asked of a broker, in place of its own cases. Kafka is as it comes.
 
 # Both look for what is due every five minutes otherwise.
 PEER_SETTINGS=$'log.retention.check.interval.ms=1000\nlog.initial.task.delay.ms=1000'
 
-# Rates are parts of what the system that goes first in a round takes at most, and the same for both.
-PEAK=
-
 cases() {
-    local codec part
-    # The first is no comparison of its own: it says what PEAK is.
+    local codec
     produce produce-peak rust 100 1024 -1
-    [[ $PEAK == "$round "* ]] || PEAK="$round $(awk -F '\t' -v round="$round" '$1 == round && $3 == "produce-peak" && $4 == "mib" { print int($5 * 1024); exit }' "$RESULTS")"
-    for part in 25 50 75; do
-        calm
-        [[ -z ${PEAK#* } ]] || FOLLOWED=1 produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
-    done
     produce produce-acks1-1 rust 1 1024 -1 acks=1
     produce produce-acks1-100 rust 100 1024 -1 acks=1
     for codec in gzip snappy lz4 zstd; do produce "produce-$codec" rust 100 1024 -1 "compression.type=$codec"; done
     together producers-10 10
     RUN_SECONDS=8 together producers-100 100
     readers
-    # Those above end before Millrace's log has outgrown its budget. This is about half of what either broker sustains on two cores.
-    FOLLOWED=1 RUN_SECONDS=18 produce latency-long rust 100 1024 100000 linger.ms=0
     sustained
     note_memory VmHWM
     full
@@ -61,9 +50,9 @@ sustained() {
     RUN_SECONDS=30 produce produce-sustained rust 100 1024 -1
 }
 
-# Twenty consumers of the same records, each by itself; then one that reads them again and again from the disk, beside a producer of another topic.
+# Twenty consumers of the same records, each by itself.
 readers() {
-    local name=consume-20 mib pids=() reading
+    local name=consume-20 mib pids=()
     wanted readers || return 0
     fill readers 1 "$READ"
     settle
@@ -82,17 +71,6 @@ readers() {
         note_cpu $((READ * 1024 * 4))
     fi
     outcome "${mib:+$mib MiB/s}"
-    calm
-    produce latency-alone rust 1 1024 5000 linger.ms=0
-    touch "$WORK/reading"
-    while [[ -e $WORK/reading ]]; do
-        { echo 3 >/proc/sys/vm/drop_caches; } 2>/dev/null || true
-        consumer readers "$READ" >/dev/null 2>&1 || true
-    done &
-    reading=$!
-    produce latency-beside rust 1 1024 5000 linger.ms=0
-    rm "$WORK/reading"
-    wait "$reading" || true
     drop_topic readers
 }
 

@@ -10,7 +10,7 @@
 #   ROUNDS [5]           in each of which both brokers start anew, are warmed up, and run every case once
 #   RUN_SECONDS [3]      how long records are produced for a case
 #   CASES [all]          their names, with blanks between: see `cases` below, and consume
-#   MORE [none]          anything, for the cases of more.sh in place of these
+#   PAGE [none]          latency or more, for the cases of latency.sh or more.sh in place of these
 #   OUT [none]           a folder for the figures (results.json) and the page and charts made from them (report.py)
 #   KAFKA_HEAP [1G]      Kafka's own default
 #   MILLRACE, TOOLS [those of make build]  the programs millrace and millrace-tools
@@ -37,8 +37,9 @@ cases() {
     produce produce-1KiB-100 rust 100 1024 -1
     produce produce-1KiB-1000 rust 1000 1024 -1
     produce produce-100B-1 rust 1 100 -1
-    # What keyed records come in: a small batch for each of many partitions.
-    produce produce-small-100 rust 100 100 -1 batch.size=1024
+    produce produce-100B-100 rust 100 100 -1
+    # A producer at full speed would fill larger batches than keyed records mostly come in.
+    produce produce-keyed-100 rust 100 100 -1 batch.size=1024 --key-distribution random --record-key-range 1000000
     produce produce-1KiB-1-java java 1 1024 -1
     produce latency-5000 rust 1 1024 5000 linger.ms=0
     end_to_end latency-one
@@ -119,7 +120,7 @@ outcome() { # what the case came to, or nothing
 # 12345 records sent, 678.9 records/sec (0.66 MB/sec), 1.20 ms avg latency, 3.00 ms max latency, 1 ms 50th, 2 ms 95th, 3 ms 99th, 4 ms 99.9th.
 PRODUCED='s|^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th,.*|\1 \2 \3 \4|p'
 
-produce() { # case rust|java partitions bytes records-a-second|-1 [property...]
+produce() { # case rust|java partitions bytes records-a-second|-1 [property...] [option...]
     local name=$1 bytes=$4 seconds=$RUN_SECONDS records=$((2000000 * RUN_SECONDS)) mib='' mean p99
     wanted "$name" || return 0
     local program=("$TOOLS" kafka-producer-perf-test)
@@ -148,24 +149,6 @@ produce() { # case rust|java partitions bytes records-a-second|-1 [property...]
     drop_topic "$name"
 }
 
-# A consumer at the end of one of a topic's partitions tells how old records are when it has them.
-follow() { # topic
-    settle
-    timeout 60 "$TOOLS" kafka-console-consumer --bootstrap-server "$PEER_ADDRESS" --topic "$1" --partition 0 --timeout-ms 1500 \
-        --formatter-property print.timestamp=true --formatter-property print.value=false 2>/dev/null | python3 "$HERE/age.py" >"$WORK/age" &
-    following=$!
-    sleep 0.2
-}
-
-note_followed() {
-    local name=$name-consumed mean p99
-    wait "$following" || true
-    read -r mean p99 <"$WORK/age" || return 0
-    note mean "$mean"
-    note p99 "$p99"
-    outcome "$mean ms in the mean, p99 $p99 ms"
-}
-
 # One record after the other, each read by a consumer before the next is sent.
 end_to_end() { # case
     local name=$1 mean p99
@@ -191,26 +174,32 @@ consumer() { # topic records [option...]
     timeout 60 "$TOOLS" kafka-consumer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic "$1" --num-records "$2" --hide-header "${@:3}"
 }
 
-# Reads a topic that was just written, then once more after the kernel has forgotten it, which only root can ask for.
+# What the broker has on its disk is no longer in the kernel's memory.
+forget() { python3 "$HERE/forget.py" "$folder"; }
+
+# Reads a topic that was just written, then once more from the disk; and one of many partitions.
 consume() {
-    local name mib
     wanted consume || return 0
     fill consume 1 "$READ"
-    for name in consume-warm consume-cold; do
-        if [[ $name == consume-cold ]]; then
-            settle
-            { echo 3 >/proc/sys/vm/drop_caches; } 2>/dev/null || continue
-        fi
-        measured 60 "$TOOLS" kafka-consumer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic consume --num-records "$READ" --hide-header
-        # Of its ten columns the fifth counts the records, and the ninth is MiB a second since it had its partition.
-        mib=$(awk -F ', ' -v records="$READ" 'NF == 10 && $5 == records { print $9 }' "$SAID")
-        if [[ -n $mib ]]; then
-            note mib "$mib"
-            note_cpu $((READ * 1024))
-        fi
-        outcome "${mib:+$mib MiB/s}"
-    done
+    read_all consume-warm consume
+    forget
+    read_all consume-cold consume
     drop_topic consume
+    fill consume-100 100 "$READ"
+    read_all consume-100 consume-100
+    drop_topic consume-100
+}
+
+read_all() { # case topic
+    local name=$1 mib
+    measured 60 "$TOOLS" kafka-consumer-perf-test --bootstrap-server "$PEER_ADDRESS" --topic "$2" --num-records "$READ" --hide-header
+    # Of its ten columns the fifth counts the records, and the ninth is MiB a second since it had its partitions.
+    mib=$(awk -F ', ' -v records="$READ" 'NF == 10 && $5 == records { print $9 }' "$SAID")
+    if [[ -n $mib ]]; then
+        note mib "$mib"
+        note_cpu $((READ * 1024))
+    fi
+    outcome "${mib:+$mib MiB/s}"
 }
 
 note_memory() { # VmRSS, or VmHWM for the most it ever was
@@ -247,7 +236,7 @@ run_peer() { # kafka|millrace
     name=memory-fresh note_memory VmRSS
     warm_up
     cases
-    if [[ -z ${MORE:-} ]]; then
+    if [[ -z ${PAGE:-} ]]; then
         consume
         if [[ $1 == kafka ]]; then
             system=kafka-synced
@@ -276,17 +265,17 @@ plain_file() { # case bytes
     outcome "$mib MiB/s"
 }
 
-if [[ -n ${MORE:-} ]]; then
+if [[ -n ${PAGE:-} ]]; then
     # shellcheck source=more.sh
-    . "$HERE/more.sh"
+    . "$HERE/$PAGE.sh"
 fi
 export_system millrace >&2
 say "$ROUNDS rounds in $WORK, Kafka's heap is $KAFKA_HEAP"
 for round in $(seq "$ROUNDS"); do
-    if [[ -z ${MORE:-} ]]; then
+    if [[ -z ${PAGE:-} ]]; then
         plain_file produce-1KiB-1 $((64 << 10))
         plain_file produce-1KiB-100 $((1 << 20))
     fi
     for peer in $(in_turns "$round" kafka millrace); do run_peer "$peer"; done
 done
-PAGE=${MORE:+more} python3 "$HERE/report.py" "$RESULTS" "$KAFKA_VERSION" "$KAFKA_HEAP" ${OUT:+"$OUT"}
+python3 "$HERE/report.py" "$RESULTS" "$KAFKA_VERSION" "$KAFKA_HEAP" ${OUT:+"$OUT"}

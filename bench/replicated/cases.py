@@ -5,6 +5,8 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
@@ -17,13 +19,29 @@ from network import Loopback, Namespaces
 from systems import SYSTEMS
 
 NODES = 3
-# Name, partitions, bytes of a record, records a second, properties of the producer, and whether Kafka runs it synced, too.
+
+
+class Case(NamedTuple):
+    name: str
+    partitions: int
+    size: int = 1024
+    rate: int = -1
+    # Properties of the producer, then options of its tool.
+    options: str = ""
+    producers: int = 1
+    is_synced_too: bool = False
+
+
 CASES = [
-    ("latency-5000", 1, 1024, 5000, ["linger.ms=0"], True),
-    ("produce-1KiB-1", 1, 1024, -1, [], True),
-    ("produce-1KiB-100", 100, 1024, -1, [], True),
-    ("produce-100B-1", 1, 100, -1, [], False),
-    ("produce-small-100", 100, 100, -1, ["batch.size=1024"], False),
+    Case("latency-5000", 1, rate=5000, options="linger.ms=0", is_synced_too=True),
+    Case("produce-1KiB-1", 1, is_synced_too=True),
+    Case("produce-1KiB-100", 100, is_synced_too=True),
+    Case("produce-100B-1", 1, size=100),
+    Case("produce-keyed-100", 100, size=100, options="batch.size=1024 --key-distribution random --record-key-range 1000000"),
+    Case("produce-acks1-100", 100, options="acks=1"),
+    *(Case(f"produce-{codec}", 100, options=f"compression.type={codec}") for codec in ("gzip", "snappy", "lz4", "zstd")),
+    # With small buffers, or filling these is what is measured.
+    Case("producers-10", 100, options=f"buffer.memory={2 << 20}", producers=10),
 ]
 # Records of 1 KiB that are written while a broker is away.
 MISSED = 300_000
@@ -52,7 +70,7 @@ def create(admin, topic, partitions, syncs):
 class Round:
     def __init__(self, cluster, results, number, seconds):
         self.cluster, self.results, self.number, self.seconds = cluster, results, number, seconds
-        self.admin, self.system = Admin(cluster), cluster.system.name
+        self.admin, self.system, self.topics = Admin(cluster), cluster.system.name, []
 
     def note(self, case, figures, syncs=False):
         system = f"{self.system}-synced" if syncs else self.system
@@ -83,15 +101,21 @@ class Round:
     def delete(self, topic):
         answer(self.admin.client.delete_topics([topic], request_timeout=60)[topic])
 
-    def case(self, case, partitions, size, rate, properties, syncs):
-        topic = f"{case}-{syncs}"
-        self.topic(topic, partitions, syncs)
+    def case(self, case, syncs):
+        # Cases share their topics: Kafka takes longer to make one than a case lasts.
+        topic = f"cases-{case.partitions}-{syncs}"
+        if topic not in self.topics:
+            self.topic(topic, case.partitions, syncs)
+            self.topics.append(topic)
+        elif amiss := self.admin.await_in_sync([topic], IN_SYNC_S):
+            raise OSError(f"{topic} is not in sync: {amiss}")
         os.sync()
         before = cpu_s(self.cluster)
-        figures = self.produce(topic, self.seconds, size, rate, properties)
-        gigabytes = figures.pop("records") * size / 1e9
-        self.note(case, figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)}, syncs)
-        self.delete(topic)
+        with ThreadPoolExecutor(case.producers) as pool:
+            each = list(pool.map(lambda _: self.produce(topic, self.seconds, case.size, case.rate, case.options.split()), range(case.producers)))
+        figures = {measure: of_all(one[measure] for one in each) for measure, of_all in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))}
+        gigabytes = figures.pop("records") * case.size / 1e9
+        self.note(case.name, figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)}, syncs)
 
     def catch_up_and_consume(self):
         topic = "away"
@@ -115,10 +139,12 @@ class Round:
         self.topic("warm-up", NODES)
         self.produce("warm-up", WARM_UP_S[self.system])
         self.delete("warm-up")
-        for *case, is_synced_too in CASES:
-            self.case(*case, syncs=False)
-            if is_synced_too and self.system == "kafka":
-                self.case(*case, syncs=True)
+        for case in CASES:
+            self.case(case, syncs=False)
+            if case.is_synced_too and self.system == "kafka":
+                self.case(case, syncs=True)
+        for topic in self.topics:
+            self.delete(topic)
         self.catch_up_and_consume()
 
 
