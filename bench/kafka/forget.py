@@ -2,9 +2,9 @@
 import os
 import sys
 from contextlib import suppress
-from pathlib import Path
 
-for path in Path(sys.argv[1]).rglob("*"):
-    # Brokers rename and delete meanwhile.
-    with suppress(FileNotFoundError, IsADirectoryError), open(path, "rb") as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+# Brokers rename and delete meanwhile, folders too: os.walk passes over those.
+for folder, _, names in os.walk(sys.argv[1]):
+    for name in names:
+        with suppress(FileNotFoundError), open(os.path.join(folder, name), "rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
