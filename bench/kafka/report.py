@@ -23,6 +23,7 @@ CASES = {
     "produce-1KiB-1000": "1 KiB, 1,000 partitions",
     "produce-100B-1": "100 B, 1 partition",
     "produce-100B-100": "100 B, 100 partitions",
+    "produce-small-100": "100 B in batches of 1 KiB, 100 partitions",
     "produce-keyed-100": "100 B with keys, in batches of 1 KiB, 100 partitions",
     "produce-1KiB-1-java": "1 KiB, 1 partition, Kafka's Java client",
     "produce-peak": "1 KiB, 100 partitions",
