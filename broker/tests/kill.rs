@@ -92,16 +92,13 @@ fn a_killed_engine_keeps_what_it_acknowledged() {
         promises.start_round(kills);
         let child = Running::start(dir.path(), kills, &promises.next);
         // Now and then it has not even started, and dies in the middle of what it makes of the last death.
-        let dies_early = rng.random_ratio(1, 8);
-        let first = match dies_early {
-            true => None,
-            false => Some(child.first_word()),
+        // Else it is waited for: a log that is over its limit holds the first appends up, and a slow disk all of them.
+        let appends = match rng.random_ratio(1, 8) {
+            true => 0,
+            false => rng.random_range(1..60),
         };
-        let life_ms = match dies_early {
-            true => rng.random_range(0..200),
-            false => rng.random_range(20..250),
-        };
-        std::thread::sleep(Duration::from_millis(life_ms));
+        let first = child.words_until(appends);
+        std::thread::sleep(Duration::from_millis(rng.random_range(0..200)));
         for word in first.into_iter().chain(child.kill()) {
             promises.hear(word);
         }
@@ -120,7 +117,6 @@ fn a_killed_engine_keeps_what_it_acknowledged() {
         promises.checked_records,
         start.elapsed()
     );
-    assert!(promises.appends > kills, "the children hardly worked");
 }
 
 fn seed() -> u64 {
@@ -168,10 +164,18 @@ impl Running {
         }
     }
 
-    fn first_word(&self) -> Word {
-        self.words
-            .recv_timeout(PATIENCE)
-            .unwrap_or_else(|error| panic!("the child says nothing ({error}): {}", self.errors()))
+    /// What it says until it has acknowledged so many appends.
+    fn words_until(&self, mut appends: u32) -> Vec<Word> {
+        let (began, mut words) = (Instant::now(), Vec::new());
+        while appends > 0 {
+            let left = PATIENCE.saturating_sub(began.elapsed());
+            let word = self.words.recv_timeout(left).unwrap_or_else(|error| {
+                panic!("the child hardly works ({error}): {}", self.errors())
+            });
+            appends -= u32::from(matches!(word, Word::Appended { .. }));
+            words.push(word);
+        }
+        words
     }
 
     /// All it said, to its last word.
