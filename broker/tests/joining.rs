@@ -239,17 +239,10 @@ async fn an_old_copy_of_a_disk_is_refused_with_the_reason_and_a_new_disk_is_not(
     nodes.copy(2, "copy", "data");
     let old = nodes.spawn(2);
     until("it says why it stops", async || {
-        // The leader's heartbeat may come before the word to stop, and tells raft the same.
-        let reasons = [
-            "its directories are an old copy",
-            "this replica acknowledged index",
-        ];
-        reasons
-            .iter()
-            .any(|reason| old.log().contains(&format!("has failed: {reason}")))
+        old.log()
+            .contains("has failed: its directories are an old copy")
     })
     .await;
-    assert!(old.log().contains("its directories are an old copy"));
     assert!(!old.log().contains("\"message\":\"serving\""));
 
     // What it is told to do helps.

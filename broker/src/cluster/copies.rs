@@ -81,7 +81,8 @@ impl Inner {
         noted: &mut Instant,
         away: &BTreeMap<PeerId, Instant>,
     ) {
-        if status.progress.len() < 2 {
+        let is_time = noted.elapsed() >= NOTE_INTERVAL;
+        if status.progress.len() < 2 || (!is_time && away.is_empty()) {
             return;
         }
         let held: Vec<Held> = {
@@ -114,7 +115,7 @@ impl Inner {
                 && known < Some(one.index)
                 && brokers.any(|broker| broker.metadata_replica == one.replica)
         };
-        if noted.elapsed() < NOTE_INTERVAL && !held.iter().any(is_news) {
+        if !is_time && !held.iter().any(is_news) {
             return;
         }
         *noted = Instant::now();

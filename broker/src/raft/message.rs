@@ -32,7 +32,8 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
                 if message.term >= self.node.raft.term && message.commit > log.last_index() =>
             {
                 return Err(Fault::new(format!(
-                    "this replica acknowledged index {}, but its log ends at {}",
+                    "its directories are an old copy, or have lost writes: this replica acknowledged index {}, but its log ends at {}; \
+                     docs/cluster.md says what to do about an old copy",
                     message.commit,
                     log.last_index()
                 )));
