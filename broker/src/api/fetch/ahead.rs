@@ -81,6 +81,10 @@ impl Ahead {
         }
     }
 
+    pub fn is_full(&self) -> bool {
+        self.lock().reads.len() >= MAX_READS
+    }
+
     pub fn forget(&self) {
         self.lock().reads.clear();
     }

@@ -31,6 +31,9 @@ const AHEAD_BYTES: u64 = 64 << 10;
 /// Reads of one request that may wait for the disk at the same time.
 const MAX_TOGETHER: usize = 4;
 
+/// An answer is nearly full when less than this part of it is left.
+const LAST_PART: u64 = 8;
+
 /// What of a request holds for all its partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -354,42 +357,56 @@ async fn one(call: &Call, partition: Partition, limits: &Limits, turn: Turn) -> 
             if limits.mark == Mark::LastStable {
                 data.aborted_transactions = Some(Vec::new());
             }
-            let upto = held.positions.at(limits.mark);
-            let mut wanted = ahead::Wanted {
+            let wanted = ahead::Wanted {
                 group: held.handle.group(),
                 from: offset,
                 mark: limits.mark,
                 max_bytes,
             };
-            if upto > offset && max_bytes.min(turn.left) == 0 && !turn.is_first {
-                read_ahead(call, &held, wanted);
-            } else if upto > offset {
-                wanted.max_bytes = max_bytes.min(turn.left);
-                match read(call, &held, wanted, turn.is_first).await {
-                    Ok(records) => {
-                        held.topic.counters.fetched(records.len());
-                        fills = turn.left < max_bytes.min(limits.max_bytes / 8)
-                            && end_of(&records, offset) < upto;
-                        if !turn.is_crowded {
-                            read_on(call, &held, wanted, &records);
-                        }
-                        if limits.mark == Mark::LastStable {
-                            data.aborted_transactions = Some(aborted(&held, offset, &records));
-                        }
-                        data.records = Some(records);
+            match add_records(call, &held, wanted, turn, &mut data).await {
+                Ok(is_cut) => fills = is_cut && turn.left < limits.max_bytes / LAST_PART,
+                Err(refused) => {
+                    if refused.code != ErrorCode::OffsetOutOfRange {
+                        tracing::error!(topic = held.topic.topic.name, partition = key.partition, %offset, reason = refused.message, "cannot read");
                     }
-                    Err(refused) => {
-                        if refused.code != ErrorCode::OffsetOutOfRange {
-                            tracing::error!(topic = held.topic.topic.name, partition = key.partition, %offset, reason = refused.message, "cannot read");
-                        }
-                        refuse(&mut data, refused.code);
-                    }
+                    refuse(&mut data, refused.code);
                 }
             }
         }
     }
     let part = Part { key, data };
     Got { part, fills }
+}
+
+/// Those that the answer has room for. Says whether a read has left some out for want of that room.
+async fn add_records(
+    call: &Call,
+    held: &Held,
+    mut wanted: ahead::Wanted,
+    turn: Turn,
+    data: &mut PartitionData,
+) -> Result<bool, Refused> {
+    let (from, upto) = (wanted.from, held.positions.at(wanted.mark));
+    if upto <= from {
+        return Ok(false);
+    }
+    if wanted.max_bytes.min(turn.left) == 0 && !turn.is_first {
+        read_ahead(call, held, wanted);
+        return Ok(false);
+    }
+    let is_short = turn.left < wanted.max_bytes;
+    wanted.max_bytes = wanted.max_bytes.min(turn.left);
+    let records = read(call, held, wanted, turn.is_first).await?;
+    held.topic.counters.fetched(records.len());
+    if !turn.is_crowded {
+        read_on(call, held, wanted, &records);
+    }
+    if wanted.mark == Mark::LastStable {
+        data.aborted_transactions = Some(aborted(held, from, &records));
+    }
+    let is_cut = is_short && end_of(&records, from) < upto;
+    data.records = Some(records);
+    Ok(is_cut)
 }
 
 /// On a thread that may wait for the disk, unless what is wanted is in memory. Empty when the first batch is larger than `max_bytes` and need not come.
@@ -437,7 +454,10 @@ fn read_on(call: &Call, held: &Held, got: ahead::Wanted, records: &Bytes) {
 /// When there is about as much as the client takes at once.
 fn read_ahead(call: &Call, held: &Held, wanted: ahead::Wanted) {
     let (much, upto) = (much_of(&wanted), held.positions.at(wanted.mark));
-    if much <= wanted.max_bytes && held.handle.bytes_between(wanted.from, upto, much) >= much {
+    if much <= wanted.max_bytes
+        && !call.caller.ahead.is_full()
+        && held.handle.bytes_between(wanted.from, upto, much) >= much
+    {
         let memory = &call.broker.reads;
         call.caller.ahead.begin(&held.handle, wanted, memory);
     }
