@@ -9,13 +9,7 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 
 pub fn read(path: &str) -> Result<String, Failure> {
     let unreadable = |error: std::io::Error| Failure::plain(format!("cannot read {path}: {error}"));
-    let bytes = std::fs::metadata(path).map_err(unreadable)?.len();
-    if bytes > MAX_FILE_BYTES {
-        return Err(Failure::plain(format!(
-            "{path} has {bytes} bytes; {MAX_FILE_BYTES} are allowed"
-        )));
-    }
-    std::fs::read_to_string(path).map_err(unreadable)
+    crate::text_file::read(path, MAX_FILE_BYTES).map_err(unreadable)
 }
 
 /// The list of that name in a file of version 1.

@@ -30,6 +30,7 @@ mod server;
 mod source;
 mod storage;
 mod table;
+mod text_file;
 mod topics;
 mod verifiable;
 mod zookeeper;

@@ -153,13 +153,7 @@ async fn new_offsets(
 fn read_plan(args: &Args, path: &str) -> Result<Plan, Trouble> {
     let unreadable =
         |error: std::io::Error| Trouble::Failed(format!("{path} cannot be read: {error}"));
-    let bytes = std::fs::metadata(path).map_err(unreadable)?.len();
-    if bytes > MAX_PLAN_BYTES {
-        return Err(Trouble::Failed(format!(
-            "{path} has {bytes} bytes; {MAX_PLAN_BYTES} are allowed"
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
+    let text = crate::text_file::read(path, MAX_PLAN_BYTES).map_err(unreadable)?;
     let groups: Vec<&str> = args.values("group").collect();
     let only_group = match groups.as_slice() {
         [only] => Some(*only),

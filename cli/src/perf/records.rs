@@ -55,13 +55,7 @@ impl Payload {
 pub fn payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
     let unreadable =
         |reason: std::io::Error| Failure::plain(format!("cannot read {path}: {reason}"));
-    let bytes = std::fs::metadata(path).map_err(unreadable)?.len();
-    if bytes > MAX_PAYLOAD_FILE_BYTES {
-        return Err(Failure::plain(format!(
-            "{path} has {bytes} bytes; {MAX_PAYLOAD_FILE_BYTES} are allowed"
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
+    let text = crate::text_file::read(path, MAX_PAYLOAD_FILE_BYTES).map_err(unreadable)?;
     let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t");
     let parts = text.split(&*delimiter).filter(|part| !part.is_empty());
     let payloads: Vec<Bytes> = parts
