@@ -299,10 +299,9 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
         workers => workers,
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
-    options.shard.log_budget_bytes = config.log_budget_bytes;
-    // With the segment that takes it beyond its limit, and the next: a file that is removed keeps the disk from syncing.
-    options.shard.log.kept_bytes = config.log_limit_bytes + 2 * options.shard.log.segment_bytes;
-    options.shard.log_limit_bytes = config.log_limit_bytes;
+    options
+        .shard
+        .bound_log(config.log_budget_bytes, config.log_limit_bytes);
     options.shard.min_free_bytes = config.min_free_bytes;
     options.shard.cache_bytes = config.cache_bytes;
     options.shard.run_bytes = config.run_bytes;

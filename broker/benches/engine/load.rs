@@ -104,9 +104,8 @@ impl Run {
 
 fn options(dir: &Path, shape: Shape) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
-    options.shard.log_budget_bytes = shape.budget_bytes;
-    options.shard.log_limit_bytes = shape.budget_bytes / 2 * 3;
-    options.shard.log.kept_bytes = 2 * shape.budget_bytes;
+    let budget = shape.budget_bytes;
+    options.shard.bound_log(budget, budget / 2 * 3);
     options
 }
 

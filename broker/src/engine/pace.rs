@@ -91,7 +91,10 @@ impl Terms {
         let free = budget.midpoint(limit).saturating_sub(used).min(room);
         let round = round_bytes.max(1) as f64;
         Terms {
-            arrears: used.saturating_sub(budget + options.log.segment_bytes),
+            arrears: match round_bytes {
+                0 => 0,
+                _ => used.saturating_sub(budget + options.log.segment_bytes),
+            },
             free,
             owed_per_written: LEAD * (round / room as f64).max(1.0),
             allowed_per_moved: ((room - free) as f64 / round).min(1.0),
@@ -144,5 +147,6 @@ mod tests {
         assert_eq!(late.allowed(32 * MIB), 32 * MIB);
         assert!(late.owed(0) > 32 * MIB);
         assert_eq!(terms(1024, 32).owed(0), 0);
+        assert_eq!(terms(1280, 0).owed(0), 0, "a move gives nothing back");
     }
 }

@@ -67,6 +67,16 @@ impl Default for ShardOptions {
     }
 }
 
+impl ShardOptions {
+    /// The log keeps the files that it needs for them.
+    pub fn bound_log(&mut self, budget_bytes: u64, limit_bytes: u64) {
+        self.log_budget_bytes = budget_bytes;
+        self.log_limit_bytes = limit_bytes;
+        // With the segment that takes it beyond its limit, and the next: a file that is removed keeps the disk from syncing.
+        self.log.kept_bytes = limit_bytes + 2 * self.log.segment_bytes;
+    }
+}
+
 pub struct Shard {
     pub(super) options: ShardOptions,
     pub(super) disk: Arc<dyn Disk>,

@@ -28,6 +28,7 @@ fn the_log_grows_no_faster_than_the_sealer_allows() {
     // It waits as long as it may, and is written all the same.
     write(4);
     assert_eq!(stalls(), 1);
+    assert!(rig.shard.stats().stall_times.sum_us >= 200_000);
     log.allow(None);
     write(5);
     assert_eq!(stalls(), 1);
