@@ -12,6 +12,7 @@
 #   CASES [all]          their names, with blanks between: see `cases` below, and consume
 #   PAGE [none]          latency or more, for the cases of latency.sh or more.sh in place of these
 #   OUT [none]           a folder for the figures (results.json) and the page and charts made from them (report.py)
+#   TOUCH_MIB [0]        so much memory is used and freed before each measurement: see "Virtual machines" in docs/benchmark.md
 #   KAFKA_HEAP [1G]      Kafka's own default
 #   MILLRACE, TOOLS [those of make build]  the programs millrace and millrace-tools
 #   WORK [a new folder in the cache]  data and logs, on a disk and not in memory; removed at the end unless it was given
@@ -98,9 +99,12 @@ written() { awk '{ printf "%.0f", $7 * 512 }' "/sys/dev/block/$(stat -c '%Hd:%Ld
 # What others have written is on the disk, and not in the way of who comes next.
 settle() { timeout 60 sync -f "$WORK" || true; }
 
+touch_memory() { ((${TOUCH_MIB:-0} == 0)) || python3 -c "b'x' * ($TOUCH_MIB << 20)"; }
+
 # Runs a client, and says what it cost: TICKS of the broker, and WRITTEN to the disk until it had everything.
 measured() { # seconds command...
     settle
+    touch_memory
     note load "$(load)"
     TICKS=$(ticks) WRITTEN=$(written)
     client "$@"
@@ -260,6 +264,7 @@ plain_file() { # case bytes
     local name=$1 system=file mib
     wanted "$name" || return 0
     settle
+    touch_memory
     mib=$(timeout 60 python3 "$HERE/plain_file.py" "$WORK/plain" "$2" 2)
     note mib "$mib"
     outcome "$mib MiB/s"

@@ -11,6 +11,7 @@
 # Environment (defaults in brackets):
 #   ROUNDS [5]           in each of which both clusters start anew, are warmed up, and run every case once
 #   RUN_SECONDS [3]      how long records are produced for a case
+#   PARTS [records groups]  groups are clusters of their own after the rounds, in which ten consumers share 900 partitions
 #   OUT [none]           a folder for the figures, their page and charts
 #   SYSTEMS [kafka millrace]
 #   KAFKA_HEAP [512M]
@@ -21,22 +22,30 @@ HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=../work.sh
 . "$HERE/../work.sh"
 
-ROUNDS=${ROUNDS:-5} RUN_SECONDS=${RUN_SECONDS:-3} SYSTEMS=${SYSTEMS:-kafka millrace}
+export ROUNDS=${ROUNDS:-5}
+PARTS=${PARTS:-records groups} RUN_SECONDS=${RUN_SECONDS:-3} SYSTEMS=${SYSTEMS:-kafka millrace}
 results=$WORK/results.tsv
 : >"$results"
 
+run_cluster() { # system round|groups
+    local folder=$WORK/$2-$1
+    python3 "$HERE/../kafka/calm.py" "$WORK"
+    in_namespaces "$PYTHON_LIBRDKAFKA" "$HERE/cases.py" "$1" "$folder" "$results" "$2" "$RUN_SECONDS" >&2 &
+    running=$!
+    wait "$running" || die "$1's round $2 could not be run, see $folder"
+    running=
+    rm -rf "$folder"
+}
+
 export_system millrace >&2
 export_clients
-for round in $(seq "$ROUNDS"); do
-    # shellcheck disable=SC2086 # a word for each system
-    for system in $(in_turns "$round" $SYSTEMS); do
-        folder=$WORK/$round-$system
-        python3 "$HERE/../kafka/calm.py" "$WORK"
-        in_namespaces "$PYTHON_LIBRDKAFKA" "$HERE/cases.py" "$system" "$folder" "$results" "$round" "$RUN_SECONDS" >&2 &
-        running=$!
-        wait "$running" || die "$system's round $round could not be run, see $folder"
-        running=
-        rm -rf "$folder"
+if [[ $PARTS == *records* ]]; then
+    for round in $(seq "$ROUNDS"); do
+        # shellcheck disable=SC2086 # a word for each system
+        for system in $(in_turns "$round" $SYSTEMS); do run_cluster "$system" "$round"; done
     done
-done
+fi
+if [[ $PARTS == *groups* ]]; then
+    for system in $SYSTEMS; do run_cluster "$system" groups; done
+fi
 PAGE=cluster python3 "$HERE/../kafka/report.py" "$results" "$KAFKA_VERSION" "$KAFKA_HEAP" ${OUT:+"$OUT"}

@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 /// What producers keep unacknowledged: several groups' worth, and at least a few appends.
-const WINDOW_BYTES: usize = 8 << 20;
+pub const WINDOW_BYTES: usize = 8 << 20;
 const MIN_WINDOW: usize = 4;
 
 /// Answers taken at once when the window is full.
@@ -26,6 +26,7 @@ pub struct Shape {
 }
 
 pub struct Bench {
+    pub window_bytes: usize,
     shape: Shape,
     dir: PathBuf,
     engine: Option<Engine>,
@@ -124,6 +125,7 @@ impl Bench {
         builder.push(now_ms(), None, Some(&value));
         let batch = builder.build().expect("a valid batch");
         let bench = Bench {
+            window_bytes: WINDOW_BYTES,
             shape,
             dir,
             engine: Some(engine),
@@ -185,7 +187,7 @@ impl Bench {
 
     fn run_while(&self, rate: Option<u32>, mut go_on: impl FnMut(u64) -> bool) -> Run {
         let (before, cpu) = (self.stats(), cpu_seconds());
-        let window = (WINDOW_BYTES / self.batch.len()).max(MIN_WINDOW);
+        let window = (self.window_bytes / self.batch.len()).max(MIN_WINDOW);
         let answers = Arc::new(Answers::default());
         let mut latencies = Latencies::default();
         let (mut sent, mut in_flight, mut n) = (0, 0usize, 0u32);

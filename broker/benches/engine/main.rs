@@ -20,6 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 engine benchmarks: [--dir DIR] [--seconds S] [--rounds N] [append|sustained|latency|retention|cold|open|idle]... 
   append     synced appends inside the log budget, batch sizes by partitions, against a plain file
+             [--sizes BYTES,...] [--partitions N,...] [--window BYTES]: in flight; the engine refuses more than its queues hold
   sustained  three budgets with sealing and retention on, and bytes written per byte acknowledged
   latency    p99 of appends at a fixed rate against fdatasync at that size and rate
   retention  p99 of appends before, while and after 5 GB of old records are dropped
@@ -35,6 +36,7 @@ struct Options {
     names: Vec<String>,
     sizes: Vec<usize>,
     partitions: Vec<u64>,
+    window_bytes: usize,
 }
 
 fn main() {
@@ -79,6 +81,7 @@ fn options() -> Options {
         names: Vec::new(),
         sizes: vec![1 << 10, 16 << 10, 64 << 10, 1 << 20],
         partitions: vec![1, 100, 1000, 5000],
+        window_bytes: load::WINDOW_BYTES,
     };
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
@@ -92,6 +95,7 @@ fn options() -> Options {
             "--rounds" => options.rounds = value().parse().expect("a number of rounds"),
             "--sizes" => options.sizes = list(&value()),
             "--partitions" => options.partitions = list(&value()),
+            "--window" => options.window_bytes = value().parse().expect("a number of bytes"),
             // What cargo passes along.
             "--bench" => {}
             "--help" | "-h" => {
@@ -115,8 +119,10 @@ where
 
 fn append(options: &Options) {
     println!(
-        "\n## append, synced, inside the log budget ({} rounds of {} s)",
-        options.rounds, options.seconds
+        "\n## append, synced, inside the log budget ({} rounds of {} s, {} in flight)",
+        options.rounds,
+        options.seconds,
+        size(options.window_bytes)
     );
     println!(
         "| batch | partitions | MB/s | of a plain file | CPU s/GB | group KiB | written per byte | p50 / p99 ms |"
@@ -124,7 +130,7 @@ fn append(options: &Options) {
     println!("|---|---|---|---|---|---|---|---|");
     for &batch_bytes in &options.sizes {
         for &partitions in &options.partitions {
-            let bench = Bench::new(
+            let mut bench = Bench::new(
                 &options.dir,
                 Shape {
                     partitions,
@@ -132,6 +138,7 @@ fn append(options: &Options) {
                     budget_bytes: 32 << 30,
                 },
             );
+            bench.window_bytes = options.window_bytes;
             bench.run(Duration::from_secs_f64(options.seconds / 3.0), None);
             let mut ratio = Ratio::default();
             let (mut group, mut amplification, mut p50, mut p99) = (vec![], vec![], vec![], vec![]);
