@@ -27,10 +27,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// How long sealing rests after it failed: a full disk is not worth more than a line a second.
 const SEAL_AGAIN: Duration = Duration::from_secs(1);
 
+/// A turn of sealing begins no further round when it has moved this part of the log's budget.
+const TURNS_PER_BUDGET: u64 = 4;
+
 /// How long a round of retention waits for the log starts that it has proposed.
 const LOG_START_PATIENCE: Duration = Duration::from_secs(5);
 
-/// What one step of retention drops at most, about, and of how many partitions: each step is one change of rows.
+/// What one step of retention drops, about, unless the log is larger, and of how many partitions: each step is one change of rows.
 const EXPIRE_BYTES: u64 = 1 << 30;
 const EXPIRE_GROUPS: usize = 256;
 /// How many steps in a row may find everything busy.
@@ -153,8 +156,9 @@ fn run(
     let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
     let mut room_at = start;
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
+    let mut wait = TICK;
     loop {
-        match requests.recv_timeout(TICK) {
+        match requests.recv_timeout(std::mem::replace(&mut wait, TICK)) {
             Ok(Request::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             Ok(Request::SealAll(done)) => {
                 if seal_all(host, hurry).is_err() {
@@ -181,9 +185,11 @@ fn run(
         }
         import_waiting(host);
         if failed_at.is_none_or(|at| at.elapsed() >= SEAL_AGAIN) {
-            failed_at = seal_while_over_budget(host, hurry)
-                .err()
-                .map(|_| Instant::now());
+            match seal_for_a_turn(host, hurry) {
+                Ok(Turn::Done) => {}
+                Ok(Turn::Used) => wait = Duration::ZERO,
+                Err(Vain) => failed_at = Some(Instant::now()),
+            }
         }
         if !host.shard.has_room() && due(&mut room_at, SEAL_AGAIN) {
             // What the log keeps for later is given back.
@@ -228,24 +234,34 @@ pub(super) fn now_ms() -> i64 {
 /// Sealing failed, and that was reported, or gained nothing: it is tried again after a while.
 struct Vain;
 
+/// Why a turn of sealing has ended.
+enum Turn {
+    Done,
+    /// The log may still be over its budget. Producers can keep it so for ever, and retention must not wait for the disk to fill.
+    Used,
+}
+
 /// The runs that wait to be made come in between the steps of all other work, as sealing does.
-fn seal_while_over_budget(host: &Hosted, hurry: &AtomicBool) -> Result<(), Vain> {
-    loop {
+fn seal_for_a_turn(host: &Hosted, hurry: &AtomicBool) -> Result<Turn, Vain> {
+    let sealed_bytes = || host.shard.stats().sealed_bytes;
+    let until = sealed_bytes() + host.shard.options().log_budget_bytes / TURNS_PER_BUDGET;
+    while sealed_bytes() <= until {
         import_waiting(host);
         if !host.shard.over_budget() {
-            return Ok(());
+            return Ok(Turn::Done);
         }
         let before = host.shard.log_bytes();
         let ids = host.shard.oldest_groups();
-        let Sealed { groups, runs } = seal(host, ids, Reach::OlderHalf, hurry)?;
+        let Sealed { groups, shortened } = seal(host, ids, Reach::OlderHalf, hurry)?;
         if groups == 0 {
-            return Ok(());
+            return Ok(Turn::Done);
         }
         // What holds the log cannot be committed.
-        if runs == 0 && host.shard.log_bytes() >= before {
+        if shortened == 0 && host.shard.log_bytes() >= before {
             return Err(Vain);
         }
     }
+    Ok(Turn::Used)
 }
 
 /// Also where a run is smaller than a segment, and frees none.
@@ -256,8 +272,8 @@ fn seal_all(host: &Hosted, hurry: &AtomicBool) -> Result<(), Vain> {
     for _ in 0..rounds {
         let ids = host.shard.group_ids();
         let before = host.shard.log_bytes();
-        let Sealed { groups, runs } = seal(host, ids, Reach::All, hurry)?;
-        if groups == 0 || (runs == 0 && host.shard.log_bytes() >= before) {
+        let Sealed { groups, shortened } = seal(host, ids, Reach::All, hurry)?;
+        if groups == 0 || (shortened == 0 && host.shard.log_bytes() >= before) {
             break;
         }
     }
@@ -267,7 +283,7 @@ fn seal_all(host: &Hosted, hurry: &AtomicBool) -> Result<(), Vain> {
 /// What was written: none when there was nothing that could be done just now.
 struct Sealed {
     groups: u64,
-    runs: u64,
+    shortened: u64,
 }
 
 /// The log thread gets its turn after each segment.
@@ -301,6 +317,7 @@ fn seal(
     match sealed.and_then(|report| release(host).map(|()| report)) {
         Ok(SealReport {
             groups,
+            shortened,
             runs,
             bytes,
             busy,
@@ -310,7 +327,7 @@ fn seal(
                 host.heed(group, &error);
             }
             tracing::debug!(groups, runs, bytes, busy, "sealed");
-            Ok(Sealed { groups, runs })
+            Ok(Sealed { groups, shortened })
         }
         Err(error) => {
             host.report_fault("cannot seal", &error);
@@ -337,11 +354,13 @@ fn retain(host: &Hosted, hurry: &AtomicBool) {
 
 /// Step by step, until nothing is left or what is left stays busy: the next round finds it.
 fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, hurry: &AtomicBool) {
+    // No less than a turn of sealing adds, or it would never catch up.
+    let step_bytes = EXPIRE_BYTES.max(host.shard.options().log_limit_bytes);
     let mut in_vain = 0;
     while !ids.is_empty() && in_vain < EXPIRE_TRIES {
         // Checkpoints anew for each step: sealing comes in between.
         let checkpoints = host.checkpoints(ids.clone());
-        match host.shard.expire_some(&checkpoints, EXPIRE_BYTES) {
+        match host.shard.expire_some(&checkpoints, step_bytes) {
             // Those that were to be cut have nothing but entries on their way to the log.
             Ok(0) => {
                 in_vain += 1;
@@ -354,7 +373,7 @@ fn expire_all(host: &Hosted, mut ids: Vec<GroupId>, hurry: &AtomicBool) {
             }
         }
         // What goes wrong is reported there, and met again after this round.
-        let _ = seal_while_over_budget(host, hurry);
+        let _ = seal_for_a_turn(host, hurry);
         let expired = |checkpoint: &Checkpoint| {
             host.shard
                 .has_expired(checkpoint.group, checkpoint.log_start())
@@ -410,6 +429,7 @@ fn move_log_starts(host: &Hosted, now_ms: i64) {
 
 fn compact(host: &Hosted, options: &HousekeepingOptions, hurry: &AtomicBool) {
     let now_ms = now_ms();
+    let mut sealed_at = Instant::now();
     for shared in host.partitions() {
         let config = shared.config.read().expect(LOCK).clone();
         if !config.cleanup_policy.is_compact() || shared.damage.get().is_some() {
@@ -432,8 +452,12 @@ fn compact(host: &Hosted, options: &HousekeepingOptions, hurry: &AtomicBool) {
         }
         // The log fills meanwhile, and who stops this thread does not wait for the whole of a large partition.
         let mut goes_on = || {
-            // What goes wrong is reported there, and met again after this round.
-            let _ = seal_while_over_budget(host, hurry);
+            // Not for each partition that has nothing to do: there may be thousands.
+            if sealed_at.elapsed() >= TICK {
+                // What goes wrong is reported there, and met again after this round.
+                let _ = seal_for_a_turn(host, hurry);
+                sealed_at = Instant::now();
+            }
             !hurry.load(Ordering::Relaxed)
         };
         if !goes_on() {

@@ -57,6 +57,8 @@ pub enum Reach {
 #[derive(Clone, Debug, Default)]
 pub struct SealReport {
     pub groups: u64,
+    /// Those of them that have fewer entries in the log now. What lies below a log start goes without a run.
+    pub shortened: u64,
     pub runs: u64,
     pub bytes: u64,
     /// Groups that could not be cut just now: their newest entries are on their way to the log.
@@ -278,7 +280,7 @@ impl Shard {
             let group = update.group.clone();
             // First to where its records are now, then from where they were: who reads finds them all the time.
             update.adopt(row);
-            group.log.cut_through(cut.through, &cut.hard_state);
+            report.shortened += u64::from(group.log.cut_through(cut.through, &cut.hard_state));
         }
         for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
             // Deleted meanwhile: what was just ingested must not outlive it. Where it came back, that is swept before it is sealed.

@@ -306,6 +306,29 @@ fn retention_and_delete_records_move_the_log_start_for_good() {
 }
 
 #[test]
+fn retention_has_its_turn_while_producers_keep_the_log_over_its_budget() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(&[dir.path()]);
+    // A batch takes one sync to be appended, and several to be sealed.
+    options.shard.run_bytes = 1;
+    let (engine, handle) = one(&options, &small());
+    let batch = batch("k", &[&"v".repeat(32 << 10)]);
+    let write = || append(&handle, batch.clone()).expect("append");
+    while engine.stats()[0].sealed_bytes < options.shard.log_budget_bytes {
+        write();
+    }
+    let deadline = Instant::now() + PATIENCE;
+    std::thread::scope(|scope| {
+        let retention = scope.spawn(|| engine.run_retention());
+        while !retention.is_finished() {
+            assert!(Instant::now() < deadline, "retention waits for a pause");
+            write();
+        }
+    });
+    assert!(engine.stats()[0].expired_bytes > 0);
+}
+
+#[test]
 fn compaction_keeps_the_last_of_each_key_and_every_offset() {
     let dir = tempfile::tempdir().expect("a folder");
     let config = TopicConfig {

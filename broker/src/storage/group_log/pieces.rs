@@ -196,15 +196,17 @@ impl GroupLog {
         })
     }
 
-    /// The group's row now stands for everything up to `through`, and for the hard state when `hard_state` is still it.
-    pub(in crate::storage) fn cut_through(&self, through: u64, row_has: &HardState) {
+    /// The group's row now stands for everything up to `through`, and for the hard state when `hard_state` is still it. Says whether entries have gone.
+    pub(in crate::storage) fn cut_through(&self, through: u64, row_has: &HardState) -> bool {
         let mut inner = self.lock();
+        let is_shorter = through > inner.slots.truncated_index;
         inner.slots.cut_through(through);
         self.publish(&inner.slots);
         // A vote or term written since then lies in the log and stays needed there.
         if inner.hard_state.term == row_has.term && inner.hard_state.vote == row_has.vote {
             inner.hard_state_at = None;
         }
+        is_shorter
     }
 
     /// Calls `see` with the data of each piece, until it wants no more. What is read for that is read into one buffer, again and again: it is not to

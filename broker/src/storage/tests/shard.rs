@@ -308,6 +308,19 @@ fn retention_drops_by_size_and_by_age_and_gives_space_back() {
 }
 
 #[test]
+fn passing_over_what_is_deleted_counts_as_getting_further() {
+    let mut rig = Rig::new();
+    rig.create(&[1]);
+    rig.append(1, 1, 1000).expect("append");
+    rig.log_start.insert(group(1), rig.log_end(1));
+    let seal = || {
+        let report = rig.shard.seal(&[rig.checkpoint(1)]).expect("seal");
+        (report.runs, report.shortened)
+    };
+    assert_eq!([seal(), seal()], [(0, 1), (0, 0)]);
+}
+
+#[test]
 fn what_lies_below_the_log_start_is_never_copied() {
     let mut rig = Rig::new();
     rig.create(&[1]);
