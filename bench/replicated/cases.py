@@ -46,7 +46,7 @@ CASES = [
     *(Case(f"produce-{codec}", 100, options=f"compression.type={codec}") for codec in ("gzip", "snappy", "lz4", "zstd")),
     # With small buffers, or filling these is what is measured.
     Case("producers-10", 100, options=f"buffer.memory={2 << 20}", producers=10),
-    Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=2),
+    Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3),
 ]
 # Records of 1 KiB that are written while a broker is away.
 MISSED = 300_000
