@@ -46,7 +46,6 @@ CASES = [
     *(Case(f"produce-{codec}", 100, options=f"compression.type={codec}") for codec in ("gzip", "snappy", "lz4", "zstd")),
     # With small buffers, or filling these is what is measured.
     Case("producers-10", 100, options=f"buffer.memory={2 << 20}", producers=10),
-    Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3),
 ]
 # Records of 1 KiB that are written while a broker is away.
 MISSED = 300_000
@@ -180,6 +179,8 @@ class Round:
         if peak := mib["produce-1KiB-100"]:
             for part in (25, 50, 75):
                 self.case(Case(f"latency-peak-{part}", 100, rate=int(peak * 1024 * part / 100), options="linger.ms=0"))
+        # Last of its topic: what they have sent when they are interrupted keeps the brokers busy for seconds.
+        self.case(Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3))
         while self.topics:
             self.delete(self.topics.pop())
         self.catch_up("away")
