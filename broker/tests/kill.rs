@@ -117,6 +117,7 @@ fn a_killed_engine_keeps_what_it_acknowledged() {
         promises.checked_records,
         start.elapsed()
     );
+    assert!(promises.appends > kills, "the children hardly worked");
 }
 
 fn seed() -> u64 {
