@@ -95,13 +95,12 @@ class Round:
         return subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
 
     def produce(self, topic, seconds, size=1024, rate=-1, properties=(), records=20_000_000):
-        """Nothing when no record has arrived."""
         said = self.tool(seconds, "kafka-producer-perf-test", topic, "--num-records", records, "--record-size", size, "--throughput", rate,
                          "--command-property", "acks=all", *properties)
         # 12345 records sent, 678.9 records/sec (0.66 MB/sec), 1.20 ms avg latency, ..., 3 ms 99th, 4 ms 99.9th.
         found = re.search(r"^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th", said, re.M)
         if not found:
-            return None
+            raise OSError(f"no record arrived in {topic}: {said[-500:]}")
         return dict(zip(("records", "mib", "mean", "p99"), map(float, found.groups())))
 
     def topic(self, name, partitions, syncs=False):
@@ -122,10 +121,13 @@ class Round:
             raise OSError(f"{topic} is not in sync: {amiss}")
         os.sync()
         before = cpu_s(self.cluster)
-        each = together(case.producers, lambda: self.produce(topic, self.seconds * case.length, case.size, case.rate, case.options.split()))
-        if not (each := list(filter(None, each))):
-            print(f"{self.system}, {case.name}: not measured, no record has arrived", flush=True)
-            return None
+        with ThreadPoolExecutor(case.producers) as pool:
+            runs = [pool.submit(self.produce, topic, self.seconds * case.length, case.size, case.rate, case.options.split()) for _ in range(case.producers)]
+        each = [run.result() for run in runs if not isinstance(run.exception(), OSError)]
+        if not each:
+            raise runs[0].exception()
+        if len(each) < len(runs):
+            print(f"{self.system}, {case.name}: {len(runs) - len(each)} producers had no answer in their time", flush=True)
         figures = {measure: of_all(one[measure] for one in each) for measure, of_all in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))}
         gigabytes = figures.pop("records") * case.size / 1e9
         self.note(case.name, figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)}, syncs)
@@ -134,7 +136,7 @@ class Round:
     def catch_up(self, topic):
         self.topic(topic, 100)
         self.cluster.stop(NODES)
-        if (self.produce(topic, GIVE_UP_S, records=MISSED) or {}).get("records") != MISSED:
+        if self.produce(topic, GIVE_UP_S, records=MISSED)["records"] != MISSED:
             raise OSError("not all records arrived while a broker was away")
         began = time.monotonic()
         self.cluster.start(NODES)
@@ -176,9 +178,9 @@ class Round:
             if case.is_synced_too and self.system == "kafka":
                 self.case(case, syncs=True)
         # Of its own peak: the two are so far apart that a part of the higher is more than all of the lower.
-        if peak := mib["produce-1KiB-100"]:
-            for part in (25, 50, 75):
-                self.case(Case(f"latency-peak-{part}", 100, rate=int(peak * 1024 * part / 100), options="linger.ms=0"))
+        peak = mib["produce-1KiB-100"]
+        for part in (25, 50, 75):
+            self.case(Case(f"latency-peak-{part}", 100, rate=int(peak * 1024 * part / 100), options="linger.ms=0"))
         # Last of its topic: what they have sent when they are interrupted keeps the brokers busy for seconds.
         self.case(Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3))
         while self.topics:
