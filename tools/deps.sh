@@ -146,5 +146,23 @@ ensure_rust() {
         fail "Rust $channel could not be installed, and no installed toolchain is of that version: $(rustup toolchain list | tr '\n' ' ')"
 }
 
-ensure_system_packages
-ensure_rust
+ensure_packages() { # description of what is missing, then its Debian packages
+    command -v apt-get >/dev/null || fail "install $1 with your package manager"
+    as_root apt-get update -qq </dev/null >/dev/null || fail "apt-get update failed"
+    install_packages "${@:2}"
+}
+
+case ${1-build} in
+build)
+    ensure_system_packages
+    ensure_rust
+    ;;
+python)
+    python3 -c 'import ensurepip' 2>/dev/null || ensure_packages "Python 3 with venv" python3-venv
+    ;;
+shell-lints)
+    { command -v shellcheck && command -v shfmt; } >/dev/null ||
+        ensure_packages "shellcheck and shfmt" shellcheck shfmt
+    ;;
+*) fail "unknown argument $1: use build, python or shell-lints" ;;
+esac

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""Writes wire/schema/kafka-4.4.txt from the message schemas inside a kafka-clients jar, and wire/schema/group-records-4.4.txt
+"""Writes libs/wire/schema/kafka-4.4.txt from the message schemas inside a kafka-clients jar, and libs/wire/schema/group-records-4.4.txt
 from those of the records that a group coordinator writes.
 
     mvn dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.4.0 -DoutputDirectory=target/java
-    tools/kafka-schema.py target/java/kafka-clients-4.4.0.jar > wire/schema/kafka-4.4.txt
+    tools/kafka-schema.py target/java/kafka-clients-4.4.0.jar > libs/wire/schema/kafka-4.4.txt
     mvn dependency:copy -Dartifact=org.apache.kafka:kafka-group-coordinator:4.4.0 -DoutputDirectory=target/java
-    tools/kafka-schema.py target/java/kafka-group-coordinator-4.4.0.jar > wire/schema/group-records-4.4.txt
+    tools/kafka-schema.py target/java/kafka-group-coordinator-4.4.0.jar > libs/wire/schema/group-records-4.4.txt
 
 Only facts are taken over: names, types, versions, tags, defaults. The notation is explained at the head of the table, and
-wire/build.rs reads it.
+libs/wire/build.rs reads it.
 """
+
 import json
 import re
 import sys
@@ -70,8 +71,21 @@ def field_line(field, depth):
         words.append("ignorable")
     if "entityType" in field:
         words.append(f"entity={field['entityType']}")
-    known = {"name", "type", "versions", "nullableVersions", "tag", "taggedVersions", "default", "ignorable",
-             "entityType", "about", "fields", "mapKey", "zeroCopy"}
+    known = {
+        "name",
+        "type",
+        "versions",
+        "nullableVersions",
+        "tag",
+        "taggedVersions",
+        "default",
+        "ignorable",
+        "entityType",
+        "about",
+        "fields",
+        "mapKey",
+        "zeroCopy",
+    }
     if extra := set(field) - known:
         raise SystemExit(f"field {field['name']} says what this script does not know: {extra}")
     print("  " * depth + " ".join(words))
@@ -80,8 +94,17 @@ def field_line(field, depth):
 
 
 def message_lines(message):
-    known = {"apiKey", "type", "name", "validVersions", "flexibleVersions", "latestVersionUnstable", "listeners",
-             "fields", "commonStructs"}
+    known = {
+        "apiKey",
+        "type",
+        "name",
+        "validVersions",
+        "flexibleVersions",
+        "latestVersionUnstable",
+        "listeners",
+        "fields",
+        "commonStructs",
+    }
     if extra := set(message) - known:
         raise SystemExit(f"{message['name']} says what this script does not know: {extra}")
     kind = message["type"].removeprefix("coordinator-")

@@ -8,6 +8,7 @@ name=$1
 case $name in
 cargo-deny) version=0.20.2 ;;
 cargo-fuzz) version=0.13.2 ;;
+cargo-nextest) version=0.9.132 ;;
 *)
     echo "tool: no version of $name is pinned in tools/tool.sh" >&2
     exit 1

@@ -1,5 +1,6 @@
 """failover.py kafka|millrace FOLDER RESULTS FIRST LAST LOAD_MB CASE...: one cluster, the runs FIRST to LAST of each case; a line for each to RESULTS:
 system, case, run, the longest gap in ms, the longest while the node came back, the longest between two commits of a group, how late the prober itself was, the machine's load."""
+
 import os
 import signal
 import sys
@@ -57,7 +58,9 @@ class Probe:
 
     def gap(self, begin, end):
         """The longest of any of them, and which."""
-        return max((longest(times, begin, end), partition) for partition, times in self.times.items())
+        return max(
+            (longest(times, begin, end), partition) for partition, times in self.times.items()
+        )
 
     def all_again(self, since):
         return all(times and times[-1] > since for times in self.times.values())
@@ -135,12 +138,16 @@ def once(case, run, cluster, admin, probes):
     cluster.start(node)
     balanced_since = time.monotonic()
     if amiss := admin.await_in_sync([PROBED, LOADED], IN_SYNC_S):
-        raise OSError(f"node {node} is not in sync {time.monotonic() - balanced_since:.0f} s after its start: {amiss}")
+        raise OSError(
+            f"node {node} is not in sync {time.monotonic() - balanced_since:.0f} s after its start: {amiss}"
+        )
     wait(probes, 1)
     back, _ = probe.gap(ended, time.monotonic())
     late = probe.lateness(begun, ended)
-    say(f"{cluster.system.name}, {case}, run {run}: node {node}, partition {partition} had no acknowledgement for {gap * 1000:.0f} ms, "
-        f"{back * 1000:.0f} ms while it came back, and no commit for {committing * 1000:.0f} ms; the prober was {late * 1000:.0f} ms late at most")
+    say(
+        f"{cluster.system.name}, {case}, run {run}: node {node}, partition {partition} had no acknowledgement for {gap * 1000:.0f} ms, "
+        f"{back * 1000:.0f} ms while it came back, and no commit for {committing * 1000:.0f} ms; the prober was {late * 1000:.0f} ms late at most"
+    )
     return gap, back, committing, late
 
 
@@ -158,20 +165,44 @@ def main():
         admin = Admin(cluster)
         if amiss := admin.await_in_sync([], IN_SYNC_S):
             raise OSError(f"the cluster did not come up: {amiss}")
-        admin.create({PROBED: PROBED_PARTITIONS, LOADED: LOADED_PARTITIONS}, REPLICATION, MIN_INSYNC, retention_bytes=64 << 20)
+        admin.create(
+            {PROBED: PROBED_PARTITIONS, LOADED: LOADED_PARTITIONS},
+            REPLICATION,
+            MIN_INSYNC,
+            retention_bytes=64 << 20,
+        )
         os.environ["PYTHONPATH"] = os.path.join(CHAOS, "clients")
-        programs = {"probe": (HERE, PROBED, PROBED_PARTITIONS, EVERY_MS), "commits": (HERE, PROBED, GROUPS, EVERY_MS),
-                    "load": (os.path.join(CHAOS, "clients"), LOADED, LOADED_PARTITIONS, load_mb)}
+        programs = {
+            "probe": (HERE, PROBED, PROBED_PARTITIONS, EVERY_MS),
+            "commits": (HERE, PROBED, GROUPS, EVERY_MS),
+            "load": (os.path.join(CHAOS, "clients"), LOADED, LOADED_PARTITIONS, load_mb),
+        }
         for name, (where, *arguments) in programs.items():
-            crew.start(name, [sys.executable, os.path.join(where, f"{name}.py"), cluster.bootstrap], *arguments, named=False)
-        probes = Probe(os.path.join(crew.journals, "probe-1"), PROBED_PARTITIONS), Probe(os.path.join(crew.journals, "commits-2"), GROUPS)
+            crew.start(
+                name,
+                [sys.executable, os.path.join(where, f"{name}.py"), cluster.bootstrap],
+                *arguments,
+                named=False,
+            )
+        probes = (
+            Probe(os.path.join(crew.journals, "probe-1"), PROBED_PARTITIONS),
+            Probe(os.path.join(crew.journals, "commits-2"), GROUPS),
+        )
         for run in range(first, last + 1):
             for case in cases:
                 figures = once(case, run, cluster, admin, probes)
                 if ended := list(crew.look()):
                     raise OSError(f"{ended} ended by itself, see clients.log")
                 with open(results, "a", encoding="utf-8") as out:
-                    print(system, case, run, *(f"{value * 1000:.0f}" for value in figures), f"{os.getloadavg()[0]:.1f}", sep="\t", file=out)
+                    print(
+                        system,
+                        case,
+                        run,
+                        *(f"{value * 1000:.0f}" for value in figures),
+                        f"{os.getloadavg()[0]:.1f}",
+                        sep="\t",
+                        file=out,
+                    )
     except OSError as trouble:
         print(f"failover: {trouble}", file=sys.stderr)
         return 2

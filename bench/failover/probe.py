@@ -1,10 +1,10 @@
 """probe.py BOOTSTRAP JOURNAL TOPIC PARTITIONS EVERY_MS: a record to each partition every so often; every acknowledgement is written down as
 `PARTITION TIME`, and as `late SECONDS TIME` where this program itself was held up. librdkafka, idempotent, its defaults otherwise."""
+
 import sys
 import time
 
 from confluent_kafka import Producer
-
 from role import Journal, begin, leaving, now
 
 BOOTSTRAP, JOURNAL, TOPIC = sys.argv[1:4]
@@ -23,7 +23,15 @@ def told(error, message):
 
 begin()
 journal = Journal(JOURNAL)
-producer = Producer({"bootstrap.servers": BOOTSTRAP, "enable.idempotence": True, "acks": "all", "linger.ms": 0, "log_level": 3})
+producer = Producer(
+    {
+        "bootstrap.servers": BOOTSTRAP,
+        "enable.idempotence": True,
+        "acks": "all",
+        "linger.ms": 0,
+        "log_level": 3,
+    }
+)
 due = time.monotonic()
 while not leaving.is_set():
     for partition in range(PARTITIONS):

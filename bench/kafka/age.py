@@ -1,4 +1,5 @@
 """age.py: reads `CreateTime:MS` lines of a console consumer as they come; prints how old they were, in ms: the mean and the 99th percentile."""
+
 import sys
 import time
 

@@ -2,6 +2,7 @@
 
 For seconds after gigabytes were deleted some disks do not, and whoever is measured then pays for who was before.
 """
+
 import os
 import sys
 import time

@@ -1,4 +1,5 @@
 """Bars with their names and figures beside them, as SVG that is legible by day and by night, in colour or without."""
+
 from xml.sax.saxutils import escape
 
 WIDTH, BAR_LEFT, BAR_WIDTH, LINE = 720, 130, 500, 20
@@ -19,10 +20,22 @@ def bars(title, groups, number):
         for kind, label, value in some:
             y += LINE
             width = max(1, round(value / most * BAR_WIDTH))
-            shapes.append(f'<text x="{BAR_LEFT - 8}" y="{y}" text-anchor="end">{escape(label)}</text>')
-            shapes.append(f'<rect class="bar {kind}" x="{BAR_LEFT}" y="{y - 12}" width="{width}" height="15" rx="2"/>')
+            shapes.append(
+                f'<text x="{BAR_LEFT - 8}" y="{y}" text-anchor="end">{escape(label)}</text>'
+            )
+            shapes.append(
+                f'<rect class="bar {kind}" x="{BAR_LEFT}" y="{y - 12}" width="{width}" height="15" rx="2"/>'
+            )
             shapes.append(f'<text x="{BAR_LEFT + width + 6}" y="{y}">{number(value)}</text>')
         y += 6
     height = y + 14
     head = f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}" role="img" aria-label="{escape(title)}">'
-    return "\n".join([head, f"<style>{STYLE}</style>", f'<rect class="back" width="{WIDTH}" height="{height}" rx="6"/>', *shapes, "</svg>\n"])
+    return "\n".join(
+        [
+            head,
+            f"<style>{STYLE}</style>",
+            f'<rect class="back" width="{WIDTH}" height="{height}" rx="6"/>',
+            *shapes,
+            "</svg>\n",
+        ]
+    )

@@ -2,6 +2,7 @@
 with exit code 1 when the time is over or the process is.
 
 The topic `first` is created by asking for it, as clients do."""
+
 import socket
 import struct
 import sys
@@ -55,7 +56,13 @@ def produce(sock):
     """The error code of the answer."""
     records = batch()
     partition = struct.pack(">ii", 0, len(records)) + records
-    body = struct.pack(">hhi", -1, -1, 30000) + struct.pack(">i", 1) + text(TOPIC) + struct.pack(">i", 1) + partition
+    body = (
+        struct.pack(">hhi", -1, -1, 30000)
+        + struct.pack(">i", 1)
+        + text(TOPIC)
+        + struct.pack(">i", 1)
+        + partition
+    )
     answer = ask(sock, 0, 3, body)
     # A count of topics, the name, a count of partitions, an index.
     return struct.unpack(">h", answer[4 + 2 + len(TOPIC) + 4 + 4 :][:2])[0]

@@ -1,4 +1,5 @@
 """forget.py FOLDER: the kernel forgets what it has in memory of the files in there, and of no others: programs that had to be read again would wait, too."""
+
 import os
 import sys
 from contextlib import suppress

@@ -1,16 +1,29 @@
 """groups_table.py RESULTS ROUNDS KAFKA_VERSION KAFKA_HEAP - the figures of groups.sh as markdown: medians, with ranges."""
+
 import os
 import sys
 
 from report import PEERS, ratios, row, spread
 
 MEASURES = {
-    "rebalance": [("start", "all start together, ms"), ("leave", "one leaves, ms"), ("join", "one joins, ms")],
+    "rebalance": [
+        ("start", "all start together, ms"),
+        ("leave", "one leaves, ms"),
+        ("join", "one joins, ms"),
+    ],
     "groups": [
-        ("join-s", "all have joined, s"), ("join-cpu-s", "the broker's CPU for it, s"),
-        ("rss-before", "RSS before, MiB"), ("rss-after", "RSS after, MiB"), ("live-before", "live heap before, MiB"), ("live-after", "live heap after, MiB"),
-        ("cpu-cores", "the broker's CPU under heartbeats, cores"), ("client-cores", "the client's, cores"), ("heartbeats", "heartbeats a second"),
-        ("p50", "heartbeat p50, ms"), ("p99", "heartbeat p99, ms"), ("refused", "members that were refused"),
+        ("join-s", "all have joined, s"),
+        ("join-cpu-s", "the broker's CPU for it, s"),
+        ("rss-before", "RSS before, MiB"),
+        ("rss-after", "RSS after, MiB"),
+        ("live-before", "live heap before, MiB"),
+        ("live-after", "live heap after, MiB"),
+        ("cpu-cores", "the broker's CPU under heartbeats, cores"),
+        ("client-cores", "the client's, cores"),
+        ("heartbeats", "heartbeats a second"),
+        ("p50", "heartbeat p50, ms"),
+        ("p99", "heartbeat p99, ms"),
+        ("refused", "members that were refused"),
     ],
 }
 
@@ -21,7 +34,9 @@ def load(path):
     for line in open(path, encoding="utf-8"):
         round_, peer, case, protocol, measure, value = line.rstrip("\n").split("\t")[:6]
         if value:
-            figures.setdefault((case, protocol, measure, peer), []).append((int(round_), float(value)))
+            figures.setdefault((case, protocol, measure, peer), []).append(
+                (int(round_), float(value))
+            )
     return figures
 
 
@@ -37,8 +52,13 @@ def main():
     path, rounds, version, heap = sys.argv[1:]
     figures = load(path)
     loads = [value for key, some in figures.items() if key[2] == "load" for _, value in some]
-    print(f"Apache Kafka {version} (heap {heap}) and Millrace, {rounds} rounds, {os.cpu_count()} cores,", end=" ")
-    print(f"load average before a measurement {spread(loads)}. Medians with ranges; ratios are Millrace to Kafka in the same round.\n")
+    print(
+        f"Apache Kafka {version} (heap {heap}) and Millrace, {rounds} rounds, {os.cpu_count()} cores,",
+        end=" ",
+    )
+    print(
+        f"load average before a measurement {spread(loads)}. Medians with ranges; ratios are Millrace to Kafka in the same round.\n"
+    )
     print(row(["case", "protocol", "", "Kafka", "Millrace", "ratio"]))
     print(row(["---"] * 6))
     for case, measures in MEASURES.items():
@@ -47,7 +67,17 @@ def main():
                 some = [figures.get((case, protocol, measure, peer), []) for peer in PEERS]
                 if any(some):
                     kafka, millrace = map(of_rounds, some)
-                    print(row([case, protocol, title, *(spread([value for _, value in of]) for of in some), spread(ratios(millrace, kafka))]))
+                    print(
+                        row(
+                            [
+                                case,
+                                protocol,
+                                title,
+                                *(spread([value for _, value in of]) for of in some),
+                                spread(ratios(millrace, kafka)),
+                            ]
+                        )
+                    )
 
 
 main()

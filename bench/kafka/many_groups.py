@@ -3,6 +3,7 @@
 PROTOCOL is classic (JoinGroup, SyncGroup, Heartbeat every 3 seconds) or consumer (ConsumerGroupHeartbeat, every so often as the broker says):
 the defaults of Kafka's consumer. The members share CONNECTIONS, so that it is groups that are measured and not sockets. Prints
 `MEASURE VALUE`, a line each; PID is the broker's. It ends by itself, with exit code 1 when a member was refused."""
+
 import asyncio
 import heapq
 import os
@@ -54,7 +55,11 @@ class Connection:
 
     def ask(self, key, version, body, is_flexible=False):
         self._next += 1
-        frame = struct.pack(">hhih", key, version, self._next, -1) + (b"\0" if is_flexible else b"") + body
+        frame = (
+            struct.pack(">hhih", key, version, self._next, -1)
+            + (b"\0" if is_flexible else b"")
+            + body
+        )
         self._writer.write(struct.pack(">i", len(frame)) + frame)
         future = asyncio.get_running_loop().create_future()
         self._waiting[self._next] = future
@@ -73,8 +78,15 @@ class Classic:
         self._assignment = struct.pack(">hi", 0, 1) + text(topic) + struct.pack(">iii", 1, 0, -1)
 
     async def join(self):
-        body = self._group + struct.pack(">ii", SESSION_MS, REBALANCE_MS) + text(b"") + text(b"consumer") \
-            + struct.pack(">i", 1) + text(b"range") + data(self._metadata)
+        body = (
+            self._group
+            + struct.pack(">ii", SESSION_MS, REBALANCE_MS)
+            + text(b"")
+            + text(b"consumer")
+            + struct.pack(">i", 1)
+            + text(b"range")
+            + data(self._metadata)
+        )
         answer = await self._connection.ask(11, 3, body)
         error, generation, length = struct.unpack_from(">hih", answer, 8)
         if error:
@@ -83,9 +95,11 @@ class Classic:
         (leader,) = struct.unpack_from(">h", answer, at)
         at += 2 + leader
         (member,) = struct.unpack_from(">h", answer, at)
-        self._id = text(answer[at + 2:at + 2 + member])
+        self._id = text(answer[at + 2 : at + 2 + member])
         share = struct.pack(">i", 1) + self._id + data(self._assignment)
-        answer = await self._connection.ask(14, 1, self._group + struct.pack(">i", generation) + self._id + share)
+        answer = await self._connection.ask(
+            14, 1, self._group + struct.pack(">i", generation) + self._id + share
+        )
         (error,) = struct.unpack_from(">h", answer, 8)
         self._heartbeat = self._group + struct.pack(">i", generation) + self._id
         return error
@@ -102,7 +116,16 @@ class Newer:
         self._epoch = 0
 
     async def _ask(self, rebalance_ms, topics, owned):
-        body = self._who + struct.pack(">i", self._epoch) + b"\0\0" + struct.pack(">i", rebalance_ms) + topics + b"\0\0" + owned + b"\0"
+        body = (
+            self._who
+            + struct.pack(">i", self._epoch)
+            + b"\0\0"
+            + struct.pack(">i", rebalance_ms)
+            + topics
+            + b"\0\0"
+            + owned
+            + b"\0"
+        )
         answer = await self._connection.ask(68, 1, body, is_flexible=True)
         (error,) = struct.unpack_from(">h", answer, 9)
         if error:
@@ -114,7 +137,7 @@ class Newer:
         at += 8
         if answer[at] != 255:
             # An assignment; of one topic, one partition at most it is given back as it is.
-            self._owned = answer[at + 1:-2]
+            self._owned = answer[at + 1 : -2]
         return 0, interval_ms / 1000
 
     async def join(self):
@@ -151,6 +174,7 @@ async def beat(members, until, tookMs, errors):
             errors.append(error)
         else:
             heapq.heappush(due, (began + interval_s, i))
+
     while (now := time.monotonic()) < until:
         while due and due[0][0] <= now:
             task = asyncio.create_task(one(heapq.heappop(due)[1]))
@@ -172,10 +196,17 @@ async def main():
     opened = [Connection() for _ in range(connections)]
     for connection in opened:
         await connection.open(address)
-    members = [kind(opened[i % connections], f"{protocol}-{i}".encode(), topic) for i in range(groups)]
+    members = [
+        kind(opened[i % connections], f"{protocol}-{i}".encode(), topic) for i in range(groups)
+    ]
     # The topic of the groups is there, and all its partitions are led, before anything is measured.
     for i in range(SOME_GROUPS):
-        while struct.unpack_from(">h", await opened[0].ask(10, 2, text(f"first-{i}".encode()) + b"\0"), 8)[0] in LATER:
+        while (
+            struct.unpack_from(
+                ">h", await opened[0].ask(10, 2, text(f"first-{i}".encode()) + b"\0"), 8
+            )[0]
+            in LATER
+        ):
             await asyncio.sleep(0.2)
     for i in range(SOME_GROUPS):
         first = kind(opened[0], f"first-{i}".encode(), topic)
@@ -191,6 +222,7 @@ async def main():
                 await asyncio.sleep(0.2)
             if error:
                 errors.append(error)
+
     await asyncio.wait_for(asyncio.gather(*(join(member) for member in members)), PATIENCE_S)
     print("join-s", f"{time.monotonic() - began:.2f}")
     print("join-cpu-s", f"{cpu_s(pid) - cpu:.2f}", flush=True)

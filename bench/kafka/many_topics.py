@@ -1,4 +1,5 @@
 """many_topics.py HOST:PORT create|delete PREFIX COUNT: topics of one partition each, all of them in one request."""
+
 import socket
 import struct
 import sys

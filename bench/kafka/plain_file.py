@@ -1,4 +1,5 @@
 """plain_file.py FILE GROUP_BYTES SECONDS: how many MiB a second a new file takes that is appended to in groups, each synced: the limit of a log on this disk."""
+
 import os
 import sys
 import time

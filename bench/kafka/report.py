@@ -1,6 +1,7 @@
 """report.py RESULTS KAFKA_VERSION KAFKA_HEAP [FOLDER]: the figures of run.sh, as tables to standard output, and what is worse than PUBLISHED. With FOLDER they go to
 its results.json as well, and a page and charts beside it.
 report.py FOLDER: writes the page and the charts anew from its results.json."""
+
 import json
 import os
 import re
@@ -16,7 +17,12 @@ ROOT = Path(__file__).resolve().parents[2]
 PUBLISHED = ROOT / "docs" / "performance" / os.environ.get("PAGE", "") / "results.json"
 PEERS = ("kafka", "millrace")
 
-SYSTEMS = {"kafka": "Kafka", "kafka-synced": "Kafka, synced", "millrace": "Millrace", "file": "a plain file"}
+SYSTEMS = {
+    "kafka": "Kafka",
+    "kafka-synced": "Kafka, synced",
+    "millrace": "Millrace",
+    "file": "a plain file",
+}
 CASES = {
     "produce-1KiB-1": "1 KiB, 1 partition",
     "produce-1KiB-100": "1 KiB, 100 partitions",
@@ -53,8 +59,15 @@ CASES = {
     "consume-100": "1 KiB, 100 partitions, just written",
     "consume-100-cold": "1 KiB, 100 partitions, from the disk",
     "consume-20": "20 consumers of the same records",
-    **{f"rebalance-{protocol}-{step}": f"{protocol}: {text}" for protocol in ("range", "consumer")
-       for step, text in (("start", "all start together"), ("leave", "one leaves"), ("join", "one joins"))},
+    **{
+        f"rebalance-{protocol}-{step}": f"{protocol}: {text}"
+        for protocol in ("range", "consumer")
+        for step, text in (
+            ("start", "all start together"),
+            ("leave", "one leaves"),
+            ("join", "one joins"),
+        )
+    },
     "start": "empty directory",
     "start-full": "10 GB on 100 partitions",
     "topic-made": "made, and all of them led",
@@ -89,7 +102,11 @@ PAGES = {
     "": ("Beside Apache Kafka", "make bench", "one broker each"),
     "latency": ("Latency beside Apache Kafka", "make bench-latency", "one broker each"),
     "more": ("More beside Apache Kafka", "make bench-more", "one broker each"),
-    "cluster": ("Three brokers beside three of Apache Kafka", "make bench-cluster", "three brokers each (three replicas, `acks=all`; CPU is that of all three)"),
+    "cluster": (
+        "Three brokers beside three of Apache Kafka",
+        "make bench-cluster",
+        "three brokers each (three replicas, `acks=all`; CPU is that of all three)",
+    ),
 }
 # What other benchmarks have printed into a page's folder.
 PRINTED = {"failover": "Failover", "groups": "Consumer groups"}
@@ -109,7 +126,9 @@ def spread(values):
     if not values:
         return "-"
     middle = number(median(values))
-    return middle if len(values) == 1 else f"{middle} ({number(min(values))} to {number(max(values))})"
+    return (
+        middle if len(values) == 1 else f"{middle} ({number(min(values))} to {number(max(values))})"
+    )
 
 
 def ratios(of, to):
@@ -127,11 +146,27 @@ def gathered(results, version, heap):
     with open(results, encoding="utf-8") as lines:
         for line in lines:
             round_, system, case, measure, value = line.rstrip("\n").split("\t")
-            figures.setdefault(case, {}).setdefault(system, {}).setdefault(measure, {})[round_] = float(value)
-    commit = subprocess.run(["git", "-C", ROOT, "describe", "--always", "--dirty"], capture_output=True, text=True, check=False).stdout.strip()
+            figures.setdefault(case, {}).setdefault(system, {}).setdefault(measure, {})[round_] = (
+                float(value)
+            )
+    commit = subprocess.run(
+        ["git", "-C", ROOT, "describe", "--always", "--dirty"],
+        capture_output=True,
+        text=True,
+        check=False,
+    ).stdout.strip()
     with open("/proc/meminfo", encoding="ascii") as meminfo:
         memory_gib = round(int(meminfo.readline().split()[1]) / (1 << 20))
-    return {"page": os.environ.get("PAGE", ""), "date": time.strftime("%Y-%m-%d"), "millrace": commit, "kafka": version, "kafka_heap": heap, "cores": os.cpu_count(), "memory_gib": memory_gib, "figures": figures}
+    return {
+        "page": os.environ.get("PAGE", ""),
+        "date": time.strftime("%Y-%m-%d"),
+        "millrace": commit,
+        "kafka": version,
+        "kafka_heap": heap,
+        "cores": os.cpu_count(),
+        "memory_gib": memory_gib,
+        "figures": figures,
+    }
 
 
 def of_section(figures, prefix, measure):
@@ -139,7 +174,9 @@ def of_section(figures, prefix, measure):
     cases = {}
     for case in CASES:
         of = figures.get(case, {}) if case.startswith(prefix) else {}
-        if some := {system: of[system][measure] for system in SYSTEMS if measure in of.get(system, {})}:
+        if some := {
+            system: of[system][measure] for system in SYSTEMS if measure in of.get(system, {})
+        }:
             cases[case] = some
     return cases
 
@@ -147,11 +184,23 @@ def of_section(figures, prefix, measure):
 def table(cases):
     systems = [system for system in SYSTEMS if any(system in of for of in cases.values())]
     others = [system for system in systems if system != "millrace"]
-    yield row(["", *(SYSTEMS[system] for system in systems), *(f"Millrace to {SYSTEMS[system]}" for system in others)])
+    yield row(
+        [
+            "",
+            *(SYSTEMS[system] for system in systems),
+            *(f"Millrace to {SYSTEMS[system]}" for system in others),
+        ]
+    )
     yield "|---" * (1 + len(systems) + len(others)) + "|"
     for case, of in cases.items():
         values = [spread(of.get(system, {}).values()) for system in systems]
-        yield row([CASES[case], *values, *(spread(ratios(of.get("millrace", {}), of.get(system, {}))) for system in others)])
+        yield row(
+            [
+                CASES[case],
+                *values,
+                *(spread(ratios(of.get("millrace", {}), of.get(system, {}))) for system in others),
+            ]
+        )
 
 
 def page(data, has_charts):
@@ -174,14 +223,32 @@ def write(folder):
     data = json.loads((folder / "results.json").read_text(encoding="utf-8"))
     for prefix, measure, title in SECTIONS:
         if cases := of_section(data["figures"], prefix, measure):
-            groups = [(CASES[case], [(system, SYSTEMS[system], median(of[system].values())) for system in of]) for case, of in cases.items()]
-            (folder / f"{prefix}-{measure}.svg").write_text(bars(title, groups, number), encoding="utf-8")
+            groups = [
+                (
+                    CASES[case],
+                    [(system, SYSTEMS[system], median(of[system].values())) for system in of],
+                )
+                for case, of in cases.items()
+            ]
+            (folder / f"{prefix}-{measure}.svg").write_text(
+                bars(title, groups, number), encoding="utf-8"
+            )
     with open(folder / "README.md", "w", encoding="utf-8") as out:
         title, command, _ = PAGES[data["page"]]
         up = "../" if data["page"] else ""
-        others = ", ".join(f"[{other[0]}]({up}{Path(name, 'README.md')})" for name, other in PAGES.items() if name != data["page"])
-        print(f"# {title}\n\n`{command}` writes this page. [What to expect, and which settings matter]({up}tuning.md), [How it is measured]({up}../benchmark.md), {others}\n", file=out)
-        print("By itself Kafka acknowledges records before they are on disk; **synced** (`flush.messages=1`) after that, as Millrace always does.\n", file=out)
+        others = ", ".join(
+            f"[{other[0]}]({up}{Path(name, 'README.md')})"
+            for name, other in PAGES.items()
+            if name != data["page"]
+        )
+        print(
+            f"# {title}\n\n`{command}` writes this page. [What to expect, and which settings matter]({up}tuning.md), [How it is measured]({up}../benchmark.md), {others}\n",
+            file=out,
+        )
+        print(
+            "By itself Kafka acknowledges records before they are on disk; **synced** (`flush.messages=1`) after that, as Millrace always does.\n",
+            file=out,
+        )
         print(*page(data, has_charts=True), sep="\n", file=out)
         for name, title in PRINTED.items():
             if (printed := folder / f"{name}.md").exists():
@@ -196,10 +263,17 @@ def worse(new, old):
             for system in of:
                 if system == "millrace":
                     continue
-                now, then = (ratios(one.get("millrace", {}), one.get(system, {})) for one in (of, before.get(case, {})))
+                now, then = (
+                    ratios(one.get("millrace", {}), one.get(system, {}))
+                    for one in (of, before.get(case, {}))
+                )
                 if not now or not then:
                     continue
-                lost = median(then) - median(now) if measure == MORE_IS_BETTER else median(now) - median(then)
+                lost = (
+                    median(then) - median(now)
+                    if measure == MORE_IS_BETTER
+                    else median(now) - median(then)
+                )
                 if lost > max(max(then) - min(then), NOTABLE * median(then)):
                     yield f"{title}: {CASES[case]}: {spread(now)} of {SYSTEMS[system]}, was {spread(then)}"
 
@@ -212,12 +286,18 @@ def main():
     if PUBLISHED.exists():
         old = json.loads(PUBLISHED.read_text(encoding="utf-8"))
         found = list(worse(data, old))
-        print(f"\nWorse than on {old['date']} ({old['millrace']}), by more than the ratio varied then:", *found or ["nothing"], sep="\n- ")
+        print(
+            f"\nWorse than on {old['date']} ({old['millrace']}), by more than the ratio varied then:",
+            *found or ["nothing"],
+            sep="\n- ",
+        )
     if len(sys.argv) > 4:
         folder = Path(sys.argv[4])
         folder.mkdir(parents=True, exist_ok=True)
         # The values of all rounds in one line.
-        text = re.sub(r"{[^{}]*}", lambda rounds: " ".join(rounds.group().split()), json.dumps(data, indent=1))
+        text = re.sub(
+            r"{[^{}]*}", lambda rounds: " ".join(rounds.group().split()), json.dumps(data, indent=1)
+        )
         (folder / "results.json").write_text(text + "\n", encoding="utf-8")
         write(folder)
 

@@ -1,5 +1,6 @@
 """cases.py kafka|millrace FOLDER RESULTS ROUND SECONDS: one cluster of three, every case once; its figures go to RESULTS as bench/kafka/report.py reads them.
 With `groups` in place of the round, the rebalances of as many groups as ROUNDS says, which count as a round each."""
+
 import os
 import re
 import signal
@@ -12,10 +13,9 @@ from typing import NamedTuple
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
 
-from confluent_kafka.admin import NewTopic
-
 from admin import Admin, answer
 from cluster import Cluster
+from confluent_kafka.admin import NewTopic
 from network import Loopback, Namespaces
 from systems import PEERS, SYSTEMS
 
@@ -41,9 +41,17 @@ CASES = [
     Case("produce-1KiB-1", 1, is_synced_too=True),
     Case("produce-1KiB-100", 100, is_synced_too=True),
     Case("produce-100B-1", 1, size=100),
-    Case("produce-keyed-100", 100, size=100, options="batch.size=1024 --key-distribution random --record-key-range 1000000"),
+    Case(
+        "produce-keyed-100",
+        100,
+        size=100,
+        options="batch.size=1024 --key-distribution random --record-key-range 1000000",
+    ),
     Case("produce-acks1-100", 100, options="acks=1"),
-    *(Case(f"produce-{codec}", 100, options=f"compression.type={codec}") for codec in ("gzip", "snappy", "lz4", "zstd")),
+    *(
+        Case(f"produce-{codec}", 100, options=f"compression.type={codec}")
+        for codec in ("gzip", "snappy", "lz4", "zstd")
+    ),
     # With small buffers, or filling these is what is measured.
     Case("producers-10", 100, options=f"buffer.memory={2 << 20}", producers=10),
 ]
@@ -70,7 +78,9 @@ def together(count, work):
 
 def create(admin, topic, partitions, syncs):
     config = {"min.insync.replicas": "2"} | ({"flush.messages": "1"} if syncs else {})
-    for future in admin.client.create_topics([NewTopic(topic, partitions, NODES, config=config)], request_timeout=60).values():
+    for future in admin.client.create_topics(
+        [NewTopic(topic, partitions, NODES, config=config)], request_timeout=60
+    ).values():
         answer(future)
     if amiss := admin.await_in_sync([topic], IN_SYNC_S):
         raise OSError(f"{topic} is not in sync: {amiss}")
@@ -78,7 +88,13 @@ def create(admin, topic, partitions, syncs):
 
 class Round:
     def __init__(self, cluster, folder, results, number, seconds):
-        self.cluster, self.folder, self.results, self.number, self.seconds = cluster, folder, results, number, seconds
+        self.cluster, self.folder, self.results, self.number, self.seconds = (
+            cluster,
+            folder,
+            results,
+            number,
+            seconds,
+        )
         self.admin, self.system, self.topics = Admin(cluster), cluster.system.name, []
 
     def note(self, case, figures, syncs=False, number=None):
@@ -91,14 +107,50 @@ class Round:
 
     def tool(self, seconds, name, topic, *options):
         """What it says; when its time is over it is interrupted, and still tells how far it came."""
-        command = ["timeout", "-s", "INT", "-k", 20, seconds, os.environ["TOOLS"], name, "--bootstrap-server", self.cluster.bootstrap, "--topic", topic, *options]
-        return subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
+        command = [
+            "timeout",
+            "-s",
+            "INT",
+            "-k",
+            20,
+            seconds,
+            os.environ["TOOLS"],
+            name,
+            "--bootstrap-server",
+            self.cluster.bootstrap,
+            "--topic",
+            topic,
+            *options,
+        ]
+        return subprocess.run(
+            list(map(str, command)),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        ).stdout
 
     def produce(self, topic, seconds, size=1024, rate=-1, properties=(), records=20_000_000):
-        said = self.tool(seconds, "kafka-producer-perf-test", topic, "--num-records", records, "--record-size", size, "--throughput", rate,
-                         "--command-property", "acks=all", *properties)
+        said = self.tool(
+            seconds,
+            "kafka-producer-perf-test",
+            topic,
+            "--num-records",
+            records,
+            "--record-size",
+            size,
+            "--throughput",
+            rate,
+            "--command-property",
+            "acks=all",
+            *properties,
+        )
         # 12345 records sent, 678.9 records/sec (0.66 MB/sec), 1.20 ms avg latency, ..., 3 ms 99th, 4 ms 99.9th.
-        found = re.search(r"^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th", said, re.M)
+        found = re.search(
+            r"^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th",
+            said,
+            re.M,
+        )
         if not found:
             raise OSError(f"no record arrived in {topic}: {said[-500:]}")
         return dict(zip(("records", "mib", "mean", "p99"), map(float, found.groups())))
@@ -122,15 +174,35 @@ class Round:
         os.sync()
         before = cpu_s(self.cluster)
         with ThreadPoolExecutor(case.producers) as pool:
-            runs = [pool.submit(self.produce, topic, self.seconds * case.length, case.size, case.rate, case.options.split()) for _ in range(case.producers)]
+            runs = [
+                pool.submit(
+                    self.produce,
+                    topic,
+                    self.seconds * case.length,
+                    case.size,
+                    case.rate,
+                    case.options.split(),
+                )
+                for _ in range(case.producers)
+            ]
         each = [run.result() for run in runs if not isinstance(run.exception(), OSError)]
         if not each:
             raise runs[0].exception()
         if len(each) < len(runs):
-            print(f"{self.system}, {case.name}: {len(runs) - len(each)} producers had no answer in their time", flush=True)
-        figures = {measure: of_all(one[measure] for one in each) for measure, of_all in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))}
+            print(
+                f"{self.system}, {case.name}: {len(runs) - len(each)} producers had no answer in their time",
+                flush=True,
+            )
+        figures = {
+            measure: of_all(one[measure] for one in each)
+            for measure, of_all in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))
+        }
         gigabytes = figures.pop("records") * case.size / 1e9
-        self.note(case.name, figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)}, syncs)
+        self.note(
+            case.name,
+            figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)},
+            syncs,
+        )
         return figures["mib"]
 
     def catch_up(self, topic):
@@ -145,7 +217,9 @@ class Round:
         self.note("away", {"ms": round((time.monotonic() - began) * 1000)})
 
     def consume(self, topic, records=MISSED):
-        said = self.tool(GIVE_UP_S, "kafka-consumer-perf-test", topic, "--num-records", records, "--hide-header")
+        said = self.tool(
+            GIVE_UP_S, "kafka-consumer-perf-test", topic, "--num-records", records, "--hide-header"
+        )
         # Of its ten columns the fifth counts the records, and the ninth is MiB a second since it had its partitions.
         rows = [row for line in said.splitlines() if len(row := line.split(", ")) == 10]
         if not rows or int(rows[0][4]) < records:
@@ -153,17 +227,23 @@ class Round:
         return float(rows[0][8])
 
     def consume_cold(self, topic):
-        subprocess.run([sys.executable, os.path.join(OF_ONE_BROKER, "forget.py"), self.folder], check=True)
+        subprocess.run(
+            [sys.executable, os.path.join(OF_ONE_BROKER, "forget.py"), self.folder], check=True
+        )
         return self.consume(topic)
 
     def consumers(self, topic):
         self.note("consume-100", {"mib": self.consume(topic)})
-        self.note("consume-20", {"mib": sum(together(20, lambda: self.consume(topic, MISSED // 3)))})
+        self.note(
+            "consume-20", {"mib": sum(together(20, lambda: self.consume(topic, MISSED // 3)))}
+        )
         os.sync()
         self.note("consume-100-cold", {"mib": self.consume_cold(topic)})
         self.case(Case("latency-alone", 1, rate=5000, options="linger.ms=0"))
         with ThreadPoolExecutor(1) as pool:
-            producing = pool.submit(self.case, Case("latency-beside", 1, rate=5000, options="linger.ms=0"))
+            producing = pool.submit(
+                self.case, Case("latency-beside", 1, rate=5000, options="linger.ms=0")
+            )
             while not producing.done():
                 self.consume_cold(topic)
             producing.result()
@@ -180,9 +260,18 @@ class Round:
         # Of its own peak: the two are so far apart that a part of the higher is more than all of the lower.
         peak = mib["produce-1KiB-100"]
         for part in (25, 50, 75):
-            self.case(Case(f"latency-peak-{part}", 100, rate=int(peak * 1024 * part / 100), options="linger.ms=0"))
+            self.case(
+                Case(
+                    f"latency-peak-{part}",
+                    100,
+                    rate=int(peak * 1024 * part / 100),
+                    options="linger.ms=0",
+                )
+            )
         # Last of its topic: what they have sent when they are interrupted keeps the brokers busy for seconds.
-        self.case(Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3))
+        self.case(
+            Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3)
+        )
         while self.topics:
             self.delete(self.topics.pop())
         self.catch_up("away")
@@ -193,9 +282,27 @@ class Round:
     def rebalances(self, times):
         """Both protocols at once: members mostly wait for their next heartbeat."""
         self.topic("many", 900)
-        java = ["timeout", "580", "java", "-Xmx512M", "-XX:+UseSerialGC", f"-Dlog4j2.configurationFile={os.path.join(PEERS, 'log4j2-tools.yaml')}",
-                "-cp", os.path.join(os.environ["KAFKA_JARS"], "*"), os.path.join(OF_ONE_BROKER, "Rebalance.java"), self.cluster.bootstrap, "many", "900", "10"]
-        running = {protocol: subprocess.Popen([*java, protocol, times, "90"], stdout=subprocess.PIPE, text=True) for protocol in ("range", "consumer")}
+        java = [
+            "timeout",
+            "580",
+            "java",
+            "-Xmx512M",
+            "-XX:+UseSerialGC",
+            f"-Dlog4j2.configurationFile={os.path.join(PEERS, 'log4j2-tools.yaml')}",
+            "-cp",
+            os.path.join(os.environ["KAFKA_JARS"], "*"),
+            os.path.join(OF_ONE_BROKER, "Rebalance.java"),
+            self.cluster.bootstrap,
+            "many",
+            "900",
+            "10",
+        ]
+        running = {
+            protocol: subprocess.Popen(
+                [*java, protocol, times, "90"], stdout=subprocess.PIPE, text=True
+            )
+            for protocol in ("range", "consumer")
+        }
         for protocol, members in running.items():
             steps = re.findall(r"^(start|leave|join) (\w+)$", members.communicate()[0], re.M)
             for at, (step, ms) in enumerate(steps):

@@ -1,4 +1,5 @@
 """scale.py FOLDER TOPICS PARTITIONS IDLE_S: one cluster of three, TOPICS times PARTITIONS partitions of three replicas, and what they cost."""
+
 import functools
 import os
 import signal
@@ -8,9 +9,8 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
 
-from confluent_kafka.admin import AdminClient, NewTopic
-
 from cluster import Cluster
+from confluent_kafka.admin import AdminClient, NewTopic
 from network import Loopback, Namespaces
 from systems import SYSTEMS
 
@@ -49,11 +49,16 @@ def until(what, holds, cluster, total):
     while True:
         running = [number for number, node in cluster.nodes.items() if node.running()]
         seen = [partitions(cluster, number) for number in running]
-        held = [0 if one is None else sum(holds(leader, in_sync) for leader, in_sync in one) for one in seen]
+        held = [
+            0 if one is None else sum(holds(leader, in_sync) for leader, in_sync in one)
+            for one in seen
+        ]
         if all(count == total for count in held):
             return time.monotonic() - begun
         if time.monotonic() - begun > GIVE_UP_S:
-            raise OSError(f"not within {GIVE_UP_S} s: {what}; brokers {running} say that of {held} of {total}")
+            raise OSError(
+                f"not within {GIVE_UP_S} s: {what}; brokers {running} say that of {held} of {total}"
+            )
         time.sleep(0.05)
 
 
@@ -83,7 +88,9 @@ def idle(cluster, seconds):
 
 def memory(cluster):
     pids = [node.process.pid for node in cluster.nodes.values() if node.running()]
-    return " ".join(f"{memory_mib(pid, 'RssAnon'):.0f}/{memory_mib(pid, 'VmRSS'):.0f}" for pid in pids)
+    return " ".join(
+        f"{memory_mib(pid, 'RssAnon'):.0f}/{memory_mib(pid, 'VmRSS'):.0f}" for pid in pids
+    )
 
 
 def measure(cluster, topics, each, idle_s):
@@ -149,7 +156,9 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     nodes = range(1, NODES + 1)
     network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
-    cluster = Cluster(SYSTEMS["millrace"](), network, NODES, os.path.join(folder, "nodes"), disks=False)
+    cluster = Cluster(
+        SYSTEMS["millrace"](), network, NODES, os.path.join(folder, "nodes"), disks=False
+    )
     try:
         cluster.start_all()
         measure(cluster, topics, each, idle_s)

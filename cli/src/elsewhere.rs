@@ -1,7 +1,7 @@
 //! Programs of Kafka's that are not here: what to use in their place.
 
 /// The name, and what to do instead.
-const INSTEAD: [(&str, &str); 18] = [
+const INSTEAD: [(&str, &str); 14] = [
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", CONNECT),
     ("connect-plugin-path", CONNECT),
@@ -13,10 +13,6 @@ const INSTEAD: [(&str, &str); 18] = [
     (
         "kafka-delegation-tokens",
         "authentication is not served yet, and with it delegation tokens",
-    ),
-    (
-        "kafka-jmx",
-        "there is no JVM and no JMX: read the broker's metrics over HTTP at /metrics",
     ),
     (
         "kafka-console-share-consumer",
@@ -44,20 +40,8 @@ const INSTEAD: [(&str, &str); 18] = [
     ),
     ("kafka-transactions", "transactions are not served yet"),
     (
-        "kafka-metadata-shell",
-        "there are no snapshots of KRaft to open: kafka-dump-log shows the metadata that a broker keeps",
-    ),
-    (
         "kafka-replica-verification",
         "followers are not read from to compare them: each replica checks what it reads. See kafka-topics --describe --under-replicated-partitions, the lag in kafka-log-dirs, and kafka-dump-log, which reads a broker's files and names damage",
-    ),
-    (
-        "kafka-run-class",
-        "there are no classes to run: write the name of a tool",
-    ),
-    (
-        "trogdor",
-        "it tests Apache Kafka itself; kafka-producer-perf-test and kafka-verifiable-producer make load",
     ),
 ];
 

@@ -1,11 +1,11 @@
 """What the driver asks and tells a cluster as an administrator."""
+
 import time
 from concurrent.futures import TimeoutError as NotInTime
 
+import raw
 from confluent_kafka import KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, NewTopic
-
-import raw
 
 REQUEST_S = 10
 
@@ -24,15 +24,28 @@ def answer(future):
 class Admin:
     def __init__(self, cluster):
         self.cluster = cluster
-        self.client = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0, "socket.timeout.ms": REQUEST_S * 1000,
-                                   "topic.metadata.refresh.interval.ms": 5000})
+        self.client = AdminClient(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "log_level": 0,
+                "socket.timeout.ms": REQUEST_S * 1000,
+                "topic.metadata.refresh.interval.ms": 5000,
+            }
+        )
 
     def create(self, topics, replication, min_insync, retention_bytes=-1):
         """topics: partitions by name."""
-        config = {"min.insync.replicas": str(min_insync), "retention.ms": "-1", "retention.bytes": str(retention_bytes)}
+        config = {
+            "min.insync.replicas": str(min_insync),
+            "retention.ms": "-1",
+            "retention.bytes": str(retention_bytes),
+        }
         if retention_bytes >= 0:
             config["segment.bytes"] = str(max(1 << 20, retention_bytes // 4))
-        futures = self.client.create_topics([NewTopic(t, n, replication, config=config) for t, n in topics.items()], request_timeout=REQUEST_S)
+        futures = self.client.create_topics(
+            [NewTopic(t, n, replication, config=config) for t, n in topics.items()],
+            request_timeout=REQUEST_S,
+        )
         for future in futures.values():
             answer(future)
 
@@ -40,7 +53,9 @@ class Admin:
         """By (topic, partition): leader, replicas and in-sync replicas, all of them node numbers."""
         if not names:
             return {}
-        described = self.client.describe_topics(TopicCollection(list(names)), request_timeout=REQUEST_S)
+        described = self.client.describe_topics(
+            TopicCollection(list(names)), request_timeout=REQUEST_S
+        )
         state = {}
         for topic, future in described.items():
             for p in answer(future).partitions:
@@ -49,7 +64,9 @@ class Admin:
         return state
 
     def brokers(self):
-        return sorted(n.id for n in answer(self.client.describe_cluster(request_timeout=REQUEST_S)).nodes)
+        return sorted(
+            n.id for n in answer(self.client.describe_cluster(request_timeout=REQUEST_S)).nodes
+        )
 
     def metadata_leader(self):
         return raw.metadata_leader(self.addresses())

@@ -3,6 +3,7 @@
 The clients and the judge of chaos.py, on a cluster that somebody else runs, and hurts. They work until the file FOLDER/enough is there, for N
 seconds (600) at most; then all is read once more, and judged. The environment is that of chaos.py. Exit code: 0 when all holds, 1 when something does not.
 """
+
 import argparse
 import os
 import sys
@@ -26,7 +27,9 @@ def main():
     parser.add_argument("--results", required=True)
     parser.add_argument("--seconds", type=float, default=600)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--rate", type=float, default=RATE, help="records a second of each producer")
+    parser.add_argument(
+        "--rate", type=float, default=RATE, help="records a second of each producer"
+    )
     options = parser.parse_args()
     os.makedirs(options.results, exist_ok=True)
     cluster = Given(options.bootstrap)
@@ -38,7 +41,10 @@ def main():
     try:
         clients.start()
         say("clients work")
-        enough, deadline = os.path.join(options.results, "enough"), time.monotonic() + options.seconds
+        enough, deadline = (
+            os.path.join(options.results, "enough"),
+            time.monotonic() + options.seconds,
+        )
         while not os.path.exists(enough) and time.monotonic() < deadline:
             clients.look()
             time.sleep(0.1)

@@ -22,10 +22,24 @@ of their queue anew, written or not; librdkafka does so against Apache Kafka. Wh
 Nor is a commit that comes late: a request whose connection was cut is resent by its machine when the network is back, a minute later perhaps, and
 done a second time, whatever its client has committed meanwhile. Nothing in the request says how old it is; Apache Kafka does it, too.
 """
+
 from bisect import bisect_left
 
-KINDS = ("lost", "duplicated", "inconsistent", "vanished", "reordered", "non_monotonic_read", "skipped", "phantom", "reset", "stale_commit",
-         "unread", "unfinished", "broken")
+KINDS = (
+    "lost",
+    "duplicated",
+    "inconsistent",
+    "vanished",
+    "reordered",
+    "non_monotonic_read",
+    "skipped",
+    "phantom",
+    "reset",
+    "stale_commit",
+    "unread",
+    "unfinished",
+    "broken",
+)
 EXAMPLES = 10
 # A commit that took longer was sent more than once, or was on its way for as long.
 RESENT_S = 1.0
@@ -69,7 +83,11 @@ class _Log:
     def __init__(self, history, name, findings):
         self.history, self.name, self.findings = history, name, findings
         self.partition = history.partitions[name]
-        self.reads = [(session, session.partitions[name]) for session in history.sessions.values() if name in session.partitions]
+        self.reads = [
+            (session, session.partitions[name])
+            for session in history.sessions.values()
+            if name in session.partitions
+        ]
         # What was seen first at an offset, by whomever; and what is there at the end.
         self.seen, self.final = {}, {}
 
@@ -94,7 +112,10 @@ class _Log:
         finals = [session for session in self.history.sessions.values() if session.kind == "final"]
         ends = [self.partition.ends.get(session.name) for session in finals]
         if not finals or None in ends:
-            self.add("unfinished", f"{ends.count(None)} of {len(finals)} last readers did not come to the end")
+            self.add(
+                "unfinished",
+                f"{ends.count(None)} of {len(finals)} last readers did not come to the end",
+            )
         self.end = max((end for end in ends if end is not None), default=None)
 
     def observe(self):
@@ -103,7 +124,10 @@ class _Log:
             first = self.seen.setdefault(offset, record)
             if first != record and (offset, record) not in told:
                 told.add((offset, record))
-                self.add("inconsistent", f"at {offset} {who} saw {self.shown(record)} where {self.shown(first)} was seen")
+                self.add(
+                    "inconsistent",
+                    f"at {offset} {who} saw {self.shown(record)} where {self.shown(first)} was seen",
+                )
 
     def observations(self):
         """The final readers go first: what others saw is compared with theirs."""
@@ -119,18 +143,33 @@ class _Log:
         for record, offset in self.partition.acknowledged.items():
             there = self.final.get(offset)
             if there != record:
-                found = self.shown(there) if there is not None else "nothing" if offset < self.end else f"the end, {self.end}"
-                self.add("lost", f"{self.shown(record)} was acknowledged at {offset}, and {found} is there")
+                found = (
+                    self.shown(there)
+                    if there is not None
+                    else "nothing"
+                    if offset < self.end
+                    else f"the end, {self.end}"
+                )
+                self.add(
+                    "lost",
+                    f"{self.shown(record)} was acknowledged at {offset}, and {found} is there",
+                )
         there = set(self.final.values()) if self.partition.written else ()
         for record in self.partition.written:
             if record not in there:
-                self.add("lost", f"{self.shown(record)} was acknowledged as written before, and is nowhere")
+                self.add(
+                    "lost",
+                    f"{self.shown(record)} was acknowledged as written before, and is nowhere",
+                )
         told = set()
         for session, reads in self.reads:
             for offset, record in zip(reads.offsets, reads.records):
                 if offset not in self.final and offset not in told:
                     told.add(offset)
-                    self.add("vanished", f"{session.name} read {self.shown(record)} at {offset}, and nothing is there")
+                    self.add(
+                        "vanished",
+                        f"{session.name} read {self.shown(record)} at {offset}, and nothing is there",
+                    )
 
     def what_lies_where(self):
         places = {}
@@ -138,11 +177,16 @@ class _Log:
             places.setdefault(record, set()).add(offset)
         for record, offsets in places.items():
             if len(offsets) > 1:
-                self.of_a_producer(record, "duplicated", f"{self.shown(record)} at {sorted(offsets)}")
+                self.of_a_producer(
+                    record, "duplicated", f"{self.shown(record)} at {sorted(offsets)}"
+                )
             if record & 0xFFFFFFFF >= self.partition.sent.get(record >> 32, 0):
                 self.add("phantom", f"nobody sent {self.shown(record)}, which is at {min(offsets)}")
             elif record in self.partition.failed:
-                self.add("phantom", f"{self.shown(record)} is at {min(offsets)}, though its producer was told that it was not written")
+                self.add(
+                    "phantom",
+                    f"{self.shown(record)} is at {min(offsets)}, though its producer was told that it was not written",
+                )
 
     def order(self):
         """By offset, each producer's sequences grow: in what is there at the end, and in what it was told."""
@@ -156,7 +200,11 @@ class _Log:
     def next_in_order(self, last, record, offset, how):
         before, at = last.get(record >> 32, (-1, None))
         if record < before:
-            self.of_a_producer(record, "reordered", f"{self.shown(record)} {how} at {offset}, behind {self.shown(before)} at {at}")
+            self.of_a_producer(
+                record,
+                "reordered",
+                f"{self.shown(record)} {how} at {offset}, behind {self.shown(before)} at {at}",
+            )
         if record > before:
             last[record >> 32] = record, offset
 
@@ -166,27 +214,45 @@ class _Log:
         for offset in reads.offsets:
             if previous is not None:
                 if offset <= previous:
-                    self.add("non_monotonic_read", f"{session.name} came to {offset} after {previous}")
+                    self.add(
+                        "non_monotonic_read", f"{session.name} came to {offset} after {previous}"
+                    )
                 else:
                     self.passed_over(session.name, range(previous + 1, offset))
             previous = offset
         if session.kind == "final" and self.partition.ends.get(session.name) is not None:
-            self.passed_over(session.name, range((-1 if previous is None else previous) + 1, self.partition.ends[session.name]))
+            self.passed_over(
+                session.name,
+                range(
+                    (-1 if previous is None else previous) + 1, self.partition.ends[session.name]
+                ),
+            )
 
     def passed_over(self, who, offsets):
         missed = [offset for offset in offsets if offset in self.seen]
         if missed:
-            self.add("skipped", f"{who} passed over {len(missed)} records from {missed[0]}, {self.shown(self.seen[missed[0]])}")
+            self.add(
+                "skipped",
+                f"{who} passed over {len(missed)} records from {missed[0]}, {self.shown(self.seen[missed[0]])}",
+            )
 
     def read_by_group(self, group):
-        committed = max((commit.offset for commit in self.history.commits.get((group, self.name), ())), default=0)
+        committed = max(
+            (commit.offset for commit in self.history.commits.get((group, self.name), ())),
+            default=0,
+        )
         given = set()
         for session, reads in self.reads:
             if session.group == group:
                 given.update(reads.offsets)
-        missed = sorted(offset for offset in self.seen if offset < committed and offset not in given)
+        missed = sorted(
+            offset for offset in self.seen if offset < committed and offset not in given
+        )
         if missed:
-            self.add("unread", f"{group} has committed {committed}, and {len(missed)} records from {missed[0]} were given to nobody")
+            self.add(
+                "unread",
+                f"{group} has committed {committed}, and {len(missed)} records from {missed[0]} were given to nobody",
+            )
 
     def of_a_producer(self, record, kind, what):
         if record >> 32 in self.history.gave_up:
@@ -214,14 +280,26 @@ def _commits(history, group, partition, findings):
         before = bisect_left(ended, found.began)
         if before <= since:
             continue
-        stale = highest[before - 1] if not since else max(commits[since:before], key=lambda commit: commit.offset)
+        stale = (
+            highest[before - 1]
+            if not since
+            else max(commits[since:before], key=lambda commit: commit.offset)
+        )
         if found.offset < stale.offset:
-            if any(commit.offset == found.offset and commit.began < found.ended for commit in doubtful):
+            if any(
+                commit.offset == found.offset and commit.began < found.ended for commit in doubtful
+            ):
                 findings.late_commits += 1
                 since = before
                 continue
-            findings.add("stale_commit", f"{group}, {partition}: {found.who} was told {found.offset} "
-                                         f"{found.ended - stale.ended:.3f} s after {stale.who}'s commit of {stale.offset} was acknowledged")
+            findings.add(
+                "stale_commit",
+                f"{group}, {partition}: {found.who} was told {found.offset} "
+                f"{found.ended - stale.ended:.3f} s after {stale.who}'s commit of {stale.offset} was acknowledged",
+            )
     ends = history.partitions[partition].ends.values() if partition in history.partitions else ()
     if furthest is not None and ends and furthest.offset > max(ends):
-        findings.add("stale_commit", f"{group}, {partition}: {furthest.offset} is committed, and the log ends at {max(ends)}")
+        findings.add(
+            "stale_commit",
+            f"{group}, {partition}: {furthest.offset} is committed, and the log ends at {max(ends)}",
+        )

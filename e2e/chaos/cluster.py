@@ -1,4 +1,5 @@
 """A cluster of several nodes of either system, each in its network namespace and, where it may be mounted, on a small file system of its own."""
+
 import base64
 import os
 import shutil
@@ -19,7 +20,10 @@ DISK_MIB = 2048
 class Node:
     def __init__(self, number, folder):
         self.number, self.folder = number, folder
-        self.file, self.log = os.path.join(folder, "server.properties"), os.path.join(folder, "server.log")
+        self.file, self.log = (
+            os.path.join(folder, "server.properties"),
+            os.path.join(folder, "server.log"),
+        )
         self.volume = os.path.join(folder, "volume")
         self.process, self.paused, self.frozen = None, False, False
 
@@ -37,7 +41,12 @@ class Node:
 
 class Cluster:
     def __init__(self, system, network, count, folder, overrides=None, disks=True):
-        self.system, self.network, self.folder, self.overrides = system, network, folder, overrides or {}
+        self.system, self.network, self.folder, self.overrides = (
+            system,
+            network,
+            folder,
+            overrides or {},
+        )
         # Neither a "-" at its beginning nor a reserved one: what Kafka's random-uuid gives.
         self.id = "C" + base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")[1:]
         self.nodes = {n: Node(n, os.path.join(folder, f"node-{n}")) for n in range(1, count + 1)}
@@ -57,10 +66,16 @@ class Cluster:
             image = os.path.join(node.folder, "volume.img")
             with open(image, "wb") as file:
                 file.truncate(DISK_MIB << 20)
-            for command in (["mkfs.ext4", "-q", "-m", "0", image], ["mount", "-o", "loop", image, node.volume]):
+            for command in (
+                ["mkfs.ext4", "-q", "-m", "0", image],
+                ["mount", "-o", "loop", image, node.volume],
+            ):
                 done = subprocess.run(command, capture_output=True, text=True)
                 if done.returncode:
-                    print(f"# no disks of their own: {' '.join(command)}: {done.stderr.strip()}", flush=True)
+                    print(
+                        f"# no disks of their own: {' '.join(command)}: {done.stderr.strip()}",
+                        flush=True,
+                    )
                     return False
         return True
 
@@ -68,14 +83,21 @@ class Cluster:
         node = self.nodes[number]
         os.makedirs(node.data)
         with open(node.file, "w") as file:
-            file.write(properties(self.system, number, self.nodes, self.network, node.data, self.overrides))
+            file.write(
+                properties(self.system, number, self.nodes, self.network, node.data, self.overrides)
+            )
         formatted(self.system, self.id, node.file, os.path.join(node.folder, "format.log"))
 
     def start(self, number):
         node = self.nodes[number]
         with open(node.log, "ab") as log:
-            node.process = subprocess.Popen(self.network.command(number, self.system.server(node.file)), cwd=node.folder, stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log)
+            node.process = subprocess.Popen(
+                self.network.command(number, self.system.server(node.file)),
+                cwd=node.folder,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
 
     def start_all(self):
         for number in self.nodes:
@@ -88,13 +110,17 @@ class Cluster:
     def await_answer(self, number, deadline):
         while not self.answers(number):
             if not self.nodes[number].running():
-                raise OSError(f"node {number} ended before it answered, see {self.nodes[number].log}")
+                raise OSError(
+                    f"node {number} ended before it answered, see {self.nodes[number].log}"
+                )
             if time.monotonic() > deadline:
                 raise OSError(f"node {number} did not answer in time, see {self.nodes[number].log}")
             time.sleep(0.3)
 
     def answers(self, number):
-        return not subprocess.run([sys.executable, os.path.join(PEERS, "answers.py"), self.network.address(number)]).returncode
+        return not subprocess.run(
+            [sys.executable, os.path.join(PEERS, "answers.py"), self.network.address(number)]
+        ).returncode
 
     def kill(self, number):
         node = self.nodes[number]

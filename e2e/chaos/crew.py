@@ -1,4 +1,5 @@
 """The clients' processes: each is started here and ended here by its own id."""
+
 import os
 import subprocess
 import time
@@ -20,8 +21,12 @@ class Crew:
         """The program is called with BOOTSTRAP JOURNAL NAME and its own arguments; `command` ends with BOOTSTRAP. Not every one wants its NAME."""
         self.count += 1
         journal = os.path.join(self.journals, f"{name}-{self.count}")
-        self.workers[name] = subprocess.Popen([*command, journal, *([name] if named else []), *map(str, arguments)], stdin=subprocess.PIPE,
-                                              stdout=self.errors, stderr=self.errors)
+        self.workers[name] = subprocess.Popen(
+            [*command, journal, *([name] if named else []), *map(str, arguments)],
+            stdin=subprocess.PIPE,
+            stdout=self.errors,
+            stderr=self.errors,
+        )
 
     def look(self):
         """Whoever has ended since, and was not told to."""
@@ -30,7 +35,10 @@ class Crew:
                 continue
             told = process.stdin.closed
             if not told or process.returncode:
-                self.troubles.append(f"{name} ended with {process.returncode}" + ("" if told else " although nobody told it to"))
+                self.troubles.append(
+                    f"{name} ended with {process.returncode}"
+                    + ("" if told else " although nobody told it to")
+                )
             self._forget(name)
             if not told:
                 yield name

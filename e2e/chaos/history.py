@@ -19,6 +19,7 @@ processes share; a partition is written TOPIC-NUMBER. A record is who produced i
 
 A process that was killed leaves half a line, the last of its file; that is left out.
 """
+
 from array import array
 
 UNKNOWN_FAILURES_SHOWN = 20
@@ -42,7 +43,7 @@ class Session:
 
     @property
     def group(self):
-        return self.kind[len("group:"):] if self.kind.startswith("group:") else None
+        return self.kind[len("group:") :] if self.kind.startswith("group:") else None
 
 
 class Partition:
@@ -64,7 +65,13 @@ class Commit:
 
 class Fault:
     def __init__(self, name, targets, began):
-        self.name, self.targets, self.began, self.ended, self.healed = name, targets, began, None, None
+        self.name, self.targets, self.began, self.ended, self.healed = (
+            name,
+            targets,
+            began,
+            None,
+            None,
+        )
 
 
 class History:

@@ -1,5 +1,6 @@
 """Hurts a cluster and heals it again, in an order that its seed decides. Between two faults every replica is in sync again: with at most a
 minority hurt at a time nothing that was acknowledged may be lost, and that holds only for nodes that have recovered."""
+
 import random
 import time
 
@@ -16,15 +17,46 @@ AIMED, TOGETHER = 0.6, 0.2
 
 
 class Nemesis:
-    def __init__(self, cluster, admin, topics, replication, groups, journal, seed, weights, majority, crowd=None):
-        self.cluster, self.network, self.admin, self.topics, self.replication = cluster, cluster.network, admin, topics, replication
-        self.groups, self.journal, self.random, self.majority, self.crowd = groups, journal, random.Random(seed), majority, crowd
-        self.weights = {name: weights.get(name, fault.weight) for name, fault in FAULTS.items() if self.possible(fault)}
+    def __init__(
+        self,
+        cluster,
+        admin,
+        topics,
+        replication,
+        groups,
+        journal,
+        seed,
+        weights,
+        majority,
+        crowd=None,
+    ):
+        self.cluster, self.network, self.admin, self.topics, self.replication = (
+            cluster,
+            cluster.network,
+            admin,
+            topics,
+            replication,
+        )
+        self.groups, self.journal, self.random, self.majority, self.crowd = (
+            groups,
+            journal,
+            random.Random(seed),
+            majority,
+            crowd,
+        )
+        self.weights = {
+            name: weights.get(name, fault.weight)
+            for name, fault in FAULTS.items()
+            if self.possible(fault)
+        }
         self.troubles = []
 
     def possible(self, fault):
-        return (self.network.cuts or not fault.wants_cuts) and (self.cluster.disks or not fault.wants_disks) and \
-            (self.network.can_slow() or not fault.wants_slow)
+        return (
+            (self.network.cuts or not fault.wants_cuts)
+            and (self.cluster.disks or not fault.wants_disks)
+            and (self.network.can_slow() or not fault.wants_slow)
+        )
 
     def say(self, text):
         print("#", time.strftime("%H:%M:%S"), text, flush=True)
@@ -37,7 +69,10 @@ class Nemesis:
     def granted(self, what, refused):
         """A cluster that is hurt may refuse; and so may one that does not know the request, which is seen by its saying so every time."""
         if refused:
-            self.say(f"{what} was refused: {refused[0]}" + (f", and {len(refused) - 1} more" if len(refused) > 1 else ""))
+            self.say(
+                f"{what} was refused: {refused[0]}"
+                + (f", and {len(refused) - 1} more" if len(refused) > 1 else "")
+            )
         return not refused
 
     def asked(self, question):
@@ -84,7 +119,11 @@ class Nemesis:
             size = min(size, max(1, (self.replication - 1) // 2))
         if self.crowd:
             size = min(self.crowd, len(self.cluster.nodes))
-        lasts, aim, together = self.random.uniform(*LASTS[kind.name]), self.random.random(), self.random.random()
+        lasts, aim, together = (
+            self.random.uniform(*LASTS[kind.name]),
+            self.random.random(),
+            self.random.random(),
+        )
         order = self.random.sample(sorted(self.cluster.nodes), len(self.cluster.nodes))
         target = self.aimed(aim) or order[0]
         targets = [target, *(node for node in order if node != target)][:size]
@@ -124,11 +163,18 @@ class Nemesis:
 
     def ended_by_themselves(self, fault):
         for number, node in self.cluster.nodes.items():
-            if node.process.poll() is not None and not (number in fault.targets and fault.name in ("kill", "majority", "restart", "wipe", "last-copy")):
+            if node.process.poll() is not None and not (
+                number in fault.targets
+                and fault.name in ("kill", "majority", "restart", "wipe", "last-copy")
+            ):
                 if fault.name == "full-disk" and number in fault.targets:
-                    self.say(f"node {number} ended with {node.process.returncode} when its disk was full")
+                    self.say(
+                        f"node {number} ended with {node.process.returncode} when its disk was full"
+                    )
                 else:
-                    self.trouble(f"node {number} ended by itself, with {node.process.returncode}, during {fault.name} {fault.targets}")
+                    self.trouble(
+                        f"node {number} ended by itself, with {node.process.returncode}, during {fault.name} {fault.targets}"
+                    )
 
     def recover(self, fault):
         begun, repaired = time.monotonic(), False
@@ -136,7 +182,9 @@ class Nemesis:
             for number, node in self.cluster.nodes.items():
                 if not node.running():
                     if fault.name != "full-disk":
-                        self.trouble(f"node {number} ended by itself, with {node.process.returncode}, after {fault.name} {fault.targets}")
+                        self.trouble(
+                            f"node {number} ended by itself, with {node.process.returncode}, after {fault.name} {fault.targets}"
+                        )
                     self.cluster.start(number)
             self.meanwhile()
             amiss = self.admin.in_sync(self.topics)
@@ -151,6 +199,8 @@ class Nemesis:
                     self.cluster.stop(number)
                     self.cluster.start(number)
             if passed > RECOVER_S:
-                self.trouble(f"not in sync within {RECOVER_S} s of the end of {fault.name} {fault.targets}: {amiss}")
+                self.trouble(
+                    f"not in sync within {RECOVER_S} s of the end of {fault.name} {fault.targets}: {amiss}"
+                )
                 return
             time.sleep(0.3)

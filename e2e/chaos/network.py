@@ -4,6 +4,7 @@ The driver itself runs in a network namespace of its own (run.sh), so names and 
 node has a cable into one bridge. Neighbours are entered by hand on all sides; a cut from one to another gives the one a wrong hardware
 address for the other: what it sends is lost in silence, as on a broken cable, and nothing else changes. So a cut has a direction.
 """
+
 import os
 import shutil
 import subprocess
@@ -28,6 +29,7 @@ def hardware(node):
 
 class Namespaces:
     """Needs to be root, and run.sh's namespace."""
+
     cuts = True
 
     def __init__(self, nodes):
@@ -41,10 +43,26 @@ class Namespaces:
         run("ip", "link", "set", "bridge", "up")
         for node in self.nodes:
             run("ip", "netns", "add", f"node{node}")
-            run("ip", "link", "add", f"cable{node}", "type", "veth", "peer", "name", "eth0", "netns", f"node{node}")
+            run(
+                "ip",
+                "link",
+                "add",
+                f"cable{node}",
+                "type",
+                "veth",
+                "peer",
+                "name",
+                "eth0",
+                "netns",
+                f"node{node}",
+            )
             run("ip", "link", "set", f"cable{node}", "master", "bridge", "up")
-            for what in (("link", "set", "lo", "up"), ("link", "set", "eth0", "address", hardware(node)),
-                         ("address", "add", f"{self.host(node)}/24", "dev", "eth0"), ("link", "set", "eth0", "up")):
+            for what in (
+                ("link", "set", "lo", "up"),
+                ("link", "set", "eth0", "address", hardware(node)),
+                ("address", "add", f"{self.host(node)}/24", "dev", "eth0"),
+                ("link", "set", "eth0", "up"),
+            ):
                 run("ip", "-n", f"node{node}", *what)
         self.ends = [CLIENTS, *self.nodes]
         self.heal()
@@ -65,7 +83,19 @@ class Namespaces:
     def _neighbour(self, at, of, address):
         where = ("-n", f"node{at}") if at else ()
         device = "eth0" if at else "bridge"
-        run("ip", *where, "neighbour", "replace", self.host(of), "lladdr", address, "nud", "permanent", "dev", device)
+        run(
+            "ip",
+            *where,
+            "neighbour",
+            "replace",
+            self.host(of),
+            "lladdr",
+            address,
+            "nud",
+            "permanent",
+            "dev",
+            device,
+        )
 
     def cut(self, sender, receiver):
         """What `sender` sends to `receiver` is lost."""
@@ -104,7 +134,9 @@ class Namespaces:
     def quick(self, node):
         for where in (("dev", f"cable{node}"), ("-n", f"node{node}")):
             if where[0] == "-n":
-                subprocess.run(["tc", *where, "qdisc", "del", "dev", "eth0", "root"], capture_output=True)
+                subprocess.run(
+                    ["tc", *where, "qdisc", "del", "dev", "eth0", "root"], capture_output=True
+                )
             else:
                 subprocess.run(["tc", "qdisc", "del", *where, "root"], capture_output=True)
 
@@ -114,13 +146,15 @@ class Namespaces:
 
 class Loopback:
     """Where there may be no namespaces: ports on one address, and a network that cannot be hurt."""
+
     cuts = False
 
     def __init__(self, nodes):
         import socket
+
         held = [socket.create_server(("127.0.0.1", 0)) for _ in nodes for _ in range(2)]
         ports = [s.getsockname()[1] for s in held]
-        self.ports = {node: ports[2 * i:2 * i + 2] for i, node in enumerate(nodes)}
+        self.ports = {node: ports[2 * i : 2 * i + 2] for i, node in enumerate(nodes)}
         for s in held:
             s.close()
 

@@ -1,9 +1,16 @@
 """Requests that librdkafka's admin client for Python does not know, or cannot send, as raw bytes: Kafka's own tools know them, and take ten
 seconds to start where compilers run beside. Each in its first flexible version (KIP-482)."""
+
 import socket
 import struct
 
-API_VERSIONS, FIND_COORDINATOR, DESCRIBE_QUORUM, ALTER_PARTITION_REASSIGNMENTS, ELECT_LEADERS = (18, 3), (10, 3), (55, 0), (45, 0), (43, 2)
+API_VERSIONS, FIND_COORDINATOR, DESCRIBE_QUORUM, ALTER_PARTITION_REASSIGNMENTS, ELECT_LEADERS = (
+    (18, 3),
+    (10, 3),
+    (55, 0),
+    (45, 0),
+    (43, 2),
+)
 GROUP = 0
 PREFERRED, ELECTION_NOT_NEEDED = 0, 84
 PATIENCE_S = 10
@@ -56,7 +63,7 @@ class Answer:
         if length < 0:
             return None
         self.at += length
-        return self.data[self.at - length:self.at].decode()
+        return self.data[self.at - length : self.at].decode()
 
     def tags(self):
         for _ in range(self.varint()):
@@ -99,7 +106,9 @@ def answers(address):
 
 def metadata_leader(addresses):
     """The node that the first one to answer says leads the metadata; nothing when none knows."""
-    body = array([compact("__cluster_metadata") + array([struct.pack(">i", 0) + TAGS]) + TAGS]) + TAGS
+    body = (
+        array([compact("__cluster_metadata") + array([struct.pack(">i", 0) + TAGS]) + TAGS]) + TAGS
+    )
     for address in addresses:
         try:
             answer = ask(address, DESCRIBE_QUORUM, body)
@@ -118,7 +127,9 @@ def coordinator(addresses, group):
     """The node that the first one to answer says coordinates a group; nothing when none knows."""
     for address in addresses:
         try:
-            answer = ask(address, FIND_COORDINATOR, compact(group) + struct.pack(">b", GROUP) + TAGS)
+            answer = ask(
+                address, FIND_COORDINATOR, compact(group) + struct.pack(">b", GROUP) + TAGS
+            )
             answer.take("i")
             error, _, node = answer.take("h"), answer.text(), answer.take("i")
         except (OSError, struct.error):
@@ -133,15 +144,28 @@ def reassign(addresses, moves):
     was refused, in words. It does not wait for replicas to arrive."""
     topics = {}
     for (topic, partition), replicas in moves.items():
-        places = b"\x00" if replicas is None else array([struct.pack(">i", replica) for replica in replicas])
+        places = (
+            b"\x00"
+            if replicas is None
+            else array([struct.pack(">i", replica) for replica in replicas])
+        )
         topics.setdefault(topic, []).append(struct.pack(">i", partition) + places + TAGS)
-    body = struct.pack(">i", PATIENCE_S * 1000) + array([compact(topic) + array(of) + TAGS for topic, of in topics.items()]) + TAGS
+    body = (
+        struct.pack(">i", PATIENCE_S * 1000)
+        + array([compact(topic) + array(of) + TAGS for topic, of in topics.items()])
+        + TAGS
+    )
     return changed(addresses, ALTER_PARTITION_REASSIGNMENTS, body, overall_text=True)
 
 
 def elect_preferred(addresses):
     """Of all partitions. Returns what was refused, in words; that the preferred leader leads already is no refusal."""
-    return changed(addresses, ELECT_LEADERS, struct.pack(">bBi", PREFERRED, 0, PATIENCE_S * 1000) + TAGS, overall_text=False)
+    return changed(
+        addresses,
+        ELECT_LEADERS,
+        struct.pack(">bBi", PREFERRED, 0, PATIENCE_S * 1000) + TAGS,
+        overall_text=False,
+    )
 
 
 def changed(addresses, api, body, overall_text):

@@ -1,4 +1,5 @@
 """The two systems that can be hurt: how each is formatted and started. Both are given the same properties file."""
+
 import os
 import subprocess
 
@@ -31,23 +32,40 @@ def properties(system, node, nodes, network, data, overrides):
         "transaction.state.log.min.isr": 2,
         "group.initial.rebalance.delay.ms": 0,
     }
-    return "".join(f"{name}={value}\n" for name, value in (settings | system.settings | overrides).items())
+    return "".join(
+        f"{name}={value}\n" for name, value in (settings | system.settings | overrides).items()
+    )
 
 
 class Kafka:
     name = "kafka"
     # A consumer that says its rack reads from the follower there.
-    settings = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
+    settings = {
+        "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    }
     # Where little is written and all of what becomes of it is to be tried.
     small = {"log.retention.check.interval.ms": 10_000}
 
     def __init__(self, soon=False):
         """`soon`: it starts in half the time, and is slower afterwards. Where its speed is measured it is as Kafka's own scripts have it."""
-        self.jars, self.heap, self.soon = os.environ["KAFKA_JARS"], os.environ.get("KAFKA_HEAP", "512M"), soon
+        self.jars, self.heap, self.soon = (
+            os.environ["KAFKA_JARS"],
+            os.environ.get("KAFKA_HEAP", "512M"),
+            soon,
+        )
 
     def _java(self, heap, *arguments, log="log4j2-tools.yaml"):
-        return ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true",
-                f"-Dlog4j2.configurationFile={os.path.join(PEERS, log)}", "-cp", os.path.join(self.jars, "*"), *arguments]
+        return [
+            "java",
+            f"-Xmx{heap}",
+            "-XX:+UseSerialGC",
+            "-XX:TieredStopAtLevel=1",
+            "-Djava.awt.headless=true",
+            f"-Dlog4j2.configurationFile={os.path.join(PEERS, log)}",
+            "-cp",
+            os.path.join(self.jars, "*"),
+            *arguments,
+        ]
 
     def format(self, cluster, file):
         return self._java("128M", "kafka.tools.StorageTool", "format", "-t", cluster, "-c", file)
@@ -55,14 +73,27 @@ class Kafka:
     def server(self, file):
         if self.soon:
             return self._java(self.heap, "kafka.Kafka", file, log="log4j2-server.yaml")
-        return ["java", f"-Xmx{self.heap}", f"-Xms{self.heap}", "-XX:+UseG1GC", "-Djava.awt.headless=true",
-                f"-Dlog4j2.configurationFile={os.path.join(PEERS, 'log4j2-server.yaml')}", "-cp", os.path.join(self.jars, "*"), "kafka.Kafka", file]
+        return [
+            "java",
+            f"-Xmx{self.heap}",
+            f"-Xms{self.heap}",
+            "-XX:+UseG1GC",
+            "-Djava.awt.headless=true",
+            f"-Dlog4j2.configurationFile={os.path.join(PEERS, 'log4j2-server.yaml')}",
+            "-cp",
+            os.path.join(self.jars, "*"),
+            "kafka.Kafka",
+            file,
+        ]
 
 
 class Millrace(Kafka):
     name = "millrace"
     # As small as its shared log can be: the least that is written for it to move records into column families.
-    small = Kafka.small | {"millrace.log.budget.bytes": 128 << 20, "millrace.log.limit.bytes": 192 << 20}
+    small = Kafka.small | {
+        "millrace.log.budget.bytes": 128 << 20,
+        "millrace.log.limit.bytes": 192 << 20,
+    }
 
     def __init__(self, soon=False):
         super().__init__(soon)
@@ -72,7 +103,15 @@ class Millrace(Kafka):
         return [self.tools, "kafka-storage", "format", "-t", cluster, "-c", file]
 
     def server(self, file):
-        return [self.program, "server", file, "--override", "millrace.metrics.listener=", "--override", "millrace.control.listener="]
+        return [
+            self.program,
+            "server",
+            file,
+            "--override",
+            "millrace.metrics.listener=",
+            "--override",
+            "millrace.control.listener=",
+        ]
 
 
 SYSTEMS = {system.name: system for system in (Kafka, Millrace)}
@@ -80,6 +119,12 @@ SYSTEMS = {system.name: system for system in (Kafka, Millrace)}
 
 def formatted(system, cluster, file, log):
     with open(log, "ab") as out:
-        done = subprocess.run(system.format(cluster, file), stdin=subprocess.DEVNULL, stdout=out, stderr=out, timeout=FORMAT_S)
+        done = subprocess.run(
+            system.format(cluster, file),
+            stdin=subprocess.DEVNULL,
+            stdout=out,
+            stderr=out,
+            timeout=FORMAT_S,
+        )
     if done.returncode:
         raise OSError(f"formatting by {file} failed, see {log}")

@@ -1,10 +1,12 @@
 """Gaps between acknowledgements are those that a fault has a part in."""
+
 import unittest
 
 from availability import gaps, longest
 from history import History
 
-HISTORY = """
+HISTORY = (
+    """
 s t-0 a 0
 a t-0 a 0 0 1.0
 a t-0 a 1 1 2.0
@@ -15,7 +17,9 @@ a t-1 a 2 2 9.5
 n kill begin 3.0 1,2
 n kill end 6.0
 n kill healed 8.0
-""".strip() + "\n"
+""".strip()
+    + "\n"
+)
 
 
 class Gaps(unittest.TestCase):
@@ -36,8 +40,14 @@ class Gaps(unittest.TestCase):
 
     def test_a_fault_has_the_longest_gap_anywhere_and_in_a_partition(self):
         (row,) = gaps(History().read(HISTORY.splitlines(keepends=True)))
-        self.assertEqual(("kill", "1,2", 3.0, 2.0), (row["fault"], row["targets"], row["lasted_s"], row["in_sync_after_s"]))
-        self.assertEqual((4.0, 6.0, "t-0"), (row["longest_gap_s"], row["longest_gap_of_a_partition_s"], row["partition"]))
+        self.assertEqual(
+            ("kill", "1,2", 3.0, 2.0),
+            (row["fault"], row["targets"], row["lasted_s"], row["in_sync_after_s"]),
+        )
+        self.assertEqual(
+            (4.0, 6.0, "t-0"),
+            (row["longest_gap_s"], row["longest_gap_of_a_partition_s"], row["partition"]),
+        )
 
 
 if __name__ == "__main__":

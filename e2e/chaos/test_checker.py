@@ -1,4 +1,5 @@
 """Each thing that must not be is planted in a small history, and found: that and nothing else."""
+
 import unittest
 
 from checker import check
@@ -60,7 +61,10 @@ class Judging(unittest.TestCase):
         self.finds(without("r last t-0 0 a 0"), lost=1, vanished=1, skipped=1)
 
     def test_another_record_in_place_of_an_acknowledged_one_is_a_loss(self):
-        text = without("r reader t-0 1 a 1", changed("r last t-0 1 a 1", "r last t-0 1 b 0", SOUND + "s t-0 b 0\n"))
+        text = without(
+            "r reader t-0 1 a 1",
+            changed("r last t-0 1 a 1", "r last t-0 1 b 0", SOUND + "s t-0 b 0\n"),
+        )
         self.finds(text, lost=1, inconsistent=1)
 
     def test_a_duplicate_that_was_acknowledged_without_an_offset_must_be_somewhere(self):
@@ -74,12 +78,18 @@ class Judging(unittest.TestCase):
         self.finds(changed("a t-0 a 1 1 2.0", "a t-0 a 1 7 2.0"), duplicated=1, lost=1)
 
     def test_a_producer_that_gave_up_may_double_its_records_but_loses_none(self):
-        text = changed("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0") + "s t-1 a 0\nu t-1 a 0 3.0 timed out\ne last t-1 0 9.0\n"
+        text = (
+            changed("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0")
+            + "s t-1 a 0\nu t-1 a 0 3.0 timed out\ne last t-1 0 9.0\n"
+        )
         self.holds(text)
         self.finds(text + "s t-0 a 2\na t-0 a 2 3 4.0\n", lost=1)
 
     def test_a_read_that_differs_from_another_is_inconsistent(self):
-        self.finds(changed("r reader t-0 1 a 1", "r reader t-0 1 b 0", SOUND + "s t-0 b 0\n"), inconsistent=1)
+        self.finds(
+            changed("r reader t-0 1 a 1", "r reader t-0 1 b 0", SOUND + "s t-0 b 0\n"),
+            inconsistent=1,
+        )
 
     def test_a_read_of_what_is_not_there_at_the_end_was_not_committed(self):
         self.finds(SOUND + "s t-0 a 2\nu t-0 a 2 3.0 timed out\nr reader t-0 2 a 2\n", vanished=1)
@@ -92,7 +102,9 @@ class Judging(unittest.TestCase):
         self.finds(text, reordered=1)
 
     def test_acknowledgements_out_of_order_are_reordered(self):
-        text = changed("a t-0 a 0 0 1.0", "a t-0 a 0 1 1.0", changed("a t-0 a 1 1 2.0", "a t-0 a 1 0 2.0"))
+        text = changed(
+            "a t-0 a 0 0 1.0", "a t-0 a 0 1 1.0", changed("a t-0 a 1 1 2.0", "a t-0 a 1 0 2.0")
+        )
         self.finds(text, reordered=1, lost=2, inconsistent=2, duplicated=2)
 
     def test_two_producers_do_not_order_each_other(self):
@@ -110,7 +122,9 @@ class Judging(unittest.TestCase):
     def test_an_offset_where_there_never_was_a_record_is_not_skipped(self):
         text = SOUND
         for line in ("r reader t-0 1 a 1", "r last t-0 1 a 1", "a t-0 a 1 1 2.0"):
-            text = changed(line, line.replace("1 a 1", "2 a 1").replace("a 1 1 2.0", "a 1 2 2.0"), text)
+            text = changed(
+                line, line.replace("1 a 1", "2 a 1").replace("a 1 1 2.0", "a 1 2 2.0"), text
+            )
         self.holds(changed("e last t-0 2 9.0", "e last t-0 3 9.0", text))
 
     def test_the_last_reader_must_come_to_the_end(self):
@@ -130,11 +144,19 @@ class Judging(unittest.TestCase):
         self.finds(SOUND + "v 3.0 t-0 at 7: bytes nobody wrote\n", broken=1)
 
     def test_half_a_line_at_the_end_is_left_out(self):
-        self.assertEqual({}, check(History().read((SOUND.strip() + "\na t-0 a 1").splitlines(keepends=True))).found())
+        self.assertEqual(
+            {},
+            check(
+                History().read((SOUND.strip() + "\na t-0 a 1").splitlines(keepends=True))
+            ).found(),
+        )
 
     # ---- groups ----
 
-    GROUP = SOUND + "o m group:g\np m t-0 0\nr m t-0 0 a 0\nr m t-0 1 a 1\nc g t-0 1 3.0 3.1 m\nc g t-0 2 4.0 4.1 m\n"
+    GROUP = (
+        SOUND
+        + "o m group:g\np m t-0 0\nr m t-0 0 a 0\nr m t-0 1 a 1\nc g t-0 1 3.0 3.1 m\nc g t-0 2 4.0 4.1 m\n"
+    )
 
     def test_a_group_that_reads_and_commits_holds(self):
         self.holds(self.GROUP + "g g t-0 2 5.0 5.1 n\n")
@@ -171,7 +193,9 @@ class Judging(unittest.TestCase):
         self.finds(self.GROUP + "c g t-0 3 5.0 5.1 m\n", stale_commit=1)
 
     def test_a_record_that_no_member_was_given_is_unread(self):
-        self.finds(changed("p m t-0 0", "p m t-0 1", without("r m t-0 0 a 0", self.GROUP)), unread=1)
+        self.finds(
+            changed("p m t-0 0", "p m t-0 1", without("r m t-0 0 a 0", self.GROUP)), unread=1
+        )
 
     def test_what_is_not_committed_yet_need_not_be_read(self):
         self.holds(without("c g t-0 2 4.0 4.1 m", without("r m t-0 1 a 1", self.GROUP)))

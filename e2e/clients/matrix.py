@@ -4,11 +4,15 @@ RESULTS has a line for each client and broker: client, broker, what it calls its
 tabs between; of several the last counts. The table stands between two marks in the page. Fails when a client failed, or was run against
 one broker only; who was not run at all is said to be so.
 """
+
 import os
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-BEGIN, END = "<!-- written by e2e/clients/matrix.sh: begin -->", "<!-- written by e2e/clients/matrix.sh: end -->"
+BEGIN, END = (
+    "<!-- written by e2e/clients/matrix.sh: begin -->",
+    "<!-- written by e2e/clients/matrix.sh: end -->",
+)
 # Client: language, what it shows. In the order of the table.
 CLIENTS = {
     "java": ("Java", "producer, consumer, administrator"),
@@ -57,7 +61,10 @@ def known_gaps():
 
 def table(told):
     gaps = known_gaps()
-    rows = ["| client | language | what | Apache Kafka | Millrace | not served yet |", "|---|---|---|--:|--:|---|"]
+    rows = [
+        "| client | language | what | Apache Kafka | Millrace | not served yet |",
+        "|---|---|---|--:|--:|---|",
+    ]
     total = {"kafka": 0, "millrace": 0}
     for client, (language, what) in CLIENTS.items():
         runs = {(client, "kafka"), (client, "millrace")} & told.keys()
@@ -71,14 +78,27 @@ def table(told):
             if code:
                 sys.exit(f"matrix.py: {client} failed against {broker}")
             total[broker] += held
-        reasons = sorted({reason.removesuffix(" is not served yet").removesuffix(" are not served yet") for _, reason in gaps.get(client, [])})
-        rows.append(f"| `{client}`: {of['millrace'][0] or client} | {language} | {what} | {of['kafka'][1]} | {of['millrace'][1]} | {', '.join(reasons)} |")
+        reasons = sorted(
+            {
+                reason.removesuffix(" is not served yet").removesuffix(" are not served yet")
+                for _, reason in gaps.get(client, [])
+            }
+        )
+        rows.append(
+            f"| `{client}`: {of['millrace'][0] or client} | {language} | {what} | {of['kafka'][1]} | {of['millrace'][1]} | {', '.join(reasons)} |"
+        )
     rows.append(f"| | | statements that hold | {total['kafka']} | {total['millrace']} | |")
     return rows
 
 
 def gap_list():
-    rows = ["", "What is stated of Kafka and does not hold for Millrace yet, each a known gap in `e2e/clients/gaps.txt`:", "", "| client | statement | why |", "|---|---|---|"]
+    rows = [
+        "",
+        "What is stated of Kafka and does not hold for Millrace yet, each a known gap in `e2e/clients/gaps.txt`:",
+        "",
+        "| client | statement | why |",
+        "|---|---|---|",
+    ]
     for client, gaps in known_gaps().items():
         rows += [f"| `{client}` | {statement} | {reason} |" for statement, reason in gaps]
     return rows

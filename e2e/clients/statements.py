@@ -1,4 +1,5 @@
 """What is stated of Kafka, one line each: `ok <statement>` or `FAIL <statement>: why`."""
+
 import random
 import socket
 import sys
@@ -12,6 +13,7 @@ _held = _failed = _names = 0
 
 def states(statement):
     """Decorates a body that holds if it returns."""
+
     def judge(body):
         global _held, _failed
         try:
@@ -23,6 +25,7 @@ def states(statement):
             kind = "" if isinstance(why, AssertionError) else f"{type(why).__name__}: "
             print(f"FAIL {statement}: {kind}{str(why).replace(chr(10), ' ')}", flush=True)
         return body
+
     return judge
 
 

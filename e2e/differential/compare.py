@@ -1,4 +1,5 @@
 """Two answers side by side: what may differ, and why. Everything else is a difference."""
+
 import collections
 import re
 import tomllib
@@ -10,19 +11,40 @@ ALLOWED = {
     "Port": (lambda v: "<port>" if v > 0 else v, "each broker has its own address"),
     "TopicId": (lambda v: v if set(v) <= set("0-") else "<topic id>", "ids are drawn at random"),
     "SessionId": (lambda v: "<session>" if v else 0, "ids are drawn at random"),
-    "ClientInstanceId": (lambda v: v if set(v) <= set("0-") else "<client instance id>", "ids are drawn at random"),
+    "ClientInstanceId": (
+        lambda v: v if set(v) <= set("0-") else "<client instance id>",
+        "ids are drawn at random",
+    ),
     "SubscriptionId": (lambda v: v and "<subscription>", "each broker computes it in its own way"),
-    "ProducerId": (lambda v: "<producer id>" if v >= 0 else v, "ids are given out in turn, and what ran before took some"),
+    "ProducerId": (
+        lambda v: "<producer id>" if v >= 0 else v,
+        "ids are given out in turn, and what ran before took some",
+    ),
     "LogAppendTimeMs": (lambda v: "<time>" if v >= 0 else v, "the clock goes on"),
     "LastTimestamp": (lambda v: "<time>" if v > 0 else v, "the clock goes on"),
     "LogDir": (lambda v: v and "<log dir>", "each broker has its own folder"),
     "TotalBytes": (lambda v: "<bytes>" if v > 0 else v, "what the disk says"),
     "UsableBytes": (lambda v: "<bytes>" if v > 0 else v, "what the disk says"),
-    "PartitionSize": (lambda v: "<bytes>" if v > 0 else v, "what a partition takes on disk is the broker's own affair"),
-    "ErrorMessage": (lambda v: v if not v else "<text>", "wording is for people; that there is one is compared"),
-    "BatchIndexErrorMessage": (lambda v: v if not v else "<text>", "wording is for people; that there is one is compared"),
-    "Documentation": (lambda v: v and "<text>", "wording is for people; that there is some is compared"),
-    "FinalizedFeaturesEpoch": (lambda v: "<epoch>" if v >= 0 else v, "counts the metadata's changes"),
+    "PartitionSize": (
+        lambda v: "<bytes>" if v > 0 else v,
+        "what a partition takes on disk is the broker's own affair",
+    ),
+    "ErrorMessage": (
+        lambda v: v if not v else "<text>",
+        "wording is for people; that there is one is compared",
+    ),
+    "BatchIndexErrorMessage": (
+        lambda v: v if not v else "<text>",
+        "wording is for people; that there is one is compared",
+    ),
+    "Documentation": (
+        lambda v: v and "<text>",
+        "wording is for people; that there is some is compared",
+    ),
+    "FinalizedFeaturesEpoch": (
+        lambda v: "<epoch>" if v >= 0 else v,
+        "counts the metadata's changes",
+    ),
 }
 
 # ApiVersions is compared by what a client may conclude from it.
@@ -97,31 +119,47 @@ def differences(kafka, other, path=""):
     if isinstance(kafka, dict) and isinstance(other, dict):
         found = []
         for key in [*kafka, *(k for k in other if k not in kafka)]:
-            found += differences(kafka.get(key, "absent"), other.get(key, "absent"), f"{path}.{key}" if path else key)
+            found += differences(
+                kafka.get(key, "absent"), other.get(key, "absent"), f"{path}.{key}" if path else key
+            )
         return found
     if isinstance(kafka, list) and isinstance(other, list):
         if len(kafka) == len(other):
-            return [d for i, (a, b) in enumerate(zip(kafka, other)) for d in differences(a, b, f"{path}[{i}]")]
+            return [
+                d
+                for i, (a, b) in enumerate(zip(kafka, other))
+                for d in differences(a, b, f"{path}[{i}]")
+            ]
         if names(kafka) and names(other):
             theirs, ours = ({v["Name"]: v for v in values} for values in (kafka, other))
             both = [n for n in theirs if n in ours]
-            return [f"{path}: {apart(kafka, other)}"] + [d for n in both for d in differences(theirs[n], ours[n], f"{path}[{n}]")]
+            return [f"{path}: {apart(kafka, other)}"] + [
+                d for n in both for d in differences(theirs[n], ours[n], f"{path}[{n}]")
+            ]
     return [] if kafka == other else [f"{path or 'answer'}: {apart(kafka, other)}"]
 
 
 def names(values):
     """Whether each of some has a name of its own."""
-    return all(isinstance(v, dict) and v.get("Name") is not None for v in values) and len({v["Name"] for v in values}) == len(values)
+    return all(isinstance(v, dict) and v.get("Name") is not None for v in values) and len(
+        {v["Name"] for v in values}
+    ) == len(values)
 
 
 def apart(kafka, other):
     """In a few words: lists of named things by the names, long bytes by where they part."""
-    if isinstance(kafka, list) and isinstance(other, list) and all(isinstance(v, dict) and "Name" in v for v in kafka + other):
+    if (
+        isinstance(kafka, list)
+        and isinstance(other, list)
+        and all(isinstance(v, dict) and "Name" in v for v in kafka + other)
+    ):
         theirs, ours = [v["Name"] for v in kafka], [v["Name"] for v in other]
         return f"only kafka has {[n for n in theirs if n not in ours]}, only the other has {[n for n in ours if n not in theirs]}"
     if isinstance(kafka, str) and isinstance(other, str) and min(len(kafka), len(other)) > 80:
-        at = next((i for i, (a, b) in enumerate(zip(kafka, other)) if a != b), min(len(kafka), len(other)))
-        return f"from character {at} on: kafka ...{shown(kafka[max(0, at - 20):at + 60])}, other ...{shown(other[max(0, at - 20):at + 60])}"
+        at = next(
+            (i for i, (a, b) in enumerate(zip(kafka, other)) if a != b), min(len(kafka), len(other))
+        )
+        return f"from character {at} on: kafka ...{shown(kafka[max(0, at - 20) : at + 60])}, other ...{shown(other[max(0, at - 20) : at + 60])}"
     return f"kafka {shown(kafka)}, other {shown(other)}"
 
 
@@ -131,7 +169,9 @@ class Explained:
     def __init__(self, path):
         with open(path, "rb") as file:
             entries = tomllib.load(file)["explained"]
-        self.entries = [(re.compile(e["case"]), re.compile(e["difference"]), e["reason"]) for e in entries]
+        self.entries = [
+            (re.compile(e["case"]), re.compile(e["difference"]), e["reason"]) for e in entries
+        ]
         self.counts = collections.Counter()
 
     def split(self, case, found):
@@ -149,7 +189,11 @@ class Explained:
 
     def idle(self):
         """The entries that explained nothing."""
-        return [f"{case.pattern} | {difference.pattern}" for i, (case, difference, _) in enumerate(self.entries) if not self.counts[i]]
+        return [
+            f"{case.pattern} | {difference.pattern}"
+            for i, (case, difference, _) in enumerate(self.entries)
+            if not self.counts[i]
+        ]
 
 
 def shown(value):
@@ -170,5 +214,6 @@ def errors(answer):
         elif isinstance(value, list):
             for inner in value:
                 walk(inner)
+
     walk(answer)
     return found

@@ -5,6 +5,7 @@ brokers share is in compare.py; what the other broker does otherwise, and why, i
 and so does an explanation that nothing needs any more. An error code that is expected of Kafka is stated with the case, so that a case
 which tests nothing fails too.
 """
+
 import argparse
 import collections
 import sys
@@ -18,10 +19,27 @@ import frame_cases
 from protocol import CLOSED, SILENT, Protocol
 from side import Side
 
-GROUPS = (admin_cases.versions, admin_cases.metadata, admin_cases.topics, admin_cases.configs, admin_cases.group_configs,
-          admin_cases.quotas, admin_cases.throttling, cluster_cases.quorum, cluster_cases.features, cluster_cases.elections,
-          cluster_cases.reassignments, cluster_cases.directories, cluster_cases.brokers, cluster_cases.telemetry, data_cases.produce,
-          data_cases.idempotence, data_cases.fetching, data_cases.offsets, frame_cases.frames)
+GROUPS = (
+    admin_cases.versions,
+    admin_cases.metadata,
+    admin_cases.topics,
+    admin_cases.configs,
+    admin_cases.group_configs,
+    admin_cases.quotas,
+    admin_cases.throttling,
+    cluster_cases.quorum,
+    cluster_cases.features,
+    cluster_cases.elections,
+    cluster_cases.reassignments,
+    cluster_cases.directories,
+    cluster_cases.brokers,
+    cluster_cases.telemetry,
+    data_cases.produce,
+    data_cases.idempotence,
+    data_cases.fetching,
+    data_cases.offsets,
+    frame_cases.frames,
+)
 ERRORS = {code: name for name, code in data_cases.CODES.items()}
 
 
@@ -31,10 +49,14 @@ def judge(name, kafka, other, expected, sides, known):
     got = kafka if isinstance(kafka, str) else compare.errors(kafka)
     if expected is not None and got != expected:
         found.append(f"kafka itself: expected {expected}, got {got}: {compare.shown(kafka)}")
-    said = got if isinstance(got, str) else ", ".join(ERRORS.get(c, str(c)) for c in got) or "no error"
+    said = (
+        got if isinstance(got, str) else ", ".join(ERRORS.get(c, str(c)) for c in got) or "no error"
+    )
     if name.startswith("ApiVersions"):
         kafka, other, explained = compare.api_versions(kafka, other)
-    kafka, other = (compare.normal(answer, side.mark) for answer, side in zip((kafka, other), sides))
+    kafka, other = (
+        compare.normal(answer, side.mark) for answer, side in zip((kafka, other), sides)
+    )
     explained += [compare.UNFORESEEN] * compare.unforeseen(kafka, other)
     if kafka == SILENT and (other == CLOSED or isinstance(other, dict) and compare.errors(other)):
         return found, [*explained, compare.UNANSWERED], said
@@ -65,20 +87,28 @@ def main():
             continue
         try:
             # In step, case by case: what waits on time waits on both.
-            for (name, kafka, expected), (_, other, _) in zip(*(group(side) for side in sides), strict=True):
+            for (name, kafka, expected), (_, other, _) in zip(
+                *(group(side) for side in sides), strict=True
+            ):
                 if arguments.verbose:
                     print(f"   {compare.shown(kafka)}")
                 found, explained, said = judge(name, kafka, other, expected, sides, known)
                 reasons.update(explained)
                 if found:
                     failed += 1
-                    print(f"FAIL {name}: {'; '.join(found[:5])}{f' and {len(found) - 5} more' if len(found) > 5 else ''}", flush=True)
+                    print(
+                        f"FAIL {name}: {'; '.join(found[:5])}{f' and {len(found) - 5} more' if len(found) > 5 else ''}",
+                        flush=True,
+                    )
                 else:
                     held += 1
                     print(f"ok {name} ({said})", flush=True)
         except (AssertionError, OSError, TypeError, KeyError, ValueError) as error:
             failed += 1
-            print(f"FAIL {group.__name__}: the group could not go on: {type(error).__name__}: {error}", flush=True)
+            print(
+                f"FAIL {group.__name__}: the group could not go on: {type(error).__name__}: {error}",
+                flush=True,
+            )
     # Only a whole run tells.
     for entry in known.idle() if known and not arguments.only else ():
         failed += 1

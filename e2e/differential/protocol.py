@@ -6,6 +6,7 @@
 
 Fields that are not given have their defaults; fields a version lacks are left out.
 """
+
 import gzip
 import json
 import re
@@ -14,7 +15,16 @@ import struct
 import uuid
 import zipfile
 
-INTS = {"bool": ">?", "int8": ">b", "int16": ">h", "uint16": ">H", "int32": ">i", "uint32": ">I", "int64": ">q", "float64": ">d"}
+INTS = {
+    "bool": ">?",
+    "int8": ">b",
+    "int16": ">h",
+    "uint16": ">H",
+    "int32": ">i",
+    "uint32": ">I",
+    "int64": ">q",
+    "float64": ">d",
+}
 CLIENT = "differential"
 
 
@@ -36,7 +46,7 @@ class Reader:
         if count < 0 or self.at + count > len(self.data):
             raise ValueError(f"{count} bytes wanted at {self.at} of {len(self.data)}")
         self.at += count
-        return self.data[self.at - count:self.at]
+        return self.data[self.at - count : self.at]
 
     def number(self, form):
         return struct.unpack(form, self.take(struct.calcsize(form)))[0]
@@ -65,12 +75,17 @@ class Protocol:
         with zipfile.ZipFile(jar) as archive:
             for entry in archive.namelist():
                 if re.fullmatch(r"common/message/\w+(Request|Response)\.json", entry):
-                    text = re.sub(r"^\s*//.*$|(?<=[,\[{}\]])\s*//.*$", "", archive.read(entry).decode(), flags=re.M)
+                    text = re.sub(
+                        r"^\s*//.*$|(?<=[,\[{}\]])\s*//.*$",
+                        "",
+                        archive.read(entry).decode(),
+                        flags=re.M,
+                    )
                     message = json.loads(text)
                     message.setdefault("fields", [])  # of an api that was removed
                     self.messages[message["name"]] = message
                     if message["type"] == "request":
-                        self.keys[message["name"][:-len("Request")]] = message["apiKey"]
+                        self.keys[message["name"][: -len("Request")]] = message["apiKey"]
         for message in self.messages.values():
             message["structs"] = {s["name"]: s["fields"] for s in message.get("commonStructs", [])}
             self._collect(message["fields"], message["structs"])
@@ -85,7 +100,9 @@ class Protocol:
         return within(self.messages[api + "Request"]["flexibleVersions"], version)
 
     def request(self, api, version, body, correlation=7):
-        return self.header(self.keys[api], version, correlation, self.flexible(api, version)) + self.encode(api + "Request", version, body)
+        return self.header(
+            self.keys[api], version, correlation, self.flexible(api, version)
+        ) + self.encode(api + "Request", version, body)
 
     @staticmethod
     def header(key, version, correlation=7, flexible=False):
@@ -95,7 +112,14 @@ class Protocol:
     def encode(self, name, version, body):
         message = self.messages[name]
         out = bytearray()
-        self._struct(out, message, message["fields"], version, within(message["flexibleVersions"], version), body)
+        self._struct(
+            out,
+            message,
+            message["fields"],
+            version,
+            within(message["flexibleVersions"], version),
+            body,
+        )
         return bytes(out)
 
     def _struct(self, out, message, fields, version, flexible, value):
@@ -133,7 +157,9 @@ class Protocol:
         elif kind in ("bytes", "records"):
             out += length(None if value is None else len(value), flexible, ">i") + (value or b"")
         else:
-            if within(field.get("nullableVersions"), version) and not field["type"].startswith("[]"):
+            if within(field.get("nullableVersions"), version) and not field["type"].startswith(
+                "[]"
+            ):
                 out += b"\xff" if value is None else b"\x01"
             if value is not None:
                 self._struct(out, message, message["structs"][kind], version, flexible, value)
@@ -148,21 +174,33 @@ class Protocol:
             reader.varint()
         fields = self._read(reader, message, message["fields"], version, flexible)
         if reader.at != len(data):
-            raise ValueError(f"{len(data) - reader.at} bytes after the end of {api} version {version}")
+            raise ValueError(
+                f"{len(data) - reader.at} bytes after the end of {api} version {version}"
+            )
         return {"CorrelationId": correlation, **fields}
 
     def _read(self, reader, message, fields, version, flexible):
         value = {}
         for field in fields:
-            if within(field["versions"], version) and not within(field.get("taggedVersions"), version):
-                value[field["name"]] = self._read_value(reader, message, field, field["type"], version, flexible)
+            if within(field["versions"], version) and not within(
+                field.get("taggedVersions"), version
+            ):
+                value[field["name"]] = self._read_value(
+                    reader, message, field, field["type"], version, flexible
+                )
         if flexible:
             for _ in range(reader.varint()):
                 tag, size = reader.varint(), reader.varint()
                 part = Reader(reader.take(size))
-                known = [f for f in fields if f.get("tag") == tag and within(f.get("taggedVersions"), version)]
+                known = [
+                    f
+                    for f in fields
+                    if f.get("tag") == tag and within(f.get("taggedVersions"), version)
+                ]
                 if known:
-                    value[known[0]["name"]] = self._read_value(part, message, known[0], known[0]["type"], version, flexible)
+                    value[known[0]["name"]] = self._read_value(
+                        part, message, known[0], known[0]["type"], version, flexible
+                    )
                     if part.at != size:
                         raise ValueError(f"{size - part.at} bytes after the end of tag {tag}")
                 else:
@@ -174,16 +212,27 @@ class Protocol:
             count = reader.varint() - 1 if flexible else reader.number(">i")
             if count < 0:
                 return None
-            return [self._read_value(reader, message, field, kind[2:], version, flexible) for _ in range(count)]
+            return [
+                self._read_value(reader, message, field, kind[2:], version, flexible)
+                for _ in range(count)
+            ]
         if kind in INTS:
             return reader.number(INTS[kind])
         if kind == "uuid":
             return str(uuid.UUID(bytes=bytes(reader.take(16))))
         if kind in ("string", "bytes", "records"):
-            size = reader.varint() - 1 if flexible else reader.number(">h" if kind == "string" else ">i")
+            size = (
+                reader.varint() - 1
+                if flexible
+                else reader.number(">h" if kind == "string" else ">i")
+            )
             data = None if size < 0 else bytes(reader.take(size))
             return data if data is None or kind != "string" else data.decode()
-        if within(field.get("nullableVersions"), version) and not field["type"].startswith("[]") and reader.number(">b") < 0:
+        if (
+            within(field.get("nullableVersions"), version)
+            and not field["type"].startswith("[]")
+            and reader.number(">b") < 0
+        ):
             return None
         return self._read(reader, message, message["structs"][kind], version, flexible)
 
@@ -254,6 +303,7 @@ class Connection:
 
 # --- records -------------------------------------------------------------------------------------------------------
 
+
 def _crc32c_table():
     table = []
     for byte in range(256):
@@ -277,13 +327,34 @@ def zigzag(value):
     return varint(value << 1 ^ value >> 63)
 
 
-def batch(values, timestamp=1_600_000_000_000, producer=-1, epoch=-1, sequence=-1, attributes=0, magic=2, crc=None, count=None, payload=None,
-          deltas=None, latest=None, stray=b""):
+def batch(
+    values,
+    timestamp=1_600_000_000_000,
+    producer=-1,
+    epoch=-1,
+    sequence=-1,
+    attributes=0,
+    magic=2,
+    crc=None,
+    count=None,
+    payload=None,
+    deltas=None,
+    latest=None,
+    stray=b"",
+):
     """A record batch of format 2. What is given replaces what would be right: `deltas` the offsets', `latest` the largest timestamp;
     `stray` follows the records."""
     records = b""
     for i, value in enumerate(values):
-        body = b"\0" + zigzag(0) + zigzag(deltas[i] if deltas else i) + zigzag(-1) + zigzag(len(value)) + value + zigzag(0)
+        body = (
+            b"\0"
+            + zigzag(0)
+            + zigzag(deltas[i] if deltas else i)
+            + zigzag(-1)
+            + zigzag(len(value))
+            + value
+            + zigzag(0)
+        )
         records += zigzag(len(body)) + body
     records += stray
     if attributes & 7 == 1:
@@ -291,6 +362,19 @@ def batch(values, timestamp=1_600_000_000_000, producer=-1, epoch=-1, sequence=-
     if payload is not None:
         records = payload
     count = len(values) if count is None else count
-    rest = struct.pack(">hiqqqhii", attributes, len(values) - 1, timestamp, timestamp if latest is None else latest, producer, epoch, sequence, count) + records
+    rest = (
+        struct.pack(
+            ">hiqqqhii",
+            attributes,
+            len(values) - 1,
+            timestamp,
+            timestamp if latest is None else latest,
+            producer,
+            epoch,
+            sequence,
+            count,
+        )
+        + records
+    )
     crc = crc32c(rest) if crc is None else crc
     return struct.pack(">qiibI", 0, len(rest) + 9, -1, magic, crc) + rest

@@ -4,7 +4,6 @@
 # SIGTERM ends it cleanly, and that a restart keeps the data.
 #
 # Where no Docker daemon answers, root can run the same file system without Docker: own mounts, own process numbers, chroot.
-# Where neither can be, the output says that it was not run, and nothing fails: IMAGE_TEST=required makes it fail.
 # PROGRAMS names another folder than target/release. WITHOUT_DOCKER=1 leaves Docker out.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -136,9 +135,7 @@ elif (($(id -u) == 0)) && unshare --mount --pid --fork true 2>/dev/null; then
     echo "no Docker daemon answers: the image's file system is run without it; the Dockerfile's own lines are not tried"
     bytes=$(du -sb target/image/broker | cut -f 1)
 else
-    echo "image: NOT RUN: neither does a Docker daemon answer, nor may this user unshare and chroot: start Docker, or run it as root" >&2
-    [[ ${IMAGE_TEST-} != required ]]
-    exit
+    die "no Docker daemon is running and this user cannot chroot: start Docker or run as root"
 fi
 
 ((bytes < LIMIT_MB * 1000 * 1000)) || die "the image has $bytes bytes, more than $LIMIT_MB MB"

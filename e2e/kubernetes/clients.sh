@@ -23,7 +23,11 @@ python=$("$PYTHON_LIBRDKAFKA" -c 'import sys; print(sys.base_prefix)')
 environments=()
 for program in "$PYTHON_LIBRDKAFKA" "$PYTHON_KAFKA_PYTHON" "$PYTHON_AIOKAFKA"; do environments+=("${program%/bin/python}"); done
 folders=("$REPOSITORY"/e2e/{clients,chaos,peers} "$KAFKA_JARS" "$classes" "$CHAOS_CLASSES" "$sarama" "${environments[@]}")
-key=$({ printf '%s\n' "${folders[@]}" "$java_home" "$python"; cat "$0"; find "$REPOSITORY"/e2e/{clients,chaos,peers} -name '*.py' | sort | xargs cat; } | sha256sum | cut -c 1-12)
+key=$({
+    printf '%s\n' "${folders[@]}" "$java_home" "$python"
+    cat "$0"
+    find "$REPOSITORY"/e2e/{clients,chaos,peers} -name '*.py' | sort | xargs cat
+} | sha256sum | cut -c 1-12)
 image=e2e.local/clients:$key
 if docker image inspect "$image" >/dev/null 2>&1; then
     echo "$image" >&3
@@ -51,7 +55,10 @@ echo "kubernetes: packing the clients" >&2
 # Links are followed: paths stay, whatever they led to.
 tar -C / -ch --owner=0 --group=0 --mode=a+rX --exclude=jmods --exclude='src.zip' --exclude='python-*/lib64' --exclude=__pycache__ --exclude="$python/lib/*/test" \
     "${folders[@]}" "$java_home" "$python/bin" "$python/lib" /bin/sh $libraries $(ls /lib/*/libnss_{dns,files}.so.2 2>/dev/null) 2>"$work/log" |
-    tar -C "$work" -x || { cat "$work/log"; exit 1; }
+    tar -C "$work" -x || {
+    cat "$work/log"
+    exit 1
+}
 rm "$work/log"
 chmod 1777 "$work/tmp"
 tar -C "$work" --owner=0 --group=0 -c . | docker import --change 'ENV PATH=/usr/local/bin:/bin' --change 'USER 10001' - "$image" >/dev/null

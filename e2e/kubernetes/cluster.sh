@@ -29,7 +29,10 @@ if ((${#missing[@]})); then PATH=$(node/programs.sh "${missing[@]}"):$PATH; fi
 
 quietly() { # what it says matters only when it fails
     local said
-    said=$("$@" 2>&1) || { echo "$said" >&2; return 1; }
+    said=$("$@" 2>&1) || {
+        echo "$said" >&2
+        return 1
+    }
 }
 nodes() { docker ps --all --quiet --filter "label=io.x-k8s.kind.cluster=$CLUSTER" "$@"; }
 
@@ -71,7 +74,10 @@ up() {
     fi
     local deadline=$((SECONDS + START_SECONDS)) why
     until why=$(is_ready 2>&1); do
-        ((SECONDS < deadline)) || { echo "kubernetes: after $START_SECONDS s its nodes, name server and volumes are not ready: $why" >&2; return 1; }
+        ((SECONDS < deadline)) || {
+            echo "kubernetes: after $START_SECONDS s its nodes, name server and volumes are not ready: $why" >&2
+            return 1
+        }
         sleep 1
     done
 }

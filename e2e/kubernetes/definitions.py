@@ -3,8 +3,8 @@
 
 It needs no cluster: node/programs.sh builds etcd, kube-apiserver and kubectl, which run for some seconds in a folder of their own.
 """
+
 import json
-import os
 import pathlib
 import secrets
 import socket
@@ -34,25 +34,53 @@ class ApiServer:
         (self.folder / "tokens").write_text(f'{token},admin,admin,"system:masters"\n')
         key = self.folder / "key.pem"
         subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True, capture_output=True)
-        self.start("etcd", "--data-dir", self.folder / "etcd", "--unsafe-no-fsync", "--log-level=error",
-                   f"--listen-client-urls=http://127.0.0.1:{etcd}", f"--advertise-client-urls=http://127.0.0.1:{etcd}",
-                   f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--initial-advertise-peer-urls=http://127.0.0.1:{peer}",
-                   f"--initial-cluster=default=http://127.0.0.1:{peer}")
-        self.start("kube-apiserver", f"--etcd-servers=http://127.0.0.1:{etcd}", "--bind-address=127.0.0.1", f"--secure-port={port}",
-                   f"--cert-dir={self.folder}", f"--token-auth-file={self.folder}/tokens", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
-                   "--service-account-issuer=https://kubernetes.default.svc", f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
-                   "--disable-admission-plugins=ServiceAccount")
-        self.arguments = [f"--server=https://127.0.0.1:{port}", f"--token={token}", "--insecure-skip-tls-verify", f"--cache-dir={self.folder}/cache"]
+        self.start(
+            "etcd",
+            "--data-dir",
+            self.folder / "etcd",
+            "--unsafe-no-fsync",
+            "--log-level=error",
+            f"--listen-client-urls=http://127.0.0.1:{etcd}",
+            f"--advertise-client-urls=http://127.0.0.1:{etcd}",
+            f"--listen-peer-urls=http://127.0.0.1:{peer}",
+            f"--initial-advertise-peer-urls=http://127.0.0.1:{peer}",
+            f"--initial-cluster=default=http://127.0.0.1:{peer}",
+        )
+        self.start(
+            "kube-apiserver",
+            f"--etcd-servers=http://127.0.0.1:{etcd}",
+            "--bind-address=127.0.0.1",
+            f"--secure-port={port}",
+            f"--cert-dir={self.folder}",
+            f"--token-auth-file={self.folder}/tokens",
+            "--authorization-mode=RBAC",
+            "--service-cluster-ip-range=10.0.0.0/24",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-account-key-file={key}",
+            f"--service-account-signing-key-file={key}",
+            "--disable-admission-plugins=ServiceAccount",
+        )
+        self.arguments = [
+            f"--server=https://127.0.0.1:{port}",
+            f"--token={token}",
+            "--insecure-skip-tls-verify",
+            f"--cache-dir={self.folder}/cache",
+        ]
         deadline = time.monotonic() + START_S
         while self.kubectl("get", "namespace", "default")[0]:
             gone = [process.args[0] for process in self.running if process.poll() is not None]
             if gone or time.monotonic() > deadline:
-                raise AssertionError(f"no API server within {START_S} s; ended: {gone}\n" + (self.folder / "kube-apiserver.log").read_text()[-3000:])
+                raise AssertionError(
+                    f"no API server within {START_S} s; ended: {gone}\n"
+                    + (self.folder / "kube-apiserver.log").read_text()[-3000:]
+                )
             time.sleep(0.2)
 
     def start(self, program, *arguments):
         with open(self.folder / f"{program}.log", "w") as log:
-            self.running.append(subprocess.Popen([self.programs / program, *arguments], stdout=log, stderr=log))
+            self.running.append(
+                subprocess.Popen([self.programs / program, *arguments], stdout=log, stderr=log)
+            )
 
     def stop(self):
         for process in reversed(self.running):
@@ -61,7 +89,13 @@ class ApiServer:
 
     def kubectl(self, *arguments, given=None):
         """Its exit code, and all that it says."""
-        done = subprocess.run([self.programs / "kubectl", *self.arguments, *arguments], input=given, capture_output=True, text=True, env={"HOME": str(self.folder)})
+        done = subprocess.run(
+            [self.programs / "kubectl", *self.arguments, *arguments],
+            input=given,
+            capture_output=True,
+            text=True,
+            env={"HOME": str(self.folder)},
+        )
         return done.returncode, done.stdout + done.stderr
 
     def must(self, *arguments, given=None):
@@ -72,16 +106,26 @@ class ApiServer:
 
 def cases(path):
     for document in path.read_text().split("---\n"):
-        said = dict(line[2:].split(": ", 1) for line in document.splitlines() if line.startswith(("# says: ", "# before: ", "# becomes: ")))
+        said = dict(
+            line[2:].split(": ", 1)
+            for line in document.splitlines()
+            if line.startswith(("# says: ", "# before: ", "# becomes: "))
+        )
         yield document, said.get("says"), said.get("before"), json.loads(said.get("becomes", "{}"))
 
 
 def lacks(wanted, there):
     """What of `wanted` is otherwise: items of a list are compared one by one, and null is what is not there."""
     if isinstance(wanted, dict) and isinstance(there, dict):
-        return [f".{name}{what}" for name, value in wanted.items() for what in lacks(value, there.get(name))]
+        return [
+            f".{name}{what}"
+            for name, value in wanted.items()
+            for what in lacks(value, there.get(name))
+        ]
     if isinstance(wanted, list) and isinstance(there, list) and len(wanted) == len(there):
-        return [f"[{at}]{what}" for at, value in enumerate(wanted) for what in lacks(value, there[at])]
+        return [
+            f"[{at}]{what}" for at, value in enumerate(wanted) for what in lacks(value, there[at])
+        ]
     return [] if wanted == there else [f": {there!r} instead of {wanted!r}"]
 
 
@@ -100,7 +144,12 @@ def judge(server, document, says, before, becomes):
 
 
 def main():
-    programs = subprocess.run([HERE / "node/programs.sh", "etcd", "kube-apiserver", "kubectl"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    programs = subprocess.run(
+        [HERE / "node/programs.sh", "etcd", "kube-apiserver", "kubectl"],
+        check=True,
+        stdout=subprocess.PIPE,
+        text=True,
+    ).stdout.strip()
     with tempfile.TemporaryDirectory(prefix="millrace-definitions-") as folder:
         server = ApiServer(folder, programs)
         try:
@@ -108,7 +157,9 @@ def main():
             server.must("apply", "-f", ROOT / "crds")
             server.must("wait", "--for=condition=Established", "--timeout=30s", "-f", ROOT / "crds")
             amiss, count = [], 0
-            for path in sorted(TABLES.glob("*.yaml")) + sorted((ROOT / "manifests/examples").glob("*.yaml")):
+            for path in sorted(TABLES.glob("*.yaml")) + sorted(
+                (ROOT / "manifests/examples").glob("*.yaml")
+            ):
                 for document, *expected in cases(path):
                     count += 1
                     wrong = judge(server, document, *expected)
@@ -129,10 +180,14 @@ def use(server):
     assert "BOOTSTRAP" in server.must("get", "kc"), "no column says where clients connect"
     assert "demo" in server.must("get", "kafka"), "clusters are not in the category"
     server.must("scale", "kafkacluster/demo", "--replicas=5")
-    assert server.must("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}") == "5", "kubectl scale changes nothing"
+    assert server.must("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}") == "5", (
+        "kubectl scale changes nothing"
+    )
     code, said = server.kubectl("scale", "kafkacluster/demo", "--replicas=3")
     assert code and "brokers cannot be taken away yet" in said, f"scaled down: {said}"
-    assert "log.retention.hours" in server.must("explain", "kafkacluster.spec.config"), "kubectl explain says nothing"
+    assert "log.retention.hours" in server.must("explain", "kafkacluster.spec.config"), (
+        "kubectl explain says nothing"
+    )
 
 
 if __name__ == "__main__":

@@ -14,7 +14,10 @@ if ! command -v dockerd >/dev/null && command -v apt-get >/dev/null; then
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" </dev/null >/dev/null
     docker info >/dev/null 2>&1 && exit
 fi
-command -v dockerd >/dev/null || { echo "docker: install Docker (https://docs.docker.com/engine/install)" >&2; exit 1; }
+command -v dockerd >/dev/null || {
+    echo "docker: install Docker (https://docs.docker.com/engine/install)" >&2
+    exit 1
+}
 
 state=$(../../tools/cache-dir.sh)/kubernetes
 mkdir -p "$state"

@@ -1,4 +1,5 @@
 """answers.py HOST:PORT - exits 0 when a broker there answers ApiVersions and lists a broker in Metadata."""
+
 import socket
 import struct
 import sys

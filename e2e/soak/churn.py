@@ -1,4 +1,5 @@
 """churn.py BOOTSTRAP: topics come, are written to, read, grown and deleted, and groups with them; at most LIVE of them at a time."""
+
 import random
 import struct
 import sys
@@ -7,7 +8,6 @@ from collections import deque
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
-
 from role import PATIENCE_S, begin, broken, client, idempotent, leaving, reader, say
 
 (BOOTSTRAP,) = sys.argv[1:]
@@ -18,7 +18,12 @@ RECORDS_EACH = 20
 # Connections and producer ids come and go with the clients.
 REOPEN_CYCLES = 20
 NUMBER = struct.Struct("<I")
-CONFIGS = [{}, {"cleanup.policy": "compact"}, {"retention.ms": "5000"}, {"compression.type": "zstd"}]
+CONFIGS = [
+    {},
+    {"cleanup.policy": "compact"},
+    {"retention.ms": "5000"},
+    {"compression.type": "zstd"},
+]
 
 
 def result(futures):
@@ -54,7 +59,9 @@ def read(topic, written):
                     raise KafkaException(message.error())
                 (number,) = NUMBER.unpack(message.value())
                 if number != got[message.partition()]:
-                    return broken(f"{topic}-{message.partition()}: record {number} came instead of {got[message.partition()]}")
+                    return broken(
+                        f"{topic}-{message.partition()}: record {number} came instead of {got[message.partition()]}"
+                    )
                 got[message.partition()] += 1
         ends = [TopicPartition(topic, p, count) for p, count in written.items()]
         consumer.commit(offsets=ends, asynchronous=False)

@@ -3,11 +3,11 @@
 A key is its number; the value's head repeats it, with the version. A tombstone has no value, so nothing says which version it is but its
 place: behind an older one and before a newer one.
 """
+
 import struct
 import time
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaException, TopicPartition
-
 from role import HEAD, PATIENCE_S
 
 KEY = struct.Struct("<I")
@@ -30,13 +30,23 @@ def read(consumer, topic, partitions, patience_s=PATIENCE_S):
     """Reads from the log's start to where its end is now. Gives the newest version by key (None: a tombstone), how many records there
     were, and what was not in order."""
     newest, versions, count, broken = {}, {}, 0, []
-    ends = {p: consumer.get_watermark_offsets(TopicPartition(topic, p), timeout=patience_s, cached=False)[1] for p in range(partitions)}
+    ends = {
+        p: consumer.get_watermark_offsets(
+            TopicPartition(topic, p), timeout=patience_s, cached=False
+        )[1]
+        for p in range(partitions)
+    }
     consumer.assign([TopicPartition(topic, p, OFFSET_BEGINNING) for p in ends])
     last, deadline = dict.fromkeys(ends, -1), time.monotonic() + patience_s
     # The end of a partition is told by position: behind the last record others may lie that compaction has taken.
-    while any(p.offset < ends[p.partition] for p in consumer.position([TopicPartition(topic, p) for p in ends if ends[p]])):
+    while any(
+        p.offset < ends[p.partition]
+        for p in consumer.position([TopicPartition(topic, p) for p in ends if ends[p]])
+    ):
         if time.monotonic() > deadline:
-            broken.append(f"{topic} could not be read to its end within {patience_s} s: at {last} of {ends}")
+            broken.append(
+                f"{topic} could not be read to its end within {patience_s} s: at {last} of {ends}"
+            )
             break
         for message in consumer.consume(500, 0.5):
             if message.error():
@@ -53,9 +63,13 @@ def read(consumer, topic, partitions, patience_s=PATIENCE_S):
                 continue
             named, version = HEAD.unpack_from(value)
             if named != key:
-                broken.append(f"{topic}-{partition}: the record at {offset} has key {key} and a value of key {named}")
+                broken.append(
+                    f"{topic}-{partition}: the record at {offset} has key {key} and a value of key {named}"
+                )
             if version <= versions.get(key, -1):
-                broken.append(f"{topic}-{partition}: version {version} of key {key} at {offset} came behind {versions[key]}")
+                broken.append(
+                    f"{topic}-{partition}: version {version} of key {key} at {offset} came behind {versions[key]}"
+                )
             newest[key] = versions[key] = version
     consumer.unassign()
     return newest, count, broken

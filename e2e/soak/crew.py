@@ -1,4 +1,5 @@
 """The processes of the soak: each is started here, heard here, and ended here by its own id."""
+
 import json
 import os
 import selectors
@@ -27,7 +28,9 @@ class Crew:
         self.run(name, [sys.executable, os.path.join(HERE, program), *map(str, arguments)])
 
     def run(self, name, command):
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors)
+        process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors
+        )
         worker = self.workers[name] = Worker(name, process)
         os.set_blocking(process.stdout.fileno(), False)
         self.selector.register(process.stdout, selectors.EVENT_READ, worker)
@@ -54,7 +57,12 @@ class Crew:
             *lines, worker.heard = (worker.heard + received).split(b"\n")
             for line in lines:
                 # A Java program's output is text.
-                yield worker.name, json.loads(line) if line.startswith(b"{") else {"kind": "text", "text": line.decode(errors="replace")}
+                yield (
+                    worker.name,
+                    json.loads(line)
+                    if line.startswith(b"{")
+                    else {"kind": "text", "text": line.decode(errors="replace")},
+                )
 
     def ended(self, worker):
         self.selector.unregister(worker.process.stdout)
@@ -63,9 +71,14 @@ class Crew:
         worker.process.stdin.close()
         del self.workers[worker.name]
         if worker.told_to_leave is False and code == 0:
-            worker.told_to_leave = worker.name == "java"  # it has a number of records to send, and then ends
+            worker.told_to_leave = (
+                worker.name == "java"
+            )  # it has a number of records to send, and then ends
         if worker.told_to_leave is False or (worker.told_to_leave and code != 0):
-            self.troubles.append(f"{worker.name} ended with {code}" + ("" if worker.told_to_leave else " although nobody told it to"))
+            self.troubles.append(
+                f"{worker.name} ended with {code}"
+                + ("" if worker.told_to_leave else " although nobody told it to")
+            )
 
     def dismiss(self, names):
         """Lets these leave and hears them out; who takes too long is killed."""
@@ -78,7 +91,9 @@ class Crew:
             if time.monotonic() > deadline:
                 for name in names:
                     if name in self.workers:
-                        self.troubles.append(f"{name} did not leave within {LEAVE_S} s and was killed")
+                        self.troubles.append(
+                            f"{name} did not leave within {LEAVE_S} s and was killed"
+                        )
                         self.kill(name)
                 deadline = float("inf")
 

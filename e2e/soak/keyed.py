@@ -1,10 +1,10 @@
 """keyed.py BOOTSTRAP TOPIC PARTITIONS KEYS RATE: writes version after version of a bounded set of keys, a tombstone now and then."""
+
 import random
 import sys
 
-from confluent_kafka import Producer
-
 from compacted import encode, is_tombstone, place
+from confluent_kafka import Producer
 from role import CHUNK, HEAD, PADDING, Pace, Sender, begin, leaving, say
 
 BOOTSTRAP, TOPIC = sys.argv[1:3]

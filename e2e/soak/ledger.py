@@ -3,6 +3,7 @@
 A group may read again what was read and not committed, from where it has committed; so a new owner begins where some range ended. Where it
 begins further on, records are lost, unless retention has taken them before they were read. Pure: who asks for log starts is the caller.
 """
+
 from collections import OrderedDict
 
 # Ends of ranges that are remembered for each partition: several minutes' worth, and no member is longer without a commit.
@@ -47,13 +48,17 @@ class Ledger:
             if expired:
                 self.expired += begin - of.read_to
             elif begin > of.read_to:
-                self.trouble(f"{where}: {begin - of.read_to} records from {of.read_to} on were never read and are not expired")
+                self.trouble(
+                    f"{where}: {begin - of.read_to} records from {of.read_to} on were never read and are not expired"
+                )
             else:
                 self.trouble(f"{where}: begins where nothing was committed")
         for producer, first in told["first"].items():
             expected = known.get(producer, 0)
             if first < expected or (first > expected and not expired):
-                self.trouble(f"{where}: producer {producer} goes on with record {first} instead of {expected}")
+                self.trouble(
+                    f"{where}: producer {producer} goes on with record {first} instead of {expected}"
+                )
         self.records += end - begin
         self.repeated += max(0, min(of.read_to, end) - begin)
         of.read_to = max(of.read_to, end)
@@ -85,4 +90,6 @@ class Ledger:
             known = of.ends.get(of.read_to, {})
             for producer, records in sent.items():
                 if known.get(producer, 0) != records[number]:
-                    self.trouble(f"partition {number}: read to record {known.get(producer, 0)} of producer {producer}, which has sent {records[number]}")
+                    self.trouble(
+                        f"partition {number}: read to record {known.get(producer, 0)} of producer {producer}, which has sent {records[number]}"
+                    )

@@ -1,10 +1,10 @@
 """What runs against the broker: topics, producers, groups with members that come and go, and what was heard of them."""
+
 import random
 import time
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-
 from ledger import Ledger
 from role import PATIENCE_S, client
 
@@ -13,11 +13,29 @@ PARTITIONS, COMPACTED_PARTITIONS, KEYS = 12, 4, 20_000
 PRODUCERS = 2
 # Of the rate that the soak holds: the rest goes to the topic that is deleted from.
 COMPACTED_SHARE, JAVA_SHARE = 0.1, 0.05
-RETAINED = {"cleanup.policy": "delete", "segment.bytes": str(8 << 20), "retention.bytes": str(64 << 20), "retention.ms": "60000"}
-CONFIGS = {DELETED: RETAINED, JAVA: RETAINED, PEAK: RETAINED,
-           COMPACTED: {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.1", "segment.ms": "10000", "delete.retention.ms": "30000"}}
+RETAINED = {
+    "cleanup.policy": "delete",
+    "segment.bytes": str(8 << 20),
+    "retention.bytes": str(64 << 20),
+    "retention.ms": "60000",
+}
+CONFIGS = {
+    DELETED: RETAINED,
+    JAVA: RETAINED,
+    PEAK: RETAINED,
+    COMPACTED: {
+        "cleanup.policy": "compact",
+        "min.cleanable.dirty.ratio": "0.1",
+        "segment.ms": "10000",
+        "delete.retention.ms": "30000",
+    },
+}
 # A group for each way to assign; the last is the newer protocol.
-GROUPS = {"soak-range": "range", "soak-cooperative": "cooperative-sticky", "soak-consumer": "consumer"}
+GROUPS = {
+    "soak-range": "range",
+    "soak-cooperative": "cooperative-sticky",
+    "soak-consumer": "consumer",
+}
 MEMBERS = 3
 # Members die and come at random moments in that range.
 CHAOS_S = (20, 30)
@@ -36,7 +54,9 @@ class Load:
     # Topics
 
     def create(self, topic, partitions):
-        (future,) = self.admin.create_topics([NewTopic(topic, partitions, 1, config=CONFIGS[topic])]).values()
+        (future,) = self.admin.create_topics(
+            [NewTopic(topic, partitions, 1, config=CONFIGS[topic])]
+        ).values()
         future.result(PATIENCE_S)
 
     def delete_groups(self):
@@ -48,7 +68,9 @@ class Load:
             future.result(PATIENCE_S)
 
     def watermarks(self, topic, partition):
-        return self.asking.get_watermark_offsets(TopicPartition(topic, partition), timeout=PATIENCE_S, cached=False)
+        return self.asking.get_watermark_offsets(
+            TopicPartition(topic, partition), timeout=PATIENCE_S, cached=False
+        )
 
     def ends(self, topic, partitions=PARTITIONS):
         return [self.watermarks(topic, p)[1] for p in range(partitions)]
@@ -57,10 +79,23 @@ class Load:
 
     def start_producers(self, topic, rate):
         for i in range(PRODUCERS):
-            self.crew.start(f"producer-{i}", "producer.py", self.bootstrap, topic, PARTITIONS, i, rate / PRODUCERS)
+            self.crew.start(
+                f"producer-{i}",
+                "producer.py",
+                self.bootstrap,
+                topic,
+                PARTITIONS,
+                i,
+                rate / PRODUCERS,
+            )
 
     def start_groups(self, topic, suffix=""):
-        self.ledgers = {group + suffix: Ledger(group + suffix, PARTITIONS, lambda p: self.watermarks(topic, p)[0]) for group in GROUPS}
+        self.ledgers = {
+            group + suffix: Ledger(
+                group + suffix, PARTITIONS, lambda p: self.watermarks(topic, p)[0]
+            )
+            for group in GROUPS
+        }
         for group in self.ledgers:
             for _ in range(MEMBERS - 1):
                 self.join(group, topic)
@@ -68,7 +103,9 @@ class Load:
     def join(self, group, topic):
         assignor = next(a for name, a in GROUPS.items() if group.startswith(name))
         self.named += 1
-        self.crew.start(f"{group}/{self.named}", "member.py", self.bootstrap, group, topic, assignor)
+        self.crew.start(
+            f"{group}/{self.named}", "member.py", self.bootstrap, group, topic, assignor
+        )
         self.count("members started")
 
     def start_mixed(self, rate, seconds, java):
@@ -76,17 +113,53 @@ class Load:
         self.start_groups(DELETED)
         java_rate = max(1, round(rate * JAVA_SHARE)) if java else 0
         self.start_producers(DELETED, rate * (1 - COMPACTED_SHARE) - java_rate)
-        self.crew.start("keyed", "keyed.py", self.bootstrap, COMPACTED, COMPACTED_PARTITIONS, KEYS, rate * COMPACTED_SHARE)
-        self.crew.start("replay", "replay.py", self.bootstrap, DELETED, COMPACTED, PARTITIONS, COMPACTED_PARTITIONS)
+        self.crew.start(
+            "keyed",
+            "keyed.py",
+            self.bootstrap,
+            COMPACTED,
+            COMPACTED_PARTITIONS,
+            KEYS,
+            rate * COMPACTED_SHARE,
+        )
+        self.crew.start(
+            "replay",
+            "replay.py",
+            self.bootstrap,
+            DELETED,
+            COMPACTED,
+            PARTITIONS,
+            COMPACTED_PARTITIONS,
+        )
         self.crew.start("churn", "churn.py", self.bootstrap)
         if java:
             self.facts["java records"] = round(java_rate * seconds)
-            self.crew.run("java", [*java, "--bootstrap-server", self.bootstrap, "--topic", JAVA, "--num-records", str(self.facts["java records"]),
-                                   "--record-size", "1024", "--throughput", str(java_rate), "--command-property", "acks=all"])
+            self.crew.run(
+                "java",
+                [
+                    *java,
+                    "--bootstrap-server",
+                    self.bootstrap,
+                    "--topic",
+                    JAVA,
+                    "--num-records",
+                    str(self.facts["java records"]),
+                    "--record-size",
+                    "1024",
+                    "--throughput",
+                    str(java_rate),
+                    "--command-property",
+                    "acks=all",
+                ],
+            )
         self.chaos_at = time.monotonic() + random.uniform(*CHAOS_S)
 
     def members(self, group):
-        return [name for name, worker in self.crew.workers.items() if name.startswith(group + "/") and worker.told_to_leave is False]
+        return [
+            name
+            for name, worker in self.crew.workers.items()
+            if name.startswith(group + "/") and worker.told_to_leave is False
+        ]
 
     def chaos(self):
         """Now and then a member of each group is killed or leaves, and others join."""
@@ -135,7 +208,11 @@ class Load:
         return sum(ledger.records for ledger in self.ledgers.values())
 
     def dismiss(self, *prefixes):
-        self.note(self.crew.dismiss([name for name in list(self.crew.workers) if name.startswith(prefixes)]))
+        self.note(
+            self.crew.dismiss(
+                [name for name in list(self.crew.workers) if name.startswith(prefixes)]
+            )
+        )
 
     def drain(self):
         """Chaos ends, and every group reads to the end of what was produced, or takes too long."""
@@ -144,5 +221,8 @@ class Load:
             if not self.members(group):
                 self.join(group, DELETED)
         ends, deadline = self.ends(DELETED), time.monotonic() + PATIENCE_S
-        while any(ledger.unread(ends) for ledger in self.ledgers.values()) and time.monotonic() < deadline:
+        while (
+            any(ledger.unread(ends) for ledger in self.ledgers.values())
+            and time.monotonic() < deadline
+        ):
             self.hear(0.5)

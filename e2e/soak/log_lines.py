@@ -2,6 +2,7 @@
 
 EXPLAINED has a line for each kind: a regular expression, " | ", and the reason. Empty lines and those that begin with # do not count.
 """
+
 import json
 import os
 import re
@@ -43,7 +44,9 @@ def _():
     for line in list(unexplained)[:SHOWN]:
         print("   ", line)
     if unexplained:
-        raise AssertionError(f"{sum(unexplained.values())} lines are not, the first {min(SHOWN, len(unexplained))} above")
+        raise AssertionError(
+            f"{sum(unexplained.values())} lines are not, the first {min(SHOWN, len(unexplained))} above"
+        )
 
 
 end()

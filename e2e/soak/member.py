@@ -3,12 +3,12 @@
 It tells the ledger (ledger.py) of ranges: what it read of a partition, without a gap, in one generation. A range is told before it is
 committed, so whatever a group has committed the ledger knows of, even when the member is killed in between.
 """
+
 import struct
 import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-
 from role import HEAD, begin, broken, client, leaving, reader, say
 
 BOOTSTRAP, GROUP, TOPIC, ASSIGNOR = sys.argv[1:5]
@@ -30,11 +30,22 @@ def report(commit_asynchronously=None):
     """Tells of all ranges; with an argument, commits them as well."""
     told = [(partition, r) for partition, r in ranges.items() if r.end > r.begin]
     for partition, r in told:
-        say("range", generation=generation, partition=partition, begin=r.begin, end=r.end, first=r.first, next=r.next)
+        say(
+            "range",
+            generation=generation,
+            partition=partition,
+            begin=r.begin,
+            end=r.end,
+            first=r.first,
+            next=r.next,
+        )
         ranges[partition] = Range(r.end)
     if told and commit_asynchronously is not None:
         try:
-            consumer.commit(offsets=[TopicPartition(TOPIC, p, r.end) for p, r in told], asynchronous=commit_asynchronously)
+            consumer.commit(
+                offsets=[TopicPartition(TOPIC, p, r.end) for p, r in told],
+                asynchronous=commit_asynchronously,
+            )
         except KafkaException as refusal:
             # A member that the group has gone on without; who has the partition now reads these records again.
             say("uncommitted", why=refusal.args[0].name())
@@ -90,7 +101,9 @@ def take(messages):
         if expected is None:
             r.first[producer] = number
         elif expected != number:
-            broken(f"{GROUP}, partition {partition}: at {offset} came record {number} of producer {producer} instead of {expected}")
+            broken(
+                f"{GROUP}, partition {partition}: at {offset} came record {number} of producer {producer} instead of {expected}"
+            )
         r.next[producer] = number + 1
         r.end = offset + 1
 
@@ -99,7 +112,12 @@ settings = reader(BOOTSTRAP, GROUP)
 if NEWER:
     settings |= {"group.protocol": "consumer"}
 else:
-    settings |= client(BOOTSTRAP, partition_assignment_strategy=ASSIGNOR, session_timeout_ms=6000, heartbeat_interval_ms=1000)
+    settings |= client(
+        BOOTSTRAP,
+        partition_assignment_strategy=ASSIGNOR,
+        session_timeout_ms=6000,
+        heartbeat_interval_ms=1000,
+    )
 begin()
 consumer = Consumer(settings)
 consumer.subscribe([TOPIC], on_assign=assigned, on_revoke=revoked, on_lost=lost)

@@ -1,8 +1,8 @@
 """producer.py BOOTSTRAP TOPIC PARTITIONS ID RATE: numbers its records in each partition, RATE of them a second (0: as fast as they go)."""
+
 import sys
 
 from confluent_kafka import Producer
-
 from role import CHUNK, HEAD, PADDING, Pace, Sender, begin, leaving, say
 
 BOOTSTRAP, TOPIC = sys.argv[1:3]

@@ -1,4 +1,5 @@
 """What the samples and the ledgers come to: a table of medians by quarter, and statements that hold or do not."""
+
 from statistics import median
 
 # Of what was aimed at.
@@ -8,17 +9,29 @@ GROWTH_SHARE = 0.1
 FLAT = {"rss_anon_mib": 32, "fds": 64, "threads": 4, "disk_mib": 512}
 # Below this, caches still fill and the allocator still learns: nothing can be said.
 JUDGED_FROM_S = 600
-TABLE = ["rss_anon_mib", "rss_mib", "fds", "threads", "disk_mib", "cpu_cores", "produced_per_s", "consumed_per_s"]
+TABLE = [
+    "rss_anon_mib",
+    "rss_mib",
+    "fds",
+    "threads",
+    "disk_mib",
+    "cpu_cores",
+    "produced_per_s",
+    "consumed_per_s",
+]
 
 
 def quarters(rows):
     size = len(rows) / 4
-    return [rows[round(i * size):round((i + 1) * size)] for i in range(4)]
+    return [rows[round(i * size) : round((i + 1) * size)] for i in range(4)]
 
 
 def medians(rows):
     """By column, the median of each quarter."""
-    return {column: [median(row[column] for row in quarter) for quarter in quarters(rows)] for column in TABLE}
+    return {
+        column: [median(row[column] for row in quarter) for quarter in quarters(rows)]
+        for column in TABLE
+    }
 
 
 def print_table(by_quarter):

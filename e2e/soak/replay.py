@@ -2,12 +2,12 @@
 
 Every so often some records of one partition from its log start on, and the whole compacted topic.
 """
+
 import random
 import sys
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
-
 import compacted
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 from role import HEAD, PATIENCE_S, begin, broken, leaving, reader, say
 
 BOOTSTRAP, DELETED, COMPACTED = sys.argv[1:4]
@@ -29,12 +29,18 @@ def from_log_start(partition):
             offset = message.offset()
             producer, number = HEAD.unpack_from(message.value())
             if following is not None and offset != following:
-                start, _ = consumer.get_watermark_offsets(TopicPartition(DELETED, partition), timeout=PATIENCE_S, cached=False)
+                start, _ = consumer.get_watermark_offsets(
+                    TopicPartition(DELETED, partition), timeout=PATIENCE_S, cached=False
+                )
                 if offset < following or start < offset:
-                    broken(f"replay of {DELETED}-{partition}: {offset} came instead of {following}, and the log starts at {start}")
+                    broken(
+                        f"replay of {DELETED}-{partition}: {offset} came instead of {following}, and the log starts at {start}"
+                    )
                 numbers.clear()  # retention was faster
             elif numbers.get(producer, number) != number:
-                broken(f"replay of {DELETED}-{partition}: record {number} of producer {producer} at {offset} instead of {numbers[producer]}")
+                broken(
+                    f"replay of {DELETED}-{partition}: record {number} of producer {producer} at {offset} instead of {numbers[producer]}"
+                )
             following, numbers[producer] = offset + 1, number + 1
             count += 1
     consumer.unassign()

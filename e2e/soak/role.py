@@ -2,6 +2,7 @@
 
 The driver closes a role's input to let it leave politely; when the driver itself is gone the input ends as well, so no role outlives it.
 """
+
 import json
 import random
 import struct
@@ -44,21 +45,42 @@ def begin():
 def client(bootstrap, **settings):
     settings = {key.replace("_", "."): value for key, value in settings.items()}
     # Said on stderr from notices on; connections that idle are closed by either side, and that is no news.
-    return {"bootstrap.servers": bootstrap, "log_level": 5, "log.connection.close": False, **settings}
+    return {
+        "bootstrap.servers": bootstrap,
+        "log_level": 5,
+        "log.connection.close": False,
+        **settings,
+    }
 
 
 def idempotent(bootstrap):
-    return client(bootstrap, enable_idempotence=True, acks="all", linger_ms=20, queue_buffering_max_kbytes=32768,
-                  delivery_timeout_ms=PATIENCE_S * 1000) | {"delivery.report.only.error": True}
+    return client(
+        bootstrap,
+        enable_idempotence=True,
+        acks="all",
+        linger_ms=20,
+        queue_buffering_max_kbytes=32768,
+        delivery_timeout_ms=PATIENCE_S * 1000,
+    ) | {"delivery.report.only.error": True}
 
 
 def reader(bootstrap, group):
-    return client(bootstrap, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest", check_crcs=True, fetch_min_bytes=65536,
-                  fetch_wait_max_ms=200, queued_max_messages_kbytes=16384, topic_metadata_refresh_interval_ms=5000)
+    return client(
+        bootstrap,
+        group_id=group,
+        enable_auto_commit=False,
+        auto_offset_reset="earliest",
+        check_crcs=True,
+        fetch_min_bytes=65536,
+        fetch_wait_max_ms=200,
+        queued_max_messages_kbytes=16384,
+        topic_metadata_refresh_interval_ms=5000,
+    )
 
 
 class Pace:
     """How many records are due at a rate; what was missed for longer than a few seconds is not made up for, so that it shows."""
+
     DEBT_S = 5
 
     def __init__(self, rate):
@@ -83,7 +105,10 @@ class Sender:
         self.open()
 
     def open(self):
-        self.producer, self.reopen_at = self.producer_class(idempotent(self.bootstrap)), time.monotonic() + self.reopen_s
+        self.producer, self.reopen_at = (
+            self.producer_class(idempotent(self.bootstrap)),
+            time.monotonic() + self.reopen_s,
+        )
 
     def told(self, error, _):
         if error is not None:
@@ -93,7 +118,9 @@ class Sender:
     def send(self, topic, value, partition, key=None):
         while True:
             try:
-                self.producer.produce(topic, value, key=key, partition=partition, on_delivery=self.told)
+                self.producer.produce(
+                    topic, value, key=key, partition=partition, on_delivery=self.told
+                )
                 return
             except BufferError:
                 self.producer.poll(0.1)

@@ -1,12 +1,27 @@
 """A line about the broker every few seconds: what the system and its own metrics say of it. Goes to samples.csv."""
+
 import csv
 import os
 import re
 import time
 import urllib.request
 
-COLUMNS = ["second", "rss_anon_mib", "rss_mib", "fds", "threads", "disk_mib", "cpu_cores", "produced_per_s", "consumed_per_s", "topics",
-           "partitions", "connections", "log_mib", "families_mib"]
+COLUMNS = [
+    "second",
+    "rss_anon_mib",
+    "rss_mib",
+    "fds",
+    "threads",
+    "disk_mib",
+    "cpu_cores",
+    "produced_per_s",
+    "consumed_per_s",
+    "topics",
+    "partitions",
+    "connections",
+    "log_mib",
+    "families_mib",
+]
 MIB = 1 << 20
 SERIES = re.compile(r"(\w+)(\{.*\})? (\S+)")
 PRODUCED = "millrace_topic_produced_records_total"
@@ -64,19 +79,34 @@ class Samples:
 
     def take(self, consumed):
         """consumed: the records that were read until now."""
-        now, cpu_s, metrics, status = time.monotonic(), self.broker.cpu_s(), self.broker.scrape(), self.broker.status()
+        now, cpu_s, metrics, status = (
+            time.monotonic(),
+            self.broker.cpu_s(),
+            self.broker.scrape(),
+            self.broker.status(),
+        )
         produced, passed = metrics.get(PRODUCED, 0), now - self.at
         before = consumed if self.consumed is None else self.consumed
-        row = {"second": round(now - self.begun),
-               "rss_anon_mib": int(status["RssAnon"].split()[0]) / 1024, "rss_mib": int(status["VmRSS"].split()[0]) / 1024,
-               "fds": len(os.listdir(f"/proc/{self.broker.process_id}/fd")), "threads": int(status["Threads"]),
-               "disk_mib": disk_bytes(self.broker.data) / MIB, "cpu_cores": (cpu_s - self.cpu_s) / passed,
-               # When the lasting topics are gone, so are their counts.
-               "produced_per_s": max(0, produced - self.produced) / passed, "consumed_per_s": (consumed - before) / passed,
-               "topics": metrics.get("millrace_topics"), "partitions": metrics.get("millrace_partitions"),
-               "connections": metrics.get("millrace_connections"), "log_mib": metrics.get("millrace_log_size_bytes", 0) / MIB,
-               "families_mib": metrics.get("millrace_family_size_bytes", 0) / MIB}
+        row = {
+            "second": round(now - self.begun),
+            "rss_anon_mib": int(status["RssAnon"].split()[0]) / 1024,
+            "rss_mib": int(status["VmRSS"].split()[0]) / 1024,
+            "fds": len(os.listdir(f"/proc/{self.broker.process_id}/fd")),
+            "threads": int(status["Threads"]),
+            "disk_mib": disk_bytes(self.broker.data) / MIB,
+            "cpu_cores": (cpu_s - self.cpu_s) / passed,
+            # When the lasting topics are gone, so are their counts.
+            "produced_per_s": max(0, produced - self.produced) / passed,
+            "consumed_per_s": (consumed - before) / passed,
+            "topics": metrics.get("millrace_topics"),
+            "partitions": metrics.get("millrace_partitions"),
+            "connections": metrics.get("millrace_connections"),
+            "log_mib": metrics.get("millrace_log_size_bytes", 0) / MIB,
+            "families_mib": metrics.get("millrace_family_size_bytes", 0) / MIB,
+        }
         self.at, self.cpu_s, self.produced, self.consumed = now, cpu_s, produced, consumed
         self.rows.append(row)
-        self.writer.writerow({k: round(v, 2) if isinstance(v, float) else v for k, v in row.items()})
+        self.writer.writerow(
+            {k: round(v, 2) if isinstance(v, float) else v for k, v in row.items()}
+        )
         self.file.flush()

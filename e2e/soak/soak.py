@@ -3,6 +3,7 @@
 Drives the soak: learns the peak, holds half of it for so long while members, topics and retention come and go, and says what came of it.
 JAVA COMMAND is how kafka-producer-perf-test is called, without its arguments.
 """
+
 import argparse
 import os
 import random
@@ -11,13 +12,12 @@ import sys
 import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "clients"))
-from statements import end
-
 import statements_of_soak
 from crew import Crew
 from load import COMPACTED, COMPACTED_PARTITIONS, DELETED, JAVA, PARTITIONS, PEAK, Load
 from role import PATIENCE_S
 from samples import Broker, Samples
+from statements import end
 
 PEAK_S = 30
 # The first seconds of the peak are members that join and connections that open.
@@ -54,11 +54,17 @@ def learn_peak(load, broker):
     load.start_groups(PEAK, suffix="-peak")
     load.start_producers(PEAK, 0)
     hear_for(load, PEAK_WARM_S)
-    begun, produced, read = time.monotonic(), broker.produced(), {g: ledger.records for g, ledger in load.ledgers.items()}
+    begun, produced, read = (
+        time.monotonic(),
+        broker.produced(),
+        {g: ledger.records for g, ledger in load.ledgers.items()},
+    )
     hear_for(load, PEAK_S - PEAK_WARM_S)
     passed = time.monotonic() - begun
     rates = {"produced": (broker.produced() - produced) / passed}
-    rates |= {group: (ledger.records - read[group]) / passed for group, ledger in load.ledgers.items()}
+    rates |= {
+        group: (ledger.records - read[group]) / passed for group, ledger in load.ledgers.items()
+    }
     load.dismiss("producer", "soak")
     load.delete([PEAK])
     load.delete_groups()
@@ -77,8 +83,10 @@ def hold(load, samples, seconds):
             next_sample += SAMPLE_S
             if len(samples.rows) % 30 == 0:
                 row = samples.rows[-1]
-                say(f"second {row['second']}: {row['produced_per_s']:.0f} records/s produced, {row['consumed_per_s']:.0f} read, "
-                    f"{row['rss_anon_mib']:.0f} MiB, {row['cpu_cores']:.2f} cores, {row['disk_mib']:.0f} MiB on disk")
+                say(
+                    f"second {row['second']}: {row['produced_per_s']:.0f} records/s produced, {row['consumed_per_s']:.0f} read, "
+                    f"{row['rss_anon_mib']:.0f} MiB, {row['cpu_cores']:.2f} cores, {row['disk_mib']:.0f} MiB on disk"
+                )
 
 
 def run(options, crew):
@@ -88,7 +96,11 @@ def run(options, crew):
     peak = learn_peak(load, broker)
     rate = peak * HELD_SHARE
     say(f"holding {rate:.0f} records a second for {options.seconds:.0f} s")
-    for topic, partitions in ((DELETED, PARTITIONS), (JAVA, PARTITIONS), (COMPACTED, COMPACTED_PARTITIONS)):
+    for topic, partitions in (
+        (DELETED, PARTITIONS),
+        (JAVA, PARTITIONS),
+        (COMPACTED, COMPACTED_PARTITIONS),
+    ):
         load.create(topic, partitions)
     load.start_mixed(rate, options.seconds, options.java)
     samples = Samples(broker, os.path.join(options.results, "samples.csv"))
@@ -107,7 +119,10 @@ def run(options, crew):
     time.sleep(SETTLE_S)
     samples.take(load.consumed())
     statements_of_soak.about_broker(load, samples, broker)
-    say("what happened: " + ", ".join(f"{what} {count}" for what, count in sorted(load.counts.items())))
+    say(
+        "what happened: "
+        + ", ".join(f"{what} {count}" for what, count in sorted(load.counts.items()))
+    )
 
 
 def main():

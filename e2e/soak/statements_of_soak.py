@@ -1,8 +1,8 @@
 """What a soak states, in e2e/clients/statements.py's words. A statement that cannot be judged says so and is not counted."""
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions
 
 import compacted
 import quarters
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions
 from load import COMPACTED, COMPACTED_PARTITIONS, DELETED, JAVA, PARTITIONS
 from role import PATIENCE_S, reader
 from statements import expect, states
@@ -18,7 +18,9 @@ def none(troubles, count=None):
     if troubles:
         for trouble in troubles[:SHOWN]:
             print("   ", trouble)
-        raise AssertionError(f"{count or len(troubles)} times, the first {min(SHOWN, len(troubles))} above")
+        raise AssertionError(
+            f"{count or len(troubles)} times, the first {min(SHOWN, len(troubles))} above"
+        )
 
 
 def about_load(load, samples, rate):
@@ -34,27 +36,44 @@ def about_load(load, samples, rate):
     def _():
         none(load.crew.troubles + load.troubles, len(load.crew.troubles) + load.trouble_count)
 
-    sent = {str(facts["producer"]): facts["records"] for facts in load.facts.values() if isinstance(facts, dict) and facts["kind"] == "sent"}
+    sent = {
+        str(facts["producer"]): facts["records"]
+        for facts in load.facts.values()
+        if isinstance(facts, dict) and facts["kind"] == "sent"
+    }
     for group, ledger in load.ledgers.items():
-        @states(f"{group}: no record was lost, doubled or out of order, and no partition had two owners in a generation")
+
+        @states(
+            f"{group}: no record was lost, doubled or out of order, and no partition had two owners in a generation"
+        )
         def _():
             ledger.check_end(sent)
             none(ledger.troubles, ledger.trouble_count)
-            print(f"    {ledger.records} read by {ledger.owners} owners, {ledger.repeated} again after a rebalance, {ledger.expired} expired before")
+            print(
+                f"    {ledger.records} read by {ledger.owners} owners, {ledger.repeated} again after a rebalance, {ledger.expired} expired before"
+            )
 
         @states(f"{group}: what it read last is what it has committed")
         def _():
             ends = dict(enumerate(load.ends(DELETED)))
-            (future,) = load.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]).values()
+            (future,) = load.admin.list_consumer_group_offsets(
+                [ConsumerGroupTopicPartitions(group)]
+            ).values()
             kept = {p.partition: p.offset for p in future.result(PATIENCE_S).topic_partitions}
             expect("the committed offsets", ends, kept)
 
     @states("as many records are there as were acknowledged")
     def _():
         expect("producers", load_producers(load), len(sent))
-        expect("the ends of the partitions", [sum(of) for of in zip(*sent.values())], load.ends(DELETED))
+        expect(
+            "the ends of the partitions",
+            [sum(of) for of in zip(*sent.values())],
+            load.ends(DELETED),
+        )
         if "java records" in load.facts:
-            expect("what Java's producer has sent", load.facts["java records"], sum(load.ends(JAVA)))
+            expect(
+                "what Java's producer has sent", load.facts["java records"], sum(load.ends(JAVA))
+            )
 
     @states("retention ran: less than half of what was produced is kept")
     def _():
@@ -69,9 +88,16 @@ def about_load(load, samples, rate):
         newest, count, broken = compacted.read(consumer, COMPACTED, COMPACTED_PARTITIONS)
         consumer.close()
         none(broken)
-        none([f"key {key}: {wanted} was acknowledged last, and {found} found" for key, wanted, found in compacted.missing(told["versions"], newest)])
+        none(
+            [
+                f"key {key}: {wanted} was acknowledged last, and {found} found"
+                for key, wanted, found in compacted.missing(told["versions"], newest)
+            ]
+        )
         print(f"    {count} records are left of {told['written']}")
-        judged(count < told["written"] / 2, samples, f"compaction left {count} of {told['written']}")
+        judged(
+            count < told["written"] / 2, samples, f"compaction left {count} of {told['written']}"
+        )
 
 
 def load_producers(load):
@@ -91,9 +117,17 @@ def about_broker(load, samples, broker):
     by_quarter = quarters.medians(rows)
     quarters.print_table(by_quarter)
     if rows[-1]["second"] < quarters.JUDGED_FROM_S:
-        print(f"# {rows[-1]['second']} s are too short to judge whether memory, files, threads and disk are flat: that takes {quarters.JUDGED_FROM_S} s")
+        print(
+            f"# {rows[-1]['second']} s are too short to judge whether memory, files, threads and disk are flat: that takes {quarters.JUDGED_FROM_S} s"
+        )
     else:
-        for column, what in {"rss_anon_mib": "memory", "fds": "the number of open files", "threads": "the number of threads", "disk_mib": "the disk"}.items():
+        for column, what in {
+            "rss_anon_mib": "memory",
+            "fds": "the number of open files",
+            "threads": "the number of threads",
+            "disk_mib": "the disk",
+        }.items():
+
             @states(f"{what} is flat from the second quarter to the last")
             def _():
                 quarters.flat(rows, by_quarter, column)
@@ -107,11 +141,21 @@ def about_broker(load, samples, broker):
     @states("topics that are deleted leave the disk, and the broker's count")
     def _():
         if settled["disk_mib"] > EMPTY_DISK_MIB:
-            raise AssertionError(f"{settled['disk_mib']:.0f} MiB are left, which is more than {EMPTY_DISK_MIB}")
-        left = [topic for topic in load.admin.list_topics(timeout=PATIENCE_S).topics if not topic.startswith("__")]
+            raise AssertionError(
+                f"{settled['disk_mib']:.0f} MiB are left, which is more than {EMPTY_DISK_MIB}"
+            )
+        left = [
+            topic
+            for topic in load.admin.list_topics(timeout=PATIENCE_S).topics
+            if not topic.startswith("__")
+        ]
         expect("topics", [], left)
 
     @states("the broker still answers, and its groups can be deleted")
     def _():
         load.delete_groups()
-    print(f"# at the end: {settled['rss_anon_mib']:.0f} MiB RssAnon, {settled['fds']} open files, {settled['disk_mib']:.0f} MiB on disk", flush=True)
+
+    print(
+        f"# at the end: {settled['rss_anon_mib']:.0f} MiB RssAnon, {settled['fds']} open files, {settled['disk_mib']:.0f} MiB on disk",
+        flush=True,
+    )

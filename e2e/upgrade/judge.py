@@ -1,5 +1,6 @@
 """judge.py PRODUCED CONSUMED ALL: is every acknowledged record there once, at the place that the producer was told, and was it read by who followed?
 Ends with 1 when not, and says what is amiss."""
+
 import json
 import sys
 
@@ -21,14 +22,18 @@ def place(event):
 
 def main():
     produced, consumed, everything = sys.argv[1:4]
-    acked = {place(event): str(event["value"]) for event in events(produced, "producer_send_success")}
+    acked = {
+        place(event): str(event["value"]) for event in events(produced, "producer_send_success")
+    }
     there = {place(event): str(event["value"]) for event in events(everything, "record_data")}
     followed = {place(event): str(event["value"]) for event in events(consumed, "record_data")}
     amiss = []
     for name, found in (("there", there), ("read by who followed", followed)):
         wrong = [at for at, value in acked.items() if found.get(at) != value]
         if wrong:
-            amiss.append(f"{len(wrong)} acknowledged records are not {name}, the first at partition and offset {min(wrong)}")
+            amiss.append(
+                f"{len(wrong)} acknowledged records are not {name}, the first at partition and offset {min(wrong)}"
+            )
     values = list(there.values())
     if len(values) != len(set(values)):
         amiss.append(f"{len(values) - len(set(values))} records are there twice")

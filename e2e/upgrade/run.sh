@@ -25,10 +25,22 @@ usage() {
 from='' old='' seconds=5
 while (($# > 0)); do
     case $1 in
-    --help | -h) usage; exit 0 ;;
-    --from) from=${2:?--from needs a revision}; shift 2 ;;
-    --old) old=${2:?--old needs a folder}; shift 2 ;;
-    --seconds) seconds=${2:?--seconds needs a number}; shift 2 ;;
+    --help | -h)
+        usage
+        exit 0
+        ;;
+    --from)
+        from=${2:?--from needs a revision}
+        shift 2
+        ;;
+    --old)
+        old=${2:?--old needs a folder}
+        shift 2
+        ;;
+    --seconds)
+        seconds=${2:?--seconds needs a number}
+        shift 2
+        ;;
     *) die "what is $1? See --help" ;;
     esac
 done

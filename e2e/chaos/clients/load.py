@@ -1,10 +1,10 @@
 """load.py BOOTSTRAP JOURNAL TOPIC PARTITIONS MB_A_SECOND: records of 1 KiB, to all partitions, with acks=all."""
+
 import random
 import sys
 import time
 
 from confluent_kafka import Producer
-
 from role import begin, leaving
 
 BOOTSTRAP, _, TOPIC = sys.argv[1:4]
@@ -15,8 +15,15 @@ TICK_S = 0.02
 
 begin()
 # Not idempotent: then it would have five requests on their way at most, and spin as long as it waits to send the next.
-producer = Producer({"bootstrap.servers": BOOTSTRAP, "acks": "all", "linger.ms": 5, "log_level": 3,
-                     "queue.buffering.max.kbytes": 16384})
+producer = Producer(
+    {
+        "bootstrap.servers": BOOTSTRAP,
+        "acks": "all",
+        "linger.ms": 5,
+        "log_level": 3,
+        "queue.buffering.max.kbytes": 16384,
+    }
+)
 partition, due = 0, time.monotonic()
 while not leaving.is_set():
     for _ in range(int(RATE * TICK_S)):

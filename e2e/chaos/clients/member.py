@@ -2,12 +2,12 @@
 
 It asks itself what is committed, and says from where it reads. What it has read is in its journal before it is committed.
 """
+
 import os
 import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-
 from role import REQUEST_S, Journal, begin, decode, leaving, now, partitions_of
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, GROUP, ASSIGNOR = sys.argv[1:7]
@@ -60,7 +60,11 @@ def assigned(_, partitions):
 
 
 def commit():
-    due = [TopicPartition(*partitions[name], owner.next) for name, owner in owned.items() if owner.next > owner.committed]
+    due = [
+        TopicPartition(*partitions[name], owner.next)
+        for name, owner in owned.items()
+        if owner.next > owner.committed
+    ]
     if not due:
         return
     journal.flush()
@@ -99,14 +103,36 @@ def lost(_, partitions):
 
 begin()
 journal, partitions, owned, sessions = Journal(JOURNAL), partitions_of(TOPICS), {}, 0
-settings = {"bootstrap.servers": BOOTSTRAP, "group.id": GROUP, "client.id": NAME, "enable.auto.commit": False, "auto.offset.reset": "error",
-            "check.crcs": True, "fetch.wait.max.ms": 200, "socket.timeout.ms": REQUEST_S * 1000, "topic.metadata.refresh.interval.ms": 5000, "log_level": 3}
-settings |= {"group.protocol": "consumer"} if NEWER else \
-    {"partition.assignment.strategy": ASSIGNOR, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
+settings = {
+    "bootstrap.servers": BOOTSTRAP,
+    "group.id": GROUP,
+    "client.id": NAME,
+    "enable.auto.commit": False,
+    "auto.offset.reset": "error",
+    "check.crcs": True,
+    "fetch.wait.max.ms": 200,
+    "socket.timeout.ms": REQUEST_S * 1000,
+    "topic.metadata.refresh.interval.ms": 5000,
+    "log_level": 3,
+}
+settings |= (
+    {"group.protocol": "consumer"}
+    if NEWER
+    else {
+        "partition.assignment.strategy": ASSIGNOR,
+        "session.timeout.ms": 6000,
+        "heartbeat.interval.ms": 1000,
+    }
+)
 if debug := os.environ.get("MEMBERS_DEBUG"):
     settings["debug"] = debug
 consumer = Consumer(settings)
-consumer.subscribe(sorted({topic for topic, _ in partitions.values()}), on_assign=assigned, on_revoke=revoked, on_lost=lost)
+consumer.subscribe(
+    sorted({topic for topic, _ in partitions.values()}),
+    on_assign=assigned,
+    on_revoke=revoked,
+    on_lost=lost,
+)
 commit_at = 0.0
 while not leaving.is_set():
     # One at a time: what comes after a rebalance does not come with what came before it.
@@ -116,7 +142,9 @@ while not leaving.is_set():
             if error.code() == error._AUTO_OFFSET_RESET:
                 name = f"{message.topic()}-{message.partition()}"
                 # librdkafka does not say which offset it had come to.
-                journal.write("x", NAME, name, owned[name].next if name in owned else -1, now(), error.str())
+                journal.write(
+                    "x", NAME, name, owned[name].next if name in owned else -1, now(), error.str()
+                )
             print(f"{NAME}: {error}", file=sys.stderr, flush=True)
             if error.fatal():
                 sys.exit(f"{NAME} cannot go on: {error}")
@@ -124,7 +152,9 @@ while not leaving.is_set():
             name = f"{message.topic()}-{message.partition()}"
             owner, record = owned.get(name), decode(name, message.value())
             if record is None:
-                journal.broken(f"{NAME} read bytes that nobody wrote at {message.offset()} of {name}: {message.value()[:60]}")
+                journal.broken(
+                    f"{NAME} read bytes that nobody wrote at {message.offset()} of {name}: {message.value()[:60]}"
+                )
             elif owner is not None:
                 journal.write("r", owner.session, name, message.offset(), *record)
                 owner.next = message.offset() + 1

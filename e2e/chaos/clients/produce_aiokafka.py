@@ -1,12 +1,22 @@
 """produce_aiokafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE: an idempotent producer of aiokafka's, another one every so often."""
+
 import asyncio
 import random
 import sys
 import time
 
 from aiokafka import AIOKafkaProducer
-
-from role import PENDING_LIMIT, REOPEN_S, REQUEST_S, Journal, Numbered, Pace, begin, leaving, partitions_of
+from role import (
+    PENDING_LIMIT,
+    REOPEN_S,
+    REQUEST_S,
+    Journal,
+    Numbered,
+    Pace,
+    begin,
+    leaving,
+    partitions_of,
+)
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
@@ -18,14 +28,22 @@ class Life:
     def __init__(self, number):
         self.records = Numbered(journal, f"{NAME}.{number}", partitions)
         self.until = time.monotonic() + random.uniform(*REOPEN_S)
-        self.producer = AIOKafkaProducer(bootstrap_servers=BOOTSTRAP.split(","), enable_idempotence=True, acks="all", linger_ms=5,
-                                         request_timeout_ms=REQUEST_S * 1000, metadata_max_age_ms=5000)
+        self.producer = AIOKafkaProducer(
+            bootstrap_servers=BOOTSTRAP.split(","),
+            enable_idempotence=True,
+            acks="all",
+            linger_ms=5,
+            request_timeout_ms=REQUEST_S * 1000,
+            metadata_max_age_ms=5000,
+        )
 
     async def send(self):
         partition, sequence, value = self.records.new()
         topic, number = partitions[partition]
         try:
-            future = await self.producer.send(topic, value, key=self.records.name.encode(), partition=number)
+            future = await self.producer.send(
+                topic, value, key=self.records.name.encode(), partition=number
+            )
         except Exception as refusal:
             self.records.never_sent(partition, sequence, type(refusal).__name__)
             return
@@ -37,6 +55,7 @@ class Life:
                 self.records.unknown(partition, sequence, type(why).__name__)
             else:
                 self.records.acknowledged(partition, sequence, done.result().offset)
+
         future.add_done_callback(told)
 
     async def end(self):

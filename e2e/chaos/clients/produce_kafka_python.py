@@ -1,11 +1,21 @@
 """produce_kafka_python.py BOOTSTRAP JOURNAL NAME TOPICS RATE: an idempotent producer of kafka-python's, another one every so often."""
+
 import random
 import sys
 import time
 
 from kafka import KafkaProducer
-
-from role import PENDING_LIMIT, REOPEN_S, REQUEST_S, Journal, Numbered, Pace, begin, leaving, partitions_of
+from role import (
+    PENDING_LIMIT,
+    REOPEN_S,
+    REQUEST_S,
+    Journal,
+    Numbered,
+    Pace,
+    begin,
+    leaving,
+    partitions_of,
+)
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
@@ -18,20 +28,33 @@ class Life:
         self.records = Numbered(journal, f"{NAME}.{number}", partitions)
         self.until = time.monotonic() + random.uniform(*REOPEN_S)
         self.producer = KafkaProducer(
-            bootstrap_servers=BOOTSTRAP.split(","), enable_idempotence=True, acks="all", linger_ms=5, metadata_max_age_ms=5000,
-            request_timeout_ms=REQUEST_S * 1000, delivery_timeout_ms=DELIVERY_S * 1000, max_block_ms=5000)
+            bootstrap_servers=BOOTSTRAP.split(","),
+            enable_idempotence=True,
+            acks="all",
+            linger_ms=5,
+            metadata_max_age_ms=5000,
+            request_timeout_ms=REQUEST_S * 1000,
+            delivery_timeout_ms=DELIVERY_S * 1000,
+            max_block_ms=5000,
+        )
 
     def send(self):
         partition, sequence, value = self.records.new()
         topic, number = partitions[partition]
         try:
-            future = self.producer.send(topic, value, key=self.records.name.encode(), partition=number)
+            future = self.producer.send(
+                topic, value, key=self.records.name.encode(), partition=number
+            )
         except Exception as refusal:
             # No metadata, or no place in its buffer: it did not come as far as being sent.
             self.records.never_sent(partition, sequence, type(refusal).__name__)
             return
-        future.add_callback(lambda told: self.records.acknowledged(partition, sequence, told.offset))
-        future.add_errback(lambda why: self.records.unknown(partition, sequence, type(why).__name__))
+        future.add_callback(
+            lambda told: self.records.acknowledged(partition, sequence, told.offset)
+        )
+        future.add_errback(
+            lambda why: self.records.unknown(partition, sequence, type(why).__name__)
+        )
 
 
 def opened(number):

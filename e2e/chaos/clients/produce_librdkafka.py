@@ -1,11 +1,22 @@
 """produce_librdkafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE: an idempotent producer of librdkafka's, another one every so often."""
+
 import random
 import sys
 import time
 
 from confluent_kafka import KafkaException, Producer
-
-from role import DELIVERY_S, PENDING_LIMIT, REOPEN_S, REQUEST_S, Journal, Numbered, Pace, begin, leaving, partitions_of
+from role import (
+    DELIVERY_S,
+    PENDING_LIMIT,
+    REOPEN_S,
+    REQUEST_S,
+    Journal,
+    Numbered,
+    Pace,
+    begin,
+    leaving,
+    partitions_of,
+)
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
@@ -16,11 +27,25 @@ class Life:
 
     def __init__(self, number):
         self.records = Numbered(journal, f"{NAME}.{number}", partitions)
-        self.until, self.dead, self.gave_up = time.monotonic() + random.uniform(*REOPEN_S), False, False
-        self.producer = Producer({
-            "bootstrap.servers": BOOTSTRAP, "enable.idempotence": True, "acks": "all", "linger.ms": 5, "log_level": 3,
-            "delivery.timeout.ms": random.choice(DELIVERY_S) * 1000, "request.timeout.ms": REQUEST_S * 1000,
-            "socket.timeout.ms": REQUEST_S * 1000, "topic.metadata.refresh.interval.ms": 5000, "error_cb": self.told})
+        self.until, self.dead, self.gave_up = (
+            time.monotonic() + random.uniform(*REOPEN_S),
+            False,
+            False,
+        )
+        self.producer = Producer(
+            {
+                "bootstrap.servers": BOOTSTRAP,
+                "enable.idempotence": True,
+                "acks": "all",
+                "linger.ms": 5,
+                "log_level": 3,
+                "delivery.timeout.ms": random.choice(DELIVERY_S) * 1000,
+                "request.timeout.ms": REQUEST_S * 1000,
+                "socket.timeout.ms": REQUEST_S * 1000,
+                "topic.metadata.refresh.interval.ms": 5000,
+                "error_cb": self.told,
+            }
+        )
 
     def told(self, error):
         """A fatal error: it cannot go on, what it has sent is of unknown fate, and another one takes over. For one that has not given up a record
@@ -49,8 +74,11 @@ class Life:
                 self.told(error)
                 self.gave_up = True
                 self.records.unknown(partition, sequence, error.name())
+
         try:
-            self.producer.produce(topic, value, key=self.records.name, partition=number, on_delivery=delivered)
+            self.producer.produce(
+                topic, value, key=self.records.name, partition=number, on_delivery=delivered
+            )
         except BufferError:
             self.records.never_sent(partition, sequence, "its queue is full")
         except Exception as refusal:

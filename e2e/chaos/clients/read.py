@@ -1,11 +1,11 @@
 """read.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION RACK: reads all partitions as fast as they grow, from the beginning; every so often it opens
 anew and begins at the beginning, or somewhere in what it has read before. RACK (-: none) is where it says it stands."""
+
 import random
 import sys
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-
 from role import REOPEN_S, REQUEST_S, Journal, begin, decode, leaving, now, partitions_of
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION, RACK = sys.argv[1:7]
@@ -18,10 +18,18 @@ BACK = 1000
 def settings():
     rack = {} if RACK == "-" else {"client.rack": RACK}
     return rack | {
-        "bootstrap.servers": BOOTSTRAP, "group.id": NAME, "enable.auto.commit": False, "isolation.level": "read_" + ISOLATION,
+        "bootstrap.servers": BOOTSTRAP,
+        "group.id": NAME,
+        "enable.auto.commit": False,
+        "isolation.level": "read_" + ISOLATION,
         # Nothing is ever cut, so a reader that is told so has read what was not committed, or is told wrongly.
-        "auto.offset.reset": "error", "check.crcs": True, "fetch.wait.max.ms": 200, "socket.timeout.ms": REQUEST_S * 1000,
-        "topic.metadata.refresh.interval.ms": 5000, "log_level": 3}
+        "auto.offset.reset": "error",
+        "check.crcs": True,
+        "fetch.wait.max.ms": 200,
+        "socket.timeout.ms": REQUEST_S * 1000,
+        "topic.metadata.refresh.interval.ms": 5000,
+        "log_level": 3,
+    }
 
 
 def begins(count):
@@ -29,7 +37,10 @@ def begins(count):
     share = FROM_BEGINNING * min(1, SMALL * len(partitions) / max(1, sum(ends.values())))
     if not count or random.random() < share:
         return dict.fromkeys(partitions, 0)
-    return {partition: random.randint(max(0, ends.get(partition, 0) - BACK), ends.get(partition, 0)) for partition in partitions}
+    return {
+        partition: random.randint(max(0, ends.get(partition, 0) - BACK), ends.get(partition, 0))
+        for partition in partitions
+    }
 
 
 def session(count):
@@ -39,7 +50,9 @@ def session(count):
     for partition, offset in starts.items():
         journal.write("p", name, partition, offset)
     consumer = Consumer(settings())
-    consumer.assign([TopicPartition(*partitions[partition], offset) for partition, offset in starts.items()])
+    consumer.assign(
+        [TopicPartition(*partitions[partition], offset) for partition, offset in starts.items()]
+    )
     # librdkafka does not say which offset it had come to when there is none such.
     until, reached = time.monotonic() + random.uniform(*REOPEN_S), dict(starts)
     while not leaving.is_set() and time.monotonic() < until:
@@ -47,12 +60,16 @@ def session(count):
             partition = f"{message.topic()}-{message.partition()}"
             if error := message.error():
                 if error.code() == KafkaError._AUTO_OFFSET_RESET:
-                    journal.write("x", name, partition, reached.get(partition, -1), now(), error.str())
+                    journal.write(
+                        "x", name, partition, reached.get(partition, -1), now(), error.str()
+                    )
                     until = 0
                 continue
             record = decode(partition, message.value())
             if record is None:
-                journal.broken(f"{name} read bytes that nobody wrote at {message.offset()} of {partition}: {message.value()[:60]}")
+                journal.broken(
+                    f"{name} read bytes that nobody wrote at {message.offset()} of {partition}: {message.value()[:60]}"
+                )
                 continue
             journal.write("r", name, partition, message.offset(), *record)
             reached[partition] = message.offset() + 1

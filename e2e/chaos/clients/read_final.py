@@ -1,9 +1,9 @@
 """read_final.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION SECONDS: reads everything once, from the beginning to the high watermark."""
+
 import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-
 from role import REQUEST_S, Journal, decode, now, partitions_of
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION = sys.argv[1:6]
@@ -13,7 +13,9 @@ deadline = time.monotonic() + float(sys.argv[6])
 def end_of(partition):
     while True:
         try:
-            return consumer.get_watermark_offsets(TopicPartition(*partition), timeout=REQUEST_S, cached=False)[1]
+            return consumer.get_watermark_offsets(
+                TopicPartition(*partition), timeout=REQUEST_S, cached=False
+            )[1]
         except KafkaException as refusal:
             if time.monotonic() > deadline:
                 sys.exit(f"{partition} does not say where its end is: {refusal}")
@@ -21,8 +23,18 @@ def end_of(partition):
 
 
 journal, partitions = Journal(JOURNAL), partitions_of(TOPICS)
-consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": NAME, "enable.auto.commit": False, "isolation.level": "read_" + ISOLATION,
-                     "auto.offset.reset": "error", "check.crcs": True, "socket.timeout.ms": REQUEST_S * 1000, "log_level": 3})
+consumer = Consumer(
+    {
+        "bootstrap.servers": BOOTSTRAP,
+        "group.id": NAME,
+        "enable.auto.commit": False,
+        "isolation.level": "read_" + ISOLATION,
+        "auto.offset.reset": "error",
+        "check.crcs": True,
+        "socket.timeout.ms": REQUEST_S * 1000,
+        "log_level": 3,
+    }
+)
 ends = {partition: end_of(where) for partition, where in partitions.items()}
 journal.write("o", NAME, "final")
 for partition in partitions:
@@ -39,7 +51,9 @@ while left and time.monotonic() < deadline:
             continue
         record = decode(partition, message.value())
         if record is None:
-            journal.broken(f"{NAME} read bytes that nobody wrote at {message.offset()} of {partition}: {message.value()[:60]}")
+            journal.broken(
+                f"{NAME} read bytes that nobody wrote at {message.offset()} of {partition}: {message.value()[:60]}"
+            )
             continue
         journal.write("r", NAME, partition, message.offset(), *record)
     # By position: the last offsets may hold no record.

@@ -2,6 +2,7 @@
 
 The driver closes a role's input to let it leave politely; when the driver itself is gone the input ends as well.
 """
+
 import os
 import random
 import threading
@@ -28,6 +29,7 @@ def begin():
         while os.read(0, 4096):
             pass
         leaving.set()
+
     threading.Thread(target=await_end, daemon=True).start()
 
 
@@ -50,7 +52,11 @@ def decode(partition, value):
 
 def partitions_of(text):
     """ledger:8,other:4 -> the names of all partitions, and what they are to a client."""
-    return {f"{topic}-{number}": (topic, number) for topic, count in (part.split(":") for part in text.split(",")) for number in range(int(count))}
+    return {
+        f"{topic}-{number}": (topic, number)
+        for topic, count in (part.split(":") for part in text.split(","))
+        for number in range(int(count))
+    }
 
 
 class Journal:
@@ -81,7 +87,12 @@ class Numbered:
     """One producer's records: numbered in each partition, and what became of them."""
 
     def __init__(self, journal, name, partitions):
-        self.journal, self.name, self.next, self.pending = journal, name, dict.fromkeys(partitions, 0), 0
+        self.journal, self.name, self.next, self.pending = (
+            journal,
+            name,
+            dict.fromkeys(partitions, 0),
+            0,
+        )
         self.order = list(partitions)
 
     def new(self):

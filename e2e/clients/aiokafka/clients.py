@@ -1,12 +1,28 @@
 """clients.py BOOTSTRAP PEER: what aiokafka expects of Kafka."""
+
 import asyncio
 import time
 
-from peer import BOOTSTRAP, KEPT, admin, consumer, create, eventually, loop, numbered, poll, read, refused, send, states, topic
 import groups  # after peer, who knows where statements are
 from aiokafka import AIOKafkaProducer, TopicPartition, errors
 from aiokafka.admin import NewPartitions, RecordsToDelete
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
+from peer import (
+    BOOTSTRAP,
+    KEPT,
+    admin,
+    consumer,
+    create,
+    eventually,
+    loop,
+    numbered,
+    poll,
+    read,
+    refused,
+    send,
+    states,
+    topic,
+)
 from statements import COMPRESSIONS, PATIENCE_S, end, expect, name, noise
 
 for compression in COMPRESSIONS:
@@ -19,31 +35,55 @@ for compression in COMPRESSIONS:
         for i in range(200):
             # The same name several times, and an order that is not the alphabet's.
             headers = [("z" if h % 2 == 0 else "a", f"h{i}{h}".encode()) for h in range(i % 4)]
-            sent.append({"topic": of, "partition": 0, "timestamp_ms": 1_600_000_000_000 + i * 37 % 101, "headers": headers,
-                         "key": None if i % 5 == 1 else b"" if i % 7 == 0 else b"key%d" % i,
-                         "value": None if i % 5 == 2 else b"" if i % 13 == 0 else noise(i * 10) + bytes(i * 10)})
+            sent.append(
+                {
+                    "topic": of,
+                    "partition": 0,
+                    "timestamp_ms": 1_600_000_000_000 + i * 37 % 101,
+                    "headers": headers,
+                    "key": None if i % 5 == 1 else b"" if i % 7 == 0 else b"key%d" % i,
+                    "value": None
+                    if i % 5 == 2
+                    else b""
+                    if i % 13 == 0
+                    else noise(i * 10) + bytes(i * 10),
+                }
+            )
         await send(sent, compression_type=kind, linger_ms=50)
         for i, (theirs, ours) in enumerate(zip(sent, await read(of, 200))):
             expect("offset", i, ours.offset)
             expect(f"key of {i}", theirs["key"], ours.key)
             expect(f"value of {i}", theirs["value"], ours.value)
             expect(f"headers of {i}", theirs["headers"], list(ours.headers))
-            expect(f"timestamp of {i}", (0, theirs["timestamp_ms"]), (ours.timestamp_type, ours.timestamp))
+            expect(
+                f"timestamp of {i}",
+                (0, theirs["timestamp_ms"]),
+                (ours.timestamp_type, ours.timestamp),
+            )
 
     @states(f"{compression}: a record of 1 MB comes back as sent")
     async def megabyte():
         of = await topic(compression)
         value = noise(1_000_000)
-        await send([{"topic": of, "value": value}], compression_type=kind, max_request_size=2_000_000)
+        await send(
+            [{"topic": of, "value": value}], compression_type=kind, max_request_size=2_000_000
+        )
         expect("the value is the same", True, (await read(of, 1))[0].value == value)
 
+
 for settings in ({"acks": 1}, {"acks": "all"}, {"enable_idempotence": True}):
-    @states(", ".join(f"{k}={v}" for k, v in settings.items()) + ": offsets are told and consecutive, and records come in order")
+
+    @states(
+        ", ".join(f"{k}={v}" for k, v in settings.items())
+        + ": offsets are told and consecutive, and records come in order"
+    )
     async def acknowledged():
         of = await topic("acks")
         told = await send(numbered(of, 1_000), max_batch_size=500, **settings)
         expect("told offsets", list(range(1_000)), [m.offset for m in told])
-        expect("values", [b"v%d" % i for i in range(1_000)], [m.value for m in await read(of, 1_000)])
+        expect(
+            "values", [b"v%d" % i for i in range(1_000)], [m.value for m in await read(of, 1_000)]
+        )
 
 
 @states("acks=0: records are stored in order")
@@ -73,7 +113,9 @@ async def built():
 @states("records of one key go to one partition, as many keys to all")
 async def partitioned():
     of = await topic("keys", 4)
-    told = await send([{"topic": of, "key": b"key%d" % (i % 40), "value": b"v"} for i in range(400)])
+    told = await send(
+        [{"topic": of, "key": b"key%d" % (i % 40), "value": b"v"} for i in range(400)]
+    )
     homes = {}
     for i, outcome in enumerate(told):
         homes.setdefault(i % 40, set()).add(outcome.partition)
@@ -84,7 +126,10 @@ async def partitioned():
 @states("a record above max.message.bytes is refused: MessageSizeTooLargeError")
 async def too_large():
     of = await topic("large")
-    await refused(errors.MessageSizeTooLargeError, send([{"topic": of, "value": noise(1_100_000)}], max_request_size=2_000_000))
+    await refused(
+        errors.MessageSizeTooLargeError,
+        send([{"topic": of, "value": noise(1_100_000)}], max_request_size=2_000_000),
+    )
     expect("offset of the next", 0, (await send([{"topic": of, "value": b"small"}]))[0].offset)
 
 
@@ -93,8 +138,15 @@ async def append_time():
     of = await topic("append-time", message_timestamp_type="LogAppendTime")
     before = int(time.time() * 1000)
     for compression in COMPRESSIONS:
-        (told,) = await send([{"topic": of, "value": b"v", "timestamp_ms": 1_000}], compression_type=None if compression == "none" else compression)
-        expect("told type and time", (1, True), (told.timestamp_type, before <= told.timestamp <= time.time() * 1000))
+        (told,) = await send(
+            [{"topic": of, "value": b"v", "timestamp_ms": 1_000}],
+            compression_type=None if compression == "none" else compression,
+        )
+        expect(
+            "told type and time",
+            (1, True),
+            (told.timestamp_type, before <= told.timestamp <= time.time() * 1000),
+        )
     for message in await read(of, len(COMPRESSIONS)):
         expect("type", 1, message.timestamp_type)
         expect("timestamp is of now", True, before <= message.timestamp <= time.time() * 1000)
@@ -103,13 +155,20 @@ async def append_time():
 @states("a timestamp two hours ahead is refused by default: InvalidTimestampError")
 async def ahead():
     of = await topic("ahead")
-    await refused(errors.InvalidTimestampError, send([{"topic": of, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}]))
+    await refused(
+        errors.InvalidTimestampError,
+        send([{"topic": of, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}]),
+    )
 
 
 @states("50 partitions: each keeps its order, and nothing is lost or doubled")
 async def fifty():
     of = await topic("fifty", 50)
-    await send([{"topic": of, "partition": i % 50, "value": b"%d" % i} for i in range(3_000)], enable_idempotence=True, compression_type="lz4")
+    await send(
+        [{"topic": of, "partition": i % 50, "value": b"%d" % i} for i in range(3_000)],
+        enable_idempotence=True,
+        compression_type="lz4",
+    )
     seen = [[] for _ in range(50)]
     for message in await read(of, 3_000, partitions=50):
         expect("offset", len(seen[message.partition]), message.offset)
@@ -143,7 +202,9 @@ async def seek():
         await reader.stop()
 
 
-@states("latest: only what is written from then on is read; the high watermark is told with the records")
+@states(
+    "latest: only what is written from then on is read; the high watermark is told with the records"
+)
 async def latest():
     of = await topic("latest")
     await send(numbered(of, 10))
@@ -177,7 +238,13 @@ async def paused():
 @states("beginning, end, and offsets for times")
 async def offsets():
     of = await topic("times", 2, **KEPT)
-    await send([{"topic": of, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i} for i in range(30)], linger_ms=50)
+    await send(
+        [
+            {"topic": of, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i}
+            for i in range(30)
+        ],
+        linger_ms=50,
+    )
     filled, empty = TopicPartition(of, 0), TopicPartition(of, 1)
     reader = await consumer(filled, empty)
     try:
@@ -185,7 +252,9 @@ async def offsets():
         expect("end", {filled: 30, empty: 0}, await reader.end_offsets([filled, empty]))
         for timestamp, offset in ((0, 0), (10_000, 0), (10_001, 1), (10_700, 7), (12_900, 29)):
             found = (await reader.offsets_for_times({filled: timestamp}))[filled]
-            expect(f"for {timestamp}", (offset, 10_000 + 100 * offset), (found.offset, found.timestamp))
+            expect(
+                f"for {timestamp}", (offset, 10_000 + 100 * offset), (found.offset, found.timestamp)
+            )
         expect("after the last", None, (await reader.offsets_for_times({filled: 12_901}))[filled])
     finally:
         await reader.stop()
@@ -202,10 +271,14 @@ async def out_of_range():
         await refused(errors.OffsetOutOfRangeError, asyncio.wait_for(reader.getone(), PATIENCE_S))
     finally:
         await reader.stop()
-    expect("first offset", 0, (await read(of, 1, offset=1_000, auto_offset_reset="earliest"))[0].offset)
+    expect(
+        "first offset", 0, (await read(of, 1, offset=1_000, auto_offset_reset="earliest"))[0].offset
+    )
 
 
-@states("read_committed on plain records: the same records, and the last stable offset is their end")
+@states(
+    "read_committed on plain records: the same records, and the last stable offset is their end"
+)
 async def committed_only():
     of = await topic("committed")
     await send(numbered(of, 50))
@@ -218,7 +291,9 @@ async def committed_only():
         await reader.stop()
 
 
-@states("long polling: a record produced while a consumer waits arrives well before fetch_max_wait_ms")
+@states(
+    "long polling: a record produced while a consumer waits arrives well before fetch_max_wait_ms"
+)
 async def long_poll():
     of = await topic("long-poll")
     reader = await consumer(TopicPartition(of, 0), fetch_max_wait_ms=20_000)
@@ -236,12 +311,17 @@ async def long_poll():
 @states("a batch larger than every fetch limit is delivered all the same")
 async def tight():
     of = await topic("tight", 3)
-    await send([{"topic": of, "partition": p, "value": noise(50_000)} for p in range(3)], max_request_size=100_000)
+    await send(
+        [{"topic": of, "partition": p, "value": noise(50_000)} for p in range(3)],
+        max_request_size=100_000,
+    )
     got = await read(of, 3, partitions=3, max_partition_fetch_bytes=1, fetch_max_bytes=1)
     expect("partitions", {0, 1, 2}, {m.partition for m in got})
 
 
-@states("deleted records are gone, -1 deletes all, and beyond the end is refused: OffsetOutOfRangeError")
+@states(
+    "deleted records are gone, -1 deletes all, and beyond the end is refused: OffsetOutOfRangeError"
+)
 async def delete_records():
     of = await topic("delete")
     await send(numbered(of, 20))
@@ -249,6 +329,7 @@ async def delete_records():
 
     async def low(before):
         return (await admin.delete_records({partition: RecordsToDelete(before)}))[partition]
+
     expect("low watermark", 6, await low(6))
     expect("first that is left", 6, (await read(of, 1, offset=0))[0].offset)
     await refused(errors.OffsetOutOfRangeError, low(21))
@@ -262,24 +343,33 @@ async def topics():
     async def partitions():
         (described,) = await admin.describe_topics([of])
         return sorted(p["partition"] for p in described["partitions"])
+
     expect("partitions", [0, 1, 2], await partitions())
     expect("listed", True, of in await admin.list_topics())
     await admin.create_partitions({of: NewPartitions(5)})
 
     async def grown():
         return await partitions() == [0, 1, 2, 3, 4]
+
     await eventually("five partitions", grown)
     await refused(errors.InvalidPartitionsError, admin.create_partitions({of: NewPartitions(4)}))
-    expect("deleted", [0], [code for _, code, *_ in (await admin.delete_topics([of])).topic_error_codes])
+    expect(
+        "deleted",
+        [0],
+        [code for _, code, *_ in (await admin.delete_topics([of])).topic_error_codes],
+    )
 
     async def gone():
         return of not in await admin.list_topics()
+
     await eventually("it is gone", gone)
     (again,) = [code for _, code, *_ in (await admin.delete_topics([of])).topic_error_codes]
     expect("deleted again", errors.UnknownTopicOrPartitionError, errors.for_code(again))
 
 
-@states("bad topics are refused: existing, bad name, too many replicas, no partitions, bad setting; validate_only creates nothing")
+@states(
+    "bad topics are refused: existing, bad name, too many replicas, no partitions, bad setting; validate_only creates nothing"
+)
 async def bad_topics():
     of = await topic("exists")
     await refused(errors.TopicAlreadyExistsError, create(of))
@@ -301,8 +391,17 @@ async def settings_of_topics():
         return {entry[0]: entry[1] for entry in resource[4]}
 
     async def alter(**configs):
-        (answer,) = await admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, of, {k.replace("_", "."): v for k, v in configs.items()})])
+        (answer,) = await admin.alter_configs(
+            [
+                ConfigResource(
+                    ConfigResourceType.TOPIC,
+                    of,
+                    {k.replace("_", "."): v for k, v in configs.items()},
+                )
+            ]
+        )
         return errors.for_code(answer.resources[0][0])
+
     expect("retention.ms", "4711", (await values())["retention.ms"])
     expect("max.message.bytes", "1048588", (await values())["max.message.bytes"])
     expect("the answer", errors.NoError, await alter(cleanup_policy="compact"))
@@ -310,6 +409,7 @@ async def settings_of_topics():
     async def replaced():
         now = await values()
         return (now["cleanup.policy"], now["retention.ms"]) == ("compact", "604800000")
+
     await eventually("what is not named goes back to its default", replaced)
     expect("the refusal", errors.InvalidConfigurationError, await alter(retention_ms="soon"))
 

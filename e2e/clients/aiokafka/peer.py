@@ -1,4 +1,5 @@
 """The broker under test, and how aiokafka's programs reach it. Called as PROGRAM BOOTSTRAP PEER."""
+
 import asyncio
 import logging
 import os
@@ -25,7 +26,10 @@ KEPT = {"retention_ms": -1}
 
 def states(statement):
     def judge(body):
-        return states_of(statement)(lambda: loop.run_until_complete(asyncio.wait_for(body(), STATEMENT_SECONDS)))
+        return states_of(statement)(
+            lambda: loop.run_until_complete(asyncio.wait_for(body(), STATEMENT_SECONDS))
+        )
+
     return judge
 
 
@@ -51,12 +55,15 @@ async def administrator():
     await client.start()
     return client
 
+
 admin = loop.run_until_complete(administrator())
 
 
 async def create(created, partitions=1, replicas=1, validate_only=False, **config):
     config = {key.replace("_", "."): str(value) for key, value in config.items()}
-    answer = await admin.create_topics([NewTopic(created, partitions, replicas, topic_configs=config)], validate_only=validate_only)
+    answer = await admin.create_topics(
+        [NewTopic(created, partitions, replicas, topic_configs=config)], validate_only=validate_only
+    )
     for _, code, *_ in answer.topic_errors:
         if code:
             raise errors.for_code(code)()
@@ -71,12 +78,15 @@ async def topic(hint, partitions=1, **config):
         reader = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP)
         await reader.start()
         try:
-            ends = await asyncio.wait_for(reader.end_offsets([TopicPartition(created, p) for p in range(partitions)]), 5)
+            ends = await asyncio.wait_for(
+                reader.end_offsets([TopicPartition(created, p) for p in range(partitions)]), 5
+            )
             return all(e == 0 for e in ends.values())
         except (errors.KafkaError, asyncio.TimeoutError):
             return False
         finally:
             await reader.stop()
+
     await eventually("the topic is led", led)
     return created
 
@@ -123,4 +133,7 @@ async def read(of, count, partitions=1, offset=0, **settings):
 
 
 def numbered(of, count, partition=0):
-    return [{"topic": of, "partition": partition, "key": b"k%d" % i, "value": b"v%d" % i} for i in range(count)]
+    return [
+        {"topic": of, "partition": partition, "key": b"k%d" % i, "value": b"v%d" % i}
+        for i in range(count)
+    ]

@@ -1,4 +1,5 @@
 """Kafka's own admin client, which waits for a broker that is away and knows groups of both protocols, as a process that is asked."""
+
 import subprocess
 import threading
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ class Commit:
 @dataclass
 class Described:
     """A member as the coordinator sees it; `protocol` is told of members of a group of the newer protocol only."""
+
     client_id: str
     member_id: str
     instance: str | None
@@ -51,7 +53,13 @@ class Administrator:
     def __init__(self, command, bootstrap, log):
         self._lock = threading.Lock()
         self._errors = open(log, "ab")
-        self._process = subprocess.Popen([*command, bootstrap], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
+        self._process = subprocess.Popen(
+            [*command, bootstrap],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._errors,
+            text=True,
+        )
 
     def _ask(self, *words):
         with self._lock:
@@ -69,14 +77,31 @@ class Administrator:
 
     def describe(self, group):
         (_, state, kind, epoch, assignor), *members = self._ask("describe", group)
-        return Group(state, kind, number(epoch), known(assignor), [
-            Described(client, member, known(instance), number(at), known(protocol), partitions(owned), partitions(target))
-            for _, client, member, instance, at, protocol, owned, target in members])
+        return Group(
+            state,
+            kind,
+            number(epoch),
+            known(assignor),
+            [
+                Described(
+                    client,
+                    member,
+                    known(instance),
+                    number(at),
+                    known(protocol),
+                    partitions(owned),
+                    partitions(target),
+                )
+                for _, client, member, instance, at, protocol, owned, target in members
+            ],
+        )
 
     def offsets(self, group):
         """Of each partition by its name, `topic:number`."""
-        return {f"{topic}:{p}": Commit(int(offset), " ".join(metadata))
-                for _, topic, p, offset, *metadata in self._ask("offsets", group)}
+        return {
+            f"{topic}:{p}": Commit(int(offset), " ".join(metadata))
+            for _, topic, p, offset, *metadata in self._ask("offsets", group)
+        }
 
     def create(self, topic, count):
         self._ask("create", topic, count)
@@ -88,7 +113,11 @@ class Administrator:
         self._ask("delete", topic)
 
     def configure(self, group, **settings):
-        self._ask("configure", group, *(f"{key.replace('_', '.')}={value}" for key, value in settings.items()))
+        self._ask(
+            "configure",
+            group,
+            *(f"{key.replace('_', '.')}={value}" for key, value in settings.items()),
+        )
 
     def end(self):
         self._process.stdin.close()

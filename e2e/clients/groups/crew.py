@@ -12,6 +12,7 @@ expression. An ASSIGNOR `remote-NAME` is the broker's: the member has group.prot
     fenced WHY                                another has its group.instance.id; it ends
     left
 """
+
 import itertools
 import os
 import signal
@@ -32,7 +33,12 @@ REMOTE = "remote-"
 
 class Member:
     def __init__(self, crew, family, name, topics, assignor, session_ms, instance):
-        self.name, self.family, self.instance, self.is_newer = name, family, instance, assignor.startswith(REMOTE)
+        self.name, self.family, self.instance, self.is_newer = (
+            name,
+            family,
+            instance,
+            assignor.startswith(REMOTE),
+        )
         self.assigned, self.generation, self.id = None, None, None
         self.assignments, self.revoked, self.lost, self.fenced, self.left = [], [], [], None, False
         self._crew = crew
@@ -40,8 +46,21 @@ class Member:
         self._log = os.path.join(crew.scratch, f"{crew.group}.{crew.started}.{name}")
         self._errors = open(self._log + ".err", "wb")
         self._process = subprocess.Popen(
-            [*crew.families[family], crew.bootstrap, crew.group, name, ",".join(topics), assignor, str(session_ms), instance or "-"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
+            [
+                *crew.families[family],
+                crew.bootstrap,
+                crew.group,
+                name,
+                ",".join(topics),
+                assignor,
+                str(session_ms),
+                instance or "-",
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._errors,
+            text=True,
+        )
         self._listener = threading.Thread(target=self._listen, daemon=True)
         self._listener.start()
 
@@ -63,7 +82,13 @@ class Member:
         elif kind == "lost":
             self._gave(self.lost, partitions(rest[0]))
         elif kind == "read":
-            ledger.read(self.instance or self.name, int(rest[0]), f"{rest[1]}:{rest[2]}", int(rest[3]), int(rest[4]))
+            ledger.read(
+                self.instance or self.name,
+                int(rest[0]),
+                f"{rest[1]}:{rest[2]}",
+                int(rest[3]),
+                int(rest[4]),
+            )
         elif kind == "committed":
             ledger.committed(int(rest[0]), f"{rest[1]}:{rest[2]}", int(rest[3]))
         elif kind == "fenced":
@@ -108,14 +133,24 @@ class Crew:
     """The members of one group."""
 
     def __init__(self, bootstrap, admin, families, scratch, group):
-        self.bootstrap, self.admin, self.families, self.scratch, self.group = bootstrap, admin, families, scratch, group
+        self.bootstrap, self.admin, self.families, self.scratch, self.group = (
+            bootstrap,
+            admin,
+            families,
+            scratch,
+            group,
+        )
         self.members, self.ledger, self.started = {}, Ledger(), 0
         self.deleted, self.state = set(), "holds"
 
-    def join(self, family, topics, assignor="range", session_ms=SESSION_MS, instance=None, name=None):
+    def join(
+        self, family, topics, assignor="range", session_ms=SESSION_MS, instance=None, name=None
+    ):
         """`topics` is a list of names, or a regular expression that begins with `^`."""
         stem = f"{family}-new" if assignor.startswith(REMOTE) else family
-        name = name or next(name for name in (f"{stem}-{n}" for n in itertools.count()) if name not in self.members)
+        name = name or next(
+            name for name in (f"{stem}-{n}" for n in itertools.count()) if name not in self.members
+        )
         topics = [topics] if isinstance(topics, str) else topics
         member = Member(self, family, name, topics, assignor, session_ms, instance)
         self.members[name] = member
@@ -153,7 +188,11 @@ class Crew:
         for name, some in told.items():
             if self.members[name].assigned != some:
                 return f"{name} says that it owns {sorted(self.members[name].assigned or [])}, the coordinator {sorted(some)}"
-        if wrong := [m.client_id for m in group.members if m.protocol and (m.protocol == "consumer") != self.members[m.client_id].is_newer]:
+        if wrong := [
+            m.client_id
+            for m in group.members
+            if m.protocol and (m.protocol == "consumer") != self.members[m.client_id].is_newer
+        ]:
             raise AssertionError(f"the coordinator takes the protocol of {wrong} for the other one")
         return None
 
@@ -165,7 +204,9 @@ class Crew:
                 return self.admin.offsets(self.group)
             except Refusal as refusal:
                 if time.monotonic() > deadline:
-                    raise AssertionError(f"the commits are not told within {PATIENCE_S} s: {refusal}") from None
+                    raise AssertionError(
+                        f"the commits are not told within {PATIENCE_S} s: {refusal}"
+                    ) from None
                 time.sleep(0.2)
 
     def end(self):
@@ -180,8 +221,17 @@ class Flow:
 
     def __init__(self, bootstrap, per_second=60):
         # A broker that is away for long is waited for; nothing is written twice.
-        self._producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 5,
-                                   "log.connection.close": False, "message.timeout.ms": 240_000, "reconnect.backoff.max.ms": 1_000, "log_level": 0})
+        self._producer = Producer(
+            {
+                "bootstrap.servers": bootstrap,
+                "enable.idempotence": True,
+                "linger.ms": 5,
+                "log.connection.close": False,
+                "message.timeout.ms": 240_000,
+                "reconnect.backoff.max.ms": 1_000,
+                "log_level": 0,
+            }
+        )
         self._lock, self._targets, self._running = threading.Lock(), [], True
         self._pause = 1 / per_second
         self.ends, self.failures = defaultdict(int), []
@@ -206,7 +256,9 @@ class Flow:
             with self._lock:
                 if self._targets:
                     topic, number = self._targets[count % len(self._targets)]
-                    self._producer.produce(topic, str(count).encode(), partition=number, on_delivery=self._told)
+                    self._producer.produce(
+                        topic, str(count).encode(), partition=number, on_delivery=self._told
+                    )
                     count += 1
             self._producer.poll(self._pause)
             time.sleep(self._pause)
@@ -217,5 +269,7 @@ class Flow:
         self._thread.join()
         left = self._producer.flush(PATIENCE_S)
         if left or self.failures:
-            raise AssertionError(f"{left} records are not acknowledged; refused: {self.failures[:3]}")
+            raise AssertionError(
+                f"{left} records are not acknowledged; refused: {self.failures[:3]}"
+            )
         return dict(self.ends)

@@ -7,6 +7,7 @@ compare generations, not times.
 In the newer protocol a member's epoch is what its generation is here. A member reaches an epoch when it has given back what the assignment of
 that epoch takes from it, and only then another gets it, in that epoch or a later one. So the same holds.
 """
+
 from collections import defaultdict
 from threading import RLock
 
@@ -18,7 +19,9 @@ class Ledger:
     def __init__(self):
         self._lock = RLock()
         self._readers = defaultdict(set)  # (generation, partition) -> owners
-        self._starts = defaultdict(dict)  # partition -> (generation, owner) -> the lowest offset read
+        self._starts = defaultdict(
+            dict
+        )  # partition -> (generation, owner) -> the lowest offset read
         self._commits = defaultdict(list)  # partition -> (generation, offset), acknowledged
         self._read = defaultdict(set)  # partition -> offsets
 
@@ -41,8 +44,11 @@ class Ledger:
 
     def twice_owned(self):
         with self._lock:
-            return [f"{partition} in generation {generation} by {sorted(owners)}"
-                    for (generation, partition), owners in self._readers.items() if len(owners) > 1]
+            return [
+                f"{partition} in generation {generation} by {sorted(owners)}"
+                for (generation, partition), owners in self._readers.items()
+                if len(owners) > 1
+            ]
 
     def forgotten_commits(self):
         """Reads that start before a commit of an earlier generation."""
@@ -50,15 +56,28 @@ class Ledger:
             found = []
             for partition, starts in self._starts.items():
                 for (generation, owner), first in starts.items():
-                    known = max((o for g, o in self._commits.get(partition, ()) if g not in NO_GENERATIONS and g < generation), default=0)
+                    known = max(
+                        (
+                            o
+                            for g, o in self._commits.get(partition, ())
+                            if g not in NO_GENERATIONS and g < generation
+                        ),
+                        default=0,
+                    )
                     if first < known:
-                        found.append(f"{owner} read {partition} from {first} in generation {generation}, when {known} had been committed")
+                        found.append(
+                            f"{owner} read {partition} from {first} in generation {generation}, when {known} had been committed"
+                        )
             return found
 
     def unread(self, ends):
         """Records nobody read, of those that were acknowledged to the producer."""
         with self._lock:
-            return {p: missing for p, end in ends.items() if (missing := sorted(set(range(end)) - self._read.get(p, set()))[:10])}
+            return {
+                p: missing
+                for p, end in ends.items()
+                if (missing := sorted(set(range(end)) - self._read.get(p, set()))[:10])
+            }
 
     def reads(self, partition):
         with self._lock:

@@ -1,4 +1,5 @@
 """What every scenario stands on: one broker, which may be ended and started again, the families of clients, and what must always be so."""
+
 import os
 import subprocess
 import sys
@@ -13,8 +14,12 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 class Broker:
     def __init__(self, peer, scratch):
-        self._process = subprocess.Popen([os.path.join(HERE, "peer.sh"), peer, os.path.join(scratch, "peer")],
-                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self._process = subprocess.Popen(
+            [os.path.join(HERE, "peer.sh"), peer, os.path.join(scratch, "peer")],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         self.address = self._process.stdout.readline().strip()
         if not self.address:
             sys.exit("the broker did not start")
@@ -35,7 +40,9 @@ class Stage:
         self.families, self.scratch = families, scratch
         self.broker = None if bootstrap else Broker(peer, scratch)
         self.bootstrap = bootstrap or self.broker.address
-        self.admin = Administrator(administrator, self.bootstrap, os.path.join(scratch, "administrator.err"))
+        self.admin = Administrator(
+            administrator, self.bootstrap, os.path.join(scratch, "administrator.err")
+        )
 
     def crew(self, hint):
         return Crew(self.bootstrap, self.admin, self.families, self.scratch, name("members", hint))
@@ -58,13 +65,16 @@ def numbered(topic, count):
 
 def step(of, statement):
     """States it of the group, unless the group is already not what the statement begins with."""
+
     def tried(body):
         def whole():
             expect("what the statement begins with, the one before it,", "holds", of.state)
             of.state = "does not hold"
             body()
             of.state = "holds"
+
         return states(statement)(whole)
+
     return tried
 
 
@@ -85,13 +95,20 @@ def sound(of):
     for partition, offset in acknowledged.items():
         if partition.rsplit(":", 1)[0] not in of.deleted:
             there = kept[partition].offset if partition in kept else None
-            expect(f"the commit of {partition}, {there}, is that acknowledged, {offset}, or newer", True, there is not None and there >= offset)
+            expect(
+                f"the commit of {partition}, {there}, is that acknowledged, {offset}, or newer",
+                True,
+                there is not None and there >= offset,
+            )
 
 
 def flowing(of, partitions):
     """Every partition is read on."""
     seen = {p: of.ledger.reads(p) for p in partitions}
-    patiently("all partitions are read on", lambda: [p for p, n in seen.items() if of.ledger.reads(p) == n])
+    patiently(
+        "all partitions are read on",
+        lambda: [p for p, n in seen.items() if of.ledger.reads(p) == n],
+    )
 
 
 def drained(of, flow):
@@ -99,7 +116,12 @@ def drained(of, flow):
 
     def uncommitted():
         kept = of.committed()
-        return {p: (kept[p].offset if p in kept else None, end) for p, end in ends.items() if p not in kept or kept[p].offset != end}
+        return {
+            p: (kept[p].offset if p in kept else None, end)
+            for p, end in ends.items()
+            if p not in kept or kept[p].offset != end
+        }
+
     patiently("all is read and committed", uncommitted)
     expect("records nobody read", {}, of.ledger.unread(ends))
     for p, c in of.committed().items():
@@ -115,4 +137,6 @@ def emptied(of):
 
 def commits_go(of, topic):
     """The topic's commits are gone with it."""
-    patiently("its commits are gone", lambda: [p for p in of.committed() if p.startswith(topic + ":")])
+    patiently(
+        "its commits are gone", lambda: [p for p in of.committed() if p.startswith(topic + ":")]
+    )

@@ -1,4 +1,5 @@
 """clients.py BOOTSTRAP PEER: what kafka-python expects of Kafka."""
+
 import logging
 import os
 import sys
@@ -33,15 +34,20 @@ KEPT = {"retention_ms": -1}
 def topic(hint, partitions=1, **config):
     created = name("kafka-python", hint)
     config = {key.replace("_", "."): str(value) for key, value in config.items()}
-    admin.create_topics({created: {"num_partitions": partitions, "replication_factor": 1, "configs": config}})
+    admin.create_topics(
+        {created: {"num_partitions": partitions, "replication_factor": 1, "configs": config}}
+    )
 
     def led():
         # Kafka's controller answers before the broker leads the partitions.
         try:
-            ends = admin.list_partition_offsets({TopicPartition(created, p): OffsetSpec.LATEST for p in range(partitions)})
+            ends = admin.list_partition_offsets(
+                {TopicPartition(created, p): OffsetSpec.LATEST for p in range(partitions)}
+            )
             return all(e.offset == 0 for e in ends.values())
         except errors.KafkaError:
             return False
+
     eventually("the topic is led", led)
     return created
 
@@ -58,7 +64,9 @@ def send(records, **settings):
 
 
 def consumer(*partitions, **settings):
-    reader = KafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=None, **{"auto_offset_reset": "earliest", **settings})
+    reader = KafkaConsumer(
+        bootstrap_servers=BOOTSTRAP, group_id=None, **{"auto_offset_reset": "earliest", **settings}
+    )
     reader.assign(list(partitions))
     return reader
 
@@ -78,14 +86,18 @@ def read(of, count, partitions=1, offset=None, **settings):
     reader = consumer(*[TopicPartition(of, p) for p in range(partitions)], **settings)
     try:
         for partition in reader.assignment():
-            reader.seek(partition, offset) if offset is not None else reader.seek_to_beginning(partition)
+            reader.seek(partition, offset) if offset is not None else reader.seek_to_beginning(
+                partition
+            )
         return poll(reader, count)
     finally:
         reader.close()
 
 
 def numbered(of, count):
-    return [{"topic": of, "partition": 0, "key": b"k%d" % i, "value": b"v%d" % i} for i in range(count)]
+    return [
+        {"topic": of, "partition": 0, "key": b"k%d" % i, "value": b"v%d" % i} for i in range(count)
+    ]
 
 
 for compression in COMPRESSIONS:
@@ -98,16 +110,31 @@ for compression in COMPRESSIONS:
         for i in range(200):
             # The same name several times, and an order that is not the alphabet's.
             headers = [("z" if h % 2 == 0 else "a", f"h{i}{h}".encode()) for h in range(i % 4)]
-            sent.append({"topic": of, "partition": 0, "timestamp_ms": 1_600_000_000_000 + i * 37 % 101, "headers": headers,
-                         "key": None if i % 5 == 1 else b"" if i % 7 == 0 else b"key%d" % i,
-                         "value": None if i % 5 == 2 else b"" if i % 13 == 0 else noise(i * 10) + bytes(i * 10)})
+            sent.append(
+                {
+                    "topic": of,
+                    "partition": 0,
+                    "timestamp_ms": 1_600_000_000_000 + i * 37 % 101,
+                    "headers": headers,
+                    "key": None if i % 5 == 1 else b"" if i % 7 == 0 else b"key%d" % i,
+                    "value": None
+                    if i % 5 == 2
+                    else b""
+                    if i % 13 == 0
+                    else noise(i * 10) + bytes(i * 10),
+                }
+            )
         send(sent, compression_type=kind, linger_ms=50)
         for i, (theirs, ours) in enumerate(zip(sent, read(of, 200))):
             expect("offset", i, ours.offset)
             expect(f"key of {i}", theirs["key"], ours.key)
             expect(f"value of {i}", theirs["value"], ours.value)
             expect(f"headers of {i}", theirs["headers"], list(ours.headers))
-            expect(f"timestamp of {i}", (0, theirs["timestamp_ms"]), (ours.timestamp_type, ours.timestamp))
+            expect(
+                f"timestamp of {i}",
+                (0, theirs["timestamp_ms"]),
+                (ours.timestamp_type, ours.timestamp),
+            )
 
     @states(f"{compression}: a record of 1 MB comes back as sent")
     def megabyte():
@@ -116,8 +143,17 @@ for compression in COMPRESSIONS:
         send([{"topic": of, "value": value}], compression_type=kind, max_request_size=2_000_000)
         expect("the value is the same", True, read(of, 1)[0].value == value)
 
-for settings in ({"acks": 1, "enable_idempotence": False}, {"acks": "all", "enable_idempotence": False}, {"enable_idempotence": True}):
-    @states(", ".join(f"{k}={v}" for k, v in settings.items()) + ": offsets are told and consecutive, and records come in order")
+
+for settings in (
+    {"acks": 1, "enable_idempotence": False},
+    {"acks": "all", "enable_idempotence": False},
+    {"enable_idempotence": True},
+):
+
+    @states(
+        ", ".join(f"{k}={v}" for k, v in settings.items())
+        + ": offsets are told and consecutive, and records come in order"
+    )
     def acknowledged():
         of = topic("acks")
         told = send(numbered(of, 1_000), batch_size=500, **settings)
@@ -135,7 +171,10 @@ def unacknowledged():
 @states("a record above max.message.bytes is refused: MessageSizeTooLargeError")
 def too_large():
     of = topic("large")
-    refused(errors.MessageSizeTooLargeError, lambda: send([{"topic": of, "value": noise(1_100_000)}], max_request_size=2_000_000))
+    refused(
+        errors.MessageSizeTooLargeError,
+        lambda: send([{"topic": of, "value": noise(1_100_000)}], max_request_size=2_000_000),
+    )
     expect("offset of the next", 0, send([{"topic": of, "value": b"small"}])[0].offset)
 
 
@@ -144,7 +183,10 @@ def append_time():
     of = topic("append-time", message_timestamp_type="LogAppendTime")
     before = int(time.time() * 1000)
     for compression in COMPRESSIONS:
-        (told,) = send([{"topic": of, "value": b"v", "timestamp_ms": 1_000}], compression_type=None if compression == "none" else compression)
+        (told,) = send(
+            [{"topic": of, "value": b"v", "timestamp_ms": 1_000}],
+            compression_type=None if compression == "none" else compression,
+        )
         expect("told timestamp is of now", True, before <= told.timestamp <= time.time() * 1000)
     for message in read(of, len(COMPRESSIONS)):
         expect("type", 1, message.timestamp_type)
@@ -154,8 +196,14 @@ def append_time():
 @states("a timestamp two hours ahead is refused by default: InvalidTimestampError")
 def ahead():
     of = topic("ahead")
-    refused(errors.InvalidTimestampError,
-            lambda: send([{"topic": of, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}], retries=0, enable_idempotence=False))
+    refused(
+        errors.InvalidTimestampError,
+        lambda: send(
+            [{"topic": of, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}],
+            retries=0,
+            enable_idempotence=False,
+        ),
+    )
 
 
 @states("a topic's own compression.type: records of every compression come back as sent")
@@ -163,16 +211,28 @@ def stored():
     for kind in ("uncompressed", "gzip", "snappy", "lz4", "zstd"):
         of = topic("stored", compression_type=kind)
         for compression in COMPRESSIONS:
-            send([{"topic": of, "key": compression.encode(), "value": b"v%d" % i} for i in range(20)],
-                 compression_type=None if compression == "none" else compression, linger_ms=50)
-        expect(f"values of {kind}", [(c.encode(), b"v%d" % i) for c in COMPRESSIONS for i in range(20)],
-               [(m.key, m.value) for m in read(of, 100)])
+            send(
+                [
+                    {"topic": of, "key": compression.encode(), "value": b"v%d" % i}
+                    for i in range(20)
+                ],
+                compression_type=None if compression == "none" else compression,
+                linger_ms=50,
+            )
+        expect(
+            f"values of {kind}",
+            [(c.encode(), b"v%d" % i) for c in COMPRESSIONS for i in range(20)],
+            [(m.key, m.value) for m in read(of, 100)],
+        )
 
 
 @states("100 partitions: each keeps its order, and nothing is lost or doubled")
 def hundred():
     of = topic("hundred", 100)
-    send([{"topic": of, "partition": i % 100, "value": b"%d" % i} for i in range(3_000)], compression_type="lz4")
+    send(
+        [{"topic": of, "partition": i % 100, "value": b"%d" % i} for i in range(3_000)],
+        compression_type="lz4",
+    )
     seen = [[] for _ in range(100)]
     for message in read(of, 3_000, partitions=100):
         expect("offset", len(seen[message.partition]), message.offset)
@@ -207,7 +267,13 @@ def seek():
 @states("beginning, end, and offsets for times")
 def offsets():
     of = topic("times", 2, **KEPT)
-    send([{"topic": of, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i} for i in range(30)], linger_ms=50)
+    send(
+        [
+            {"topic": of, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i}
+            for i in range(30)
+        ],
+        linger_ms=50,
+    )
     filled, empty = TopicPartition(of, 0), TopicPartition(of, 1)
     reader = consumer(filled, empty)
     expect("beginning", {filled: 0, empty: 0}, reader.beginning_offsets([filled, empty]))
@@ -222,17 +288,34 @@ def offsets():
 @states("the admin's list of offsets: earliest, latest, greatest timestamp, by time")
 def listed():
     of = topic("list", **KEPT)
-    send([{"topic": of, "partition": 0, "value": b"v", "timestamp_ms": t} for t in (5_000, 9_000, 7_000, 8_000)], linger_ms=100)
+    send(
+        [
+            {"topic": of, "partition": 0, "value": b"v", "timestamp_ms": t}
+            for t in (5_000, 9_000, 7_000, 8_000)
+        ],
+        linger_ms=100,
+    )
     partition = TopicPartition(of, 0)
-    for spec, offset in ((OffsetSpec.EARLIEST, 0), (OffsetSpec.LATEST, 4), (OffsetSpec.MAX_TIMESTAMP, 1), (8_500, 1)):
-        expect(f"offset for {spec}", offset, admin.list_partition_offsets({partition: spec})[partition].offset)
+    for spec, offset in (
+        (OffsetSpec.EARLIEST, 0),
+        (OffsetSpec.LATEST, 4),
+        (OffsetSpec.MAX_TIMESTAMP, 1),
+        (8_500, 1),
+    ):
+        expect(
+            f"offset for {spec}",
+            offset,
+            admin.list_partition_offsets({partition: spec})[partition].offset,
+        )
 
 
 @states("out of range: auto_offset_reset=none is told, earliest goes to the beginning")
 def out_of_range():
     of = topic("range")
     send(numbered(of, 10))
-    refused(errors.OffsetOutOfRangeError, lambda: read(of, 1, offset=1_000, auto_offset_reset="none"))
+    refused(
+        errors.OffsetOutOfRangeError, lambda: read(of, 1, offset=1_000, auto_offset_reset="none")
+    )
     expect("first offset", 0, read(of, 1, offset=1_000, auto_offset_reset="earliest")[0].offset)
 
 
@@ -243,7 +326,9 @@ def committed():
     expect("last", 49, read(of, 50, isolation_level="read_committed")[-1].offset)
 
 
-@states("long polling: a record produced while a consumer waits arrives well before fetch_max_wait_ms")
+@states(
+    "long polling: a record produced while a consumer waits arrives well before fetch_max_wait_ms"
+)
 def long_poll():
     of = topic("long-poll")
     reader = consumer(TopicPartition(of, 0), fetch_max_wait_ms=20_000, request_timeout_ms=60_000)
@@ -273,7 +358,9 @@ def tight():
     expect("partitions", {0, 1, 2}, {m.partition for m in got})
 
 
-@states("deleted records are gone, -1 deletes all, and beyond the end is refused: OffsetOutOfRangeError")
+@states(
+    "deleted records are gone, -1 deletes all, and beyond the end is refused: OffsetOutOfRangeError"
+)
 def delete_records():
     of = topic("delete")
     send(numbered(of, 20))
@@ -282,6 +369,7 @@ def delete_records():
     def low(before):
         told = admin.delete_records({partition: before})[partition]
         return told["low_watermark"] if isinstance(told, dict) else told.low_watermark
+
     expect("low watermark", 6, low(6))
     expect("first that is left", 6, read(of, 1, offset=0)[0].offset)
     refused(errors.OffsetOutOfRangeError, lambda: low(21))
@@ -307,7 +395,10 @@ def bad_topics():
     of = topic("exists")
 
     def create(new, replicas=1, **configs):
-        admin.create_topics({new: {"num_partitions": 1, "replication_factor": replicas, "configs": configs}})
+        admin.create_topics(
+            {new: {"num_partitions": 1, "replication_factor": replicas, "configs": configs}}
+        )
+
     refused(errors.TopicAlreadyExistsError, lambda: create(of))
     refused(errors.InvalidTopicError, lambda: create("bad name"))
     refused(errors.InvalidReplicationFactorError, lambda: create(of + "rf", replicas=4))
@@ -321,11 +412,16 @@ def settings():
     of = topic("settings", retention_ms=4711)
 
     def value(key):
-        told = admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, of)], config_filter="all")
+        told = admin.describe_configs(
+            [ConfigResource(ConfigResourceType.TOPIC, of)], config_filter="all"
+        )
         return told["topic"][of][key]["value"]
 
     def alter(key, op):
-        return admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, of, configs={key: op})])
+        return admin.alter_configs(
+            [ConfigResource(ConfigResourceType.TOPIC, of, configs={key: op})]
+        )
+
     expect("retention.ms", "4711", value("retention.ms"))
     expect("max.message.bytes", "1048588", value("max.message.bytes"))
     alter("retention.ms", ("SET", "99"))
@@ -335,7 +431,11 @@ def settings():
     alter("retention.ms", ("DELETE", None))
     eventually("deleted", lambda: value("retention.ms") == "604800000")
     # This one call does not raise: it hands back the refusal.
-    expect("the refusal", True, "InvalidConfigurationError" in str(alter("retention.ms", ("SET", "soon"))))
+    expect(
+        "the refusal",
+        True,
+        "InvalidConfigurationError" in str(alter("retention.ms", ("SET", "soon"))),
+    )
 
 
 @states("the cluster and its log dirs are described")

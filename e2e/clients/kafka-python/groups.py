@@ -1,4 +1,5 @@
 """Offsets that are committed in a group's name, and groups as an administrator sees them, by kafka-python."""
+
 from kafka import KafkaConsumer, TopicPartition, errors
 from kafka.admin import MemberToRemove
 from kafka.structs import OffsetAndMetadata
@@ -10,7 +11,13 @@ POLL_MS = 3_000
 
 def run(bootstrap, admin, topic, send, refused):
     def consumer(group, **settings):
-        return KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False, auto_offset_reset="earliest", **settings)
+        return KafkaConsumer(
+            bootstrap_servers=bootstrap,
+            group_id=group,
+            enable_auto_commit=False,
+            auto_offset_reset="earliest",
+            **settings,
+        )
 
     def member(group, of, **settings):
         """A member that owns all the topic's partitions. Its heartbeats do not need poll."""
@@ -20,6 +27,7 @@ def run(bootstrap, admin, topic, send, refused):
         def owns():
             reader.poll(timeout_ms=POLL_MS)
             return reader.assignment()
+
         eventually("it owns partitions", owns)
         return reader
 
@@ -32,7 +40,10 @@ def run(bootstrap, admin, topic, send, refused):
             reader.close()
 
     def committed(group):
-        return {p: (kept.offset, kept.metadata) for p, kept in admin.list_group_offsets(group)[group].items()}
+        return {
+            p: (kept.offset, kept.metadata)
+            for p, kept in admin.list_group_offsets(group)[group].items()
+        }
 
     def described(group):
         return admin.describe_groups([group])[group]
@@ -54,6 +65,7 @@ def run(bootstrap, admin, topic, send, refused):
                 for records in reader.poll(timeout_ms=POLL_MS).values():
                     got.extend(records)
                 return len(got) >= 3
+
             eventually("the rest is read", read)
             expect("offsets", [7, 8, 9], [r.offset for r in got])
         finally:
@@ -63,24 +75,38 @@ def run(bootstrap, admin, topic, send, refused):
     def _():
         of, group = TopicPartition(topic("long"), 0), name("kafka-python", "group")
         commit(group, {of: OffsetAndMetadata(1, "m" * 4096, -1)})
-        refused(errors.OffsetMetadataTooLargeError, lambda: commit(group, {of: OffsetAndMetadata(2, "m" * 4097, -1)}))
+        refused(
+            errors.OffsetMetadataTooLargeError,
+            lambda: commit(group, {of: OffsetAndMetadata(2, "m" * 4097, -1)}),
+        )
         expect("offset", 1, committed(group)[of][0])
 
-    @states("groups: describe tells the state, the assignor and the members; list finds the group by its state and type")
+    @states(
+        "groups: describe tells the state, the assignor and the members; list finds the group by its state and type"
+    )
     def _():
         of, group = topic("describe", 3), name("kafka-python", "group")
         reader = member(group, of, client_id="described")
         try:
             told = described(group)
             expect("state", "Stable", told["group_state"])
-            expect("protocol", ("consumer", "range"), (told["protocol_type"], told["protocol_data"]))
+            expect(
+                "protocol", ("consumer", "range"), (told["protocol_type"], told["protocol_data"])
+            )
             (one,) = told["members"]
             expect("client id", "described", one["client_id"])
             expect("member id", reader.group_metadata().member_id, one["member_id"])
             expect("host", host(bootstrap), one["client_host"])
-            listed = [g["group_id"] for g in admin.list_groups(states_filter=["Stable"], types_filter=["classic"])]
+            listed = [
+                g["group_id"]
+                for g in admin.list_groups(states_filter=["Stable"], types_filter=["classic"])
+            ]
             expect("listed as stable", True, group in listed)
-            expect("listed as empty", False, group in [g["group_id"] for g in admin.list_groups(states_filter=["Empty"])])
+            expect(
+                "listed as empty",
+                False,
+                group in [g["group_id"] for g in admin.list_groups(states_filter=["Empty"])],
+            )
         finally:
             reader.close()
         expect("state when it has left", "Empty", described(group)["group_state"])
@@ -90,17 +116,31 @@ def run(bootstrap, admin, topic, send, refused):
         of, group = topic("alter", 2), name("kafka-python", "group")
         one, two = TopicPartition(of, 0), TopicPartition(of, 1)
         three = OffsetAndMetadata(3, "by hand", -1)
-        expect("altered", {errors.NoError}, set(admin.alter_group_offsets(group, {one: three, two: three}).values()))
+        expect(
+            "altered",
+            {errors.NoError},
+            set(admin.alter_group_offsets(group, {one: three, two: three}).values()),
+        )
         reader = member(group, of)
         try:
-            expect("altering with a member", errors.UnknownMemberIdError, admin.alter_group_offsets(group, {one: three})[one])
-            expect("deleting with a member", errors.GroupSubscribedToTopicError, admin.delete_group_offsets(group, [one])[one])
+            expect(
+                "altering with a member",
+                errors.UnknownMemberIdError,
+                admin.alter_group_offsets(group, {one: three})[one],
+            )
+            expect(
+                "deleting with a member",
+                errors.GroupSubscribedToTopicError,
+                admin.delete_group_offsets(group, [one])[one],
+            )
         finally:
             reader.close()
         expect("deleted", {one: errors.NoError}, admin.delete_group_offsets(group, [one]))
         expect("left", {two: (3, "by hand")}, committed(group))
 
-    @states("groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown")
+    @states(
+        "groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown"
+    )
     def _():
         of, group = topic("delete"), name("kafka-python", "group")
         reader = member(group, of)

@@ -1,10 +1,11 @@
 """A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean."""
+
 import logging
 import os
 import sys
 import threading
 
-from kafka import ConsumerRebalanceListener, KafkaConsumer, TopicPartition, errors
+from kafka import ConsumerRebalanceListener, KafkaConsumer, errors
 from kafka.coordinator.assignors.cooperative_sticky import CooperativeStickyAssignor
 from kafka.coordinator.assignors.range import RangePartitionAssignor
 from kafka.structs import OffsetAndMetadata
@@ -43,9 +44,19 @@ class Listener(ConsumerRebalanceListener):
 settings = {}
 if INSTANCE != "-":
     settings["group_instance_id"] = INSTANCE
-consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=GROUP, client_id=NAME, partition_assignment_strategy=[ASSIGNORS[ASSIGNOR]],
-                         session_timeout_ms=int(SESSION_MS), heartbeat_interval_ms=1000, metadata_max_age_ms=2000,
-                         auto_offset_reset="earliest", enable_auto_commit=False, allow_auto_create_topics=False, **settings)
+consumer = KafkaConsumer(
+    bootstrap_servers=BOOTSTRAP,
+    group_id=GROUP,
+    client_id=NAME,
+    partition_assignment_strategy=[ASSIGNORS[ASSIGNOR]],
+    session_timeout_ms=int(SESSION_MS),
+    heartbeat_interval_ms=1000,
+    metadata_max_age_ms=2000,
+    auto_offset_reset="earliest",
+    enable_auto_commit=False,
+    allow_auto_create_topics=False,
+    **settings,
+)
 consumer.subscribe(TOPICS.split(","), listener=Listener())
 threading.Thread(target=commands, daemon=True).start()
 while not leaving.is_set():

@@ -1,41 +1,96 @@
 """clients.py BOOTSTRAP PEER: what librdkafka, by way of confluent-kafka, expects of Kafka."""
+
 import time
 
 import confluent_kafka
-from peer import BOOTSTRAP, KEPT, admin, consumer, numbered, poll, read, refused, result, send, topic
-from confluent_kafka import IsolationLevel, TopicPartition
-from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, NewPartitions, NewTopic, OffsetSpec, ResourceType
 import groups  # after peer, who knows where statements are
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    OFFSET_END,
+    TIMESTAMP_CREATE_TIME,
+    TIMESTAMP_LOG_APPEND_TIME,
+    IsolationLevel,
+    TopicPartition,
+)
+from confluent_kafka.admin import (
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    NewPartitions,
+    NewTopic,
+    OffsetSpec,
+    ResourceType,
+)
+from peer import (
+    BOOTSTRAP,
+    KEPT,
+    admin,
+    consumer,
+    numbered,
+    poll,
+    read,
+    refused,
+    result,
+    send,
+    topic,
+)
 from statements import COMPRESSIONS, PATIENCE_S, end, eventually, expect, name, noise, states
 
 for compression in COMPRESSIONS:
+
     @states(f"{compression}: keys, values, headers, timestamps and order come back as sent")
     def contents():
         of = topic(compression, **KEPT)
         sent = []
         for i in range(200):
             # The same name several times, and an order that is not the alphabet's.
-            headers = [("z" if h % 2 == 0 else "a", None if h == 2 else f"h{i}{h}".encode()) for h in range(i % 4)]
-            sent.append({"topic": of, "partition": 0, "timestamp": 1_600_000_000_000 + i * 37 % 101, "headers": headers,
-                         "key": None if i % 5 == 0 else b"" if i % 7 == 0 else f"key{i}".encode(),
-                         "value": None if i % 11 == 0 else b"" if i % 13 == 0 else noise(i * 10) + bytes(i * 10)})
+            headers = [
+                ("z" if h % 2 == 0 else "a", None if h == 2 else f"h{i}{h}".encode())
+                for h in range(i % 4)
+            ]
+            sent.append(
+                {
+                    "topic": of,
+                    "partition": 0,
+                    "timestamp": 1_600_000_000_000 + i * 37 % 101,
+                    "headers": headers,
+                    "key": None if i % 5 == 0 else b"" if i % 7 == 0 else f"key{i}".encode(),
+                    "value": None
+                    if i % 11 == 0
+                    else b""
+                    if i % 13 == 0
+                    else noise(i * 10) + bytes(i * 10),
+                }
+            )
         send(sent, compression_type=compression, linger_ms=50)
         for i, (theirs, ours) in enumerate(zip(sent, read(of, 200))):
             expect("offset", i, ours.offset())
             expect(f"key of {i}", theirs["key"], ours.key())
             expect(f"value of {i}", theirs["value"], ours.value())
             expect(f"headers of {i}", theirs["headers"], ours.headers() or [])
-            expect(f"timestamp of {i}", (TIMESTAMP_CREATE_TIME, theirs["timestamp"]), ours.timestamp())
+            expect(
+                f"timestamp of {i}", (TIMESTAMP_CREATE_TIME, theirs["timestamp"]), ours.timestamp()
+            )
 
     @states(f"{compression}: a record of 1 MB comes back as sent")
     def megabyte():
         of = topic(compression)
         value = noise(1_000_000)
-        send([{"topic": of, "value": value}], compression_type=compression, message_max_bytes=2_000_000)
+        send(
+            [{"topic": of, "value": value}],
+            compression_type=compression,
+            message_max_bytes=2_000_000,
+        )
         expect("the value is the same", True, read(of, 1)[0].value() == value)
 
-for settings in ({"acks": 1}, {"acks": "all"}, {"enable_idempotence": True}, {"enable_idempotence": True, "max_in_flight": 5}):
+
+for settings in (
+    {"acks": 1},
+    {"acks": "all"},
+    {"enable_idempotence": True},
+    {"enable_idempotence": True, "max_in_flight": 5},
+):
     shown = ", ".join(f"{k.replace('_', '.')}={v}" for k, v in settings.items())
 
     @states(f"{shown}: offsets are told and consecutive, and records come in order")
@@ -43,7 +98,9 @@ for settings in ({"acks": 1}, {"acks": "all"}, {"enable_idempotence": True}, {"e
         of = topic("acks")
         told = send(numbered(of, 2_000), batch_num_messages=20, **settings)
         expect("told offsets", list(range(2_000)), [m.offset() for m in told])
-        expect("values", [f"v{i}".encode() for i in range(2_000)], [m.value() for m in read(of, 2_000)])
+        expect(
+            "values", [f"v{i}".encode() for i in range(2_000)], [m.value() for m in read(of, 2_000)]
+        )
 
 
 @states("acks=0: records are stored in order")
@@ -56,7 +113,10 @@ def unacknowledged():
 @states("a record above max.message.bytes is refused: MSG_SIZE_TOO_LARGE")
 def too_large():
     of = topic("large")
-    refused("MSG_SIZE_TOO_LARGE", lambda: send([{"topic": of, "value": noise(1_100_000)}], message_max_bytes=2_000_000))
+    refused(
+        "MSG_SIZE_TOO_LARGE",
+        lambda: send([{"topic": of, "value": noise(1_100_000)}], message_max_bytes=2_000_000),
+    )
     expect("offset of the next", 0, send([{"topic": of, "value": b"small"}])[0].offset())
     narrow = topic("large", max_message_bytes=1_000)
     refused("MSG_SIZE_TOO_LARGE", lambda: send([{"topic": narrow, "value": noise(1_000)}]))
@@ -78,7 +138,12 @@ def append_time():
 @states("a timestamp two hours ahead is refused by default: INVALID_TIMESTAMP")
 def ahead():
     of = topic("ahead")
-    refused("INVALID_TIMESTAMP", lambda: send([{"topic": of, "value": "v", "timestamp": int(time.time() * 1000) + 7_200_000}]))
+    refused(
+        "INVALID_TIMESTAMP",
+        lambda: send(
+            [{"topic": of, "value": "v", "timestamp": int(time.time() * 1000) + 7_200_000}]
+        ),
+    )
 
 
 @states("a compacted topic refuses a record without key: INVALID_RECORD")
@@ -93,15 +158,26 @@ def stored():
     for kind in ("uncompressed", "gzip", "snappy", "lz4", "zstd"):
         of = topic("stored", compression_type=kind)
         for compression in COMPRESSIONS:
-            send([{"topic": of, "key": compression, "value": f"v{i}"} for i in range(20)], compression_type=compression, linger_ms=50)
-        expect(f"values of {kind}", [(c.encode(), f"v{i}".encode()) for c in COMPRESSIONS for i in range(20)],
-               [(m.key(), m.value()) for m in read(of, 100)])
+            send(
+                [{"topic": of, "key": compression, "value": f"v{i}"} for i in range(20)],
+                compression_type=compression,
+                linger_ms=50,
+            )
+        expect(
+            f"values of {kind}",
+            [(c.encode(), f"v{i}".encode()) for c in COMPRESSIONS for i in range(20)],
+            [(m.key(), m.value()) for m in read(of, 100)],
+        )
 
 
 @states("100 partitions: each keeps its order, and nothing is lost or doubled")
 def hundred():
     of = topic("hundred", 100)
-    send([{"topic": of, "partition": i % 100, "value": str(i)} for i in range(3_000)], enable_idempotence=True, compression_type="zstd")
+    send(
+        [{"topic": of, "partition": i % 100, "value": str(i)} for i in range(3_000)],
+        enable_idempotence=True,
+        compression_type="zstd",
+    )
     seen = [[] for _ in range(100)]
     for message in read(of, 3_000, partitions=100):
         expect("offset", len(seen[message.partition()]), message.offset())
@@ -121,7 +197,11 @@ def seek():
     of = topic("seek")
     send(numbered(of, 100), linger_ms=100, compression_type="gzip")
     for offset in (57, 3, 99, 0):
-        expect("first", (offset, f"v{offset}".encode()), (lambda m: (m.offset(), m.value()))(read(of, 1, offset=offset)[0]))
+        expect(
+            "first",
+            (offset, f"v{offset}".encode()),
+            (lambda m: (m.offset(), m.value()))(read(of, 1, offset=offset)[0]),
+        )
     reader = consumer()
     reader.assign([TopicPartition(of, 0, 10)])
     expect("offset", 10, poll(reader, 1)[0].offset())
@@ -134,11 +214,32 @@ def seek():
 @states("watermarks, and offsets for times")
 def offsets():
     of = topic("times", 2, **KEPT)
-    send([{"topic": of, "partition": 0, "value": f"v{i}", "timestamp": 10_000 + 100 * i} for i in range(30)], linger_ms=50)
+    send(
+        [
+            {"topic": of, "partition": 0, "value": f"v{i}", "timestamp": 10_000 + 100 * i}
+            for i in range(30)
+        ],
+        linger_ms=50,
+    )
     reader = consumer()
-    expect("watermarks", (0, 30), reader.get_watermark_offsets(TopicPartition(of, 0), timeout=PATIENCE_S))
-    expect("watermarks when empty", (0, 0), reader.get_watermark_offsets(TopicPartition(of, 1), timeout=PATIENCE_S))
-    for timestamp, offset in ((0, 0), (10_000, 0), (10_001, 1), (10_700, 7), (12_900, 29), (12_901, OFFSET_END)):
+    expect(
+        "watermarks",
+        (0, 30),
+        reader.get_watermark_offsets(TopicPartition(of, 0), timeout=PATIENCE_S),
+    )
+    expect(
+        "watermarks when empty",
+        (0, 0),
+        reader.get_watermark_offsets(TopicPartition(of, 1), timeout=PATIENCE_S),
+    )
+    for timestamp, offset in (
+        (0, 0),
+        (10_000, 0),
+        (10_001, 1),
+        (10_700, 7),
+        (12_900, 29),
+        (12_901, OFFSET_END),
+    ):
         (found,) = reader.offsets_for_times([TopicPartition(of, 0, timestamp)], timeout=PATIENCE_S)
         expect(f"offset for {timestamp}", (None, offset), (found.error, found.offset))
     reader.close()
@@ -148,10 +249,23 @@ def offsets():
 def listed():
     of = topic("list", **KEPT)
     stamps = [5_000, 9_000, 7_000, 8_000]
-    send([{"topic": of, "partition": 0, "value": "v", "timestamp": t} for t in stamps], linger_ms=100)
-    for spec, offset in ((OffsetSpec.earliest(), 0), (OffsetSpec.latest(), 4), (OffsetSpec.max_timestamp(), 1), (OffsetSpec.for_timestamp(8_500), 1)):
+    send(
+        [{"topic": of, "partition": 0, "value": "v", "timestamp": t} for t in stamps], linger_ms=100
+    )
+    for spec, offset in (
+        (OffsetSpec.earliest(), 0),
+        (OffsetSpec.latest(), 4),
+        (OffsetSpec.max_timestamp(), 1),
+        (OffsetSpec.for_timestamp(8_500), 1),
+    ):
         for level in (IsolationLevel.READ_UNCOMMITTED, IsolationLevel.READ_COMMITTED):
-            expect("offset", offset, result(admin.list_offsets({TopicPartition(of, 0): spec}, isolation_level=level)).offset)
+            expect(
+                "offset",
+                offset,
+                result(
+                    admin.list_offsets({TopicPartition(of, 0): spec}, isolation_level=level)
+                ).offset,
+            )
 
 
 @states("out of range: auto.offset.reset=error is told, earliest goes to the beginning")
@@ -184,7 +298,9 @@ def partition_end():
     reader.close()
 
 
-@states("long polling: a record produced while a consumer waits arrives well before fetch.wait.max.ms")
+@states(
+    "long polling: a record produced while a consumer waits arrives well before fetch.wait.max.ms"
+)
 def long_poll():
     of = topic("long-poll")
     reader = consumer(fetch_wait_max_ms=20_000, socket_timeout_ms=60_000)
@@ -211,18 +327,35 @@ def min_bytes():
 def tight():
     of = topic("tight", 3)
     send([{"topic": of, "partition": p, "value": noise(50_000)} for p in range(3)])
-    got = read(of, 3, partitions=3, message_max_bytes=1_000, max_partition_fetch_bytes=1, fetch_max_bytes=1_000)
+    got = read(
+        of,
+        3,
+        partitions=3,
+        message_max_bytes=1_000,
+        max_partition_fetch_bytes=1,
+        fetch_max_bytes=1_000,
+    )
     expect("partitions", {0, 1, 2}, {m.partition() for m in got})
 
 
-@states("deleted records are gone, -1 deletes all, and beyond the end is refused: OFFSET_OUT_OF_RANGE")
+@states(
+    "deleted records are gone, -1 deletes all, and beyond the end is refused: OFFSET_OUT_OF_RANGE"
+)
 def delete_records():
     of = topic("delete")
     send(numbered(of, 20))
-    expect("low watermark", 6, result(admin.delete_records([TopicPartition(of, 0, 6)])).low_watermark)
+    expect(
+        "low watermark", 6, result(admin.delete_records([TopicPartition(of, 0, 6)])).low_watermark
+    )
     expect("first that is left", 6, read(of, 1, offset=0)[0].offset())
-    refused("OFFSET_OUT_OF_RANGE", lambda: result(admin.delete_records([TopicPartition(of, 0, 21)])))
-    expect("low watermark", 20, result(admin.delete_records([TopicPartition(of, 0, OFFSET_END)])).low_watermark)
+    refused(
+        "OFFSET_OUT_OF_RANGE", lambda: result(admin.delete_records([TopicPartition(of, 0, 21)]))
+    )
+    expect(
+        "low watermark",
+        20,
+        result(admin.delete_records([TopicPartition(of, 0, OFFSET_END)])).low_watermark,
+    )
 
 
 @states("topics: created, listed with their partitions, described, grown, deleted")
@@ -232,9 +365,16 @@ def topics():
     expect("partitions", [0, 1, 2], sorted(listed.partitions))
     expect("replicas", [listed.partitions[0].leader], listed.partitions[0].replicas)
     described = result(admin.describe_topics(confluent_kafka.TopicCollection([of])))
-    expect("described", (of, 3, False), (described.name, len(described.partitions), described.is_internal))
+    expect(
+        "described",
+        (of, 3, False),
+        (described.name, len(described.partitions), described.is_internal),
+    )
     result(admin.create_partitions([NewPartitions(of, 5)]))
-    eventually("five partitions", lambda: len(admin.list_topics(of, timeout=PATIENCE_S).topics[of].partitions) == 5)
+    eventually(
+        "five partitions",
+        lambda: len(admin.list_topics(of, timeout=PATIENCE_S).topics[of].partitions) == 5,
+    )
     refused("INVALID_PARTITIONS", lambda: result(admin.create_partitions([NewPartitions(of, 4)])))
     result(admin.delete_topics([of]))
     eventually("it is gone", lambda: of not in admin.list_topics(timeout=PATIENCE_S).topics)
@@ -246,9 +386,22 @@ def bad_topics():
     of = topic("exists")
     refused("TOPIC_ALREADY_EXISTS", lambda: result(admin.create_topics([NewTopic(of, 1, 1)])))
     refused("TOPIC_EXCEPTION", lambda: result(admin.create_topics([NewTopic("bad name", 1, 1)])))
-    refused("INVALID_REPLICATION_FACTOR", lambda: result(admin.create_topics([NewTopic(of + "rf", 1, 4)])))
-    refused("INVALID_CONFIG", lambda: result(admin.create_topics([NewTopic(of + "c", 1, 1, config={"retention.ms": "soon"})])))
-    refused("INVALID_CONFIG", lambda: result(admin.create_topics([NewTopic(of + "c", 1, 1, config={"no.such.setting": "1"})])))
+    refused(
+        "INVALID_REPLICATION_FACTOR",
+        lambda: result(admin.create_topics([NewTopic(of + "rf", 1, 4)])),
+    )
+    refused(
+        "INVALID_CONFIG",
+        lambda: result(
+            admin.create_topics([NewTopic(of + "c", 1, 1, config={"retention.ms": "soon"})])
+        ),
+    )
+    refused(
+        "INVALID_CONFIG",
+        lambda: result(
+            admin.create_topics([NewTopic(of + "c", 1, 1, config={"no.such.setting": "1"})])
+        ),
+    )
     result(admin.create_topics([NewTopic(of + "v", 1, 1)], validate_only=True))
     expect("listed", False, of + "v" in admin.list_topics(timeout=PATIENCE_S).topics)
 
@@ -262,10 +415,22 @@ def settings():
 
     def alter(key, value, operation):
         change = ConfigEntry(key, value, incremental_operation=operation)
-        return result(admin.incremental_alter_configs([ConfigResource(ResourceType.TOPIC, of, incremental_configs=[change])]))
+        return result(
+            admin.incremental_alter_configs(
+                [ConfigResource(ResourceType.TOPIC, of, incremental_configs=[change])]
+            )
+        )
 
-    expect("retention.ms", ("4711", ConfigSource.DYNAMIC_TOPIC_CONFIG.value), (entry("retention.ms").value, entry("retention.ms").source))
-    expect("default", ("1048588", ConfigSource.DEFAULT_CONFIG.value), (entry("max.message.bytes").value, entry("max.message.bytes").source))
+    expect(
+        "retention.ms",
+        ("4711", ConfigSource.DYNAMIC_TOPIC_CONFIG.value),
+        (entry("retention.ms").value, entry("retention.ms").source),
+    )
+    expect(
+        "default",
+        ("1048588", ConfigSource.DEFAULT_CONFIG.value),
+        (entry("max.message.bytes").value, entry("max.message.bytes").source),
+    )
     alter("retention.ms", "99", AlterConfigOpType.SET)
     eventually("set", lambda: entry("retention.ms").value == "99")
     alter("cleanup.policy", "compact", AlterConfigOpType.APPEND)

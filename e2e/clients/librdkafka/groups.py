@@ -1,5 +1,11 @@
 """Offsets that are committed in a group's name, and groups as an administrator sees them, by librdkafka."""
-from confluent_kafka import ConsumerGroupState, ConsumerGroupTopicPartitions, ConsumerGroupType, TopicPartition
+
+from confluent_kafka import (
+    ConsumerGroupState,
+    ConsumerGroupTopicPartitions,
+    ConsumerGroupType,
+    TopicPartition,
+)
 from peer import BOOTSTRAP
 from statements import eventually, expect, host, name, states
 
@@ -13,6 +19,7 @@ def run(admin, topic, send, consumer, poll, result, refused):
         def owns():
             reader.poll(0.1)
             return reader.assignment()
+
         eventually("it owns partitions", owns)
         return reader
 
@@ -46,7 +53,14 @@ def run(admin, topic, send, consumer, poll, result, refused):
         try:
             reader.subscribe([of])
             expect("offsets", [7, 8, 9], [m.offset() for m in poll(reader, 3)])
-            expect("committed", [7, -1001], [p.offset for p in reader.committed([TopicPartition(of, 0), TopicPartition(of, 1)], 60)])
+            expect(
+                "committed",
+                [7, -1001],
+                [
+                    p.offset
+                    for p in reader.committed([TopicPartition(of, 0), TopicPartition(of, 1)], 60)
+                ],
+            )
         finally:
             reader.close()
 
@@ -55,23 +69,42 @@ def run(admin, topic, send, consumer, poll, result, refused):
         of, group = topic("long"), name("librdkafka", "group")
         # Not 4096: confluent-kafka 2.16.1 sends one byte more than it is given.
         commit(group, [TopicPartition(of, 0, 1, "m" * 4095)])
-        refused("OFFSET_METADATA_TOO_LARGE", lambda: commit(group, [TopicPartition(of, 0, 2, "m" * 4097)]))
+        refused(
+            "OFFSET_METADATA_TOO_LARGE",
+            lambda: commit(group, [TopicPartition(of, 0, 2, "m" * 4097)]),
+        )
         expect("offset", {0: 1}, committed(group))
 
-    @states("groups: describe tells the state, the assignor and the members with what they own; list finds the group by its state")
+    @states(
+        "groups: describe tells the state, the assignor and the members with what they own; list finds the group by its state"
+    )
     def _():
         of, group = topic("describe", 3), name("librdkafka", "group")
-        reader = member(group, of, client_id="described", group_instance_id="one", partition_assignment_strategy="roundrobin")
+        reader = member(
+            group,
+            of,
+            client_id="described",
+            group_instance_id="one",
+            partition_assignment_strategy="roundrobin",
+        )
         try:
             told = described(group)
             expect("state", ConsumerGroupState.STABLE, told.state)
             expect("type", ConsumerGroupType.CLASSIC, told.type)
             expect("assignor", "roundrobin", told.partition_assignor)
             (one,) = told.members
-            expect("member", ("described", "one", reader.memberid(), host(BOOTSTRAP)),
-                   (one.client_id, one.group_instance_id, one.member_id, one.host))
+            expect(
+                "member",
+                ("described", "one", reader.memberid(), host(BOOTSTRAP)),
+                (one.client_id, one.group_instance_id, one.member_id, one.host),
+            )
             expect("owned", {0, 1, 2}, {p.partition for p in one.assignment.topic_partitions})
-            expect("listed as stable", True, group in listed(states={ConsumerGroupState.STABLE}, types={ConsumerGroupType.CLASSIC}))
+            expect(
+                "listed as stable",
+                True,
+                group
+                in listed(states={ConsumerGroupState.STABLE}, types={ConsumerGroupType.CLASSIC}),
+            )
             expect("listed as empty", False, group in listed(states={ConsumerGroupState.EMPTY}))
         finally:
             reader.close()
@@ -82,8 +115,13 @@ def run(admin, topic, send, consumer, poll, result, refused):
         of, group = topic("alter"), name("librdkafka", "group")
 
         def alter(offset):
-            told = result(admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(group, [TopicPartition(of, 0, offset)])]))
+            told = result(
+                admin.alter_consumer_group_offsets(
+                    [ConsumerGroupTopicPartitions(group, [TopicPartition(of, 0, offset)])]
+                )
+            )
             return told.topic_partitions[0].error
+
         expect("without members", None, alter(42))
         reader = member(group, of)
         try:
@@ -92,12 +130,15 @@ def run(admin, topic, send, consumer, poll, result, refused):
             reader.close()
         expect("offsets", {0: 42}, committed(group))
 
-    @states("groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown")
+    @states(
+        "groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown"
+    )
     def _():
         of, group = topic("delete"), name("librdkafka", "group")
 
         def delete():
             return result(admin.delete_consumer_groups([group]))
+
         reader = member(group, of)
         try:
             reader.commit(offsets=[TopicPartition(of, 0, 0)], asynchronous=False)

@@ -37,7 +37,10 @@ states "from an offset, a count" "$(seq 101 110 | sed 's/^/value/')" "$(call -C 
 states "from a time, none is older" 500 "$(call -C -t "$topic" -p 0 -o s@1000 -e -q | wc -l)"
 states "offsets by time are queried: the beginning, the end" "$topic [0] offset 0|$topic [0] offset 500" \
     "$(call -Q -t "$topic:0:-2" | tr -d '\n')|$(call -Q -t "$topic:0:-1" | tr -d '\n')"
-states "null values come back as null" "2 -1" "$(printf 'k:\nk:v\n' | call -P -t "$run-null" -p 0 -K : -Z >/dev/null; call -C -t "$run-null" -p 0 -o beginning -e -q -f '%S ' | awk '{print NF, $1}')"
+states "null values come back as null" "2 -1" "$(
+    printf 'k:\nk:v\n' | call -P -t "$run-null" -p 0 -K : -Z >/dev/null
+    call -C -t "$run-null" -p 0 -o beginning -e -q -f '%S ' | awk '{print NF, $1}'
+)"
 head -c 900000 /dev/urandom >"$scratch/large"
 call -P -t "$run-large" -p 0 "$scratch/large"
 call -C -t "$run-large" -p 0 -o beginning -c 1 -q -f '%s' >"$scratch/back"

@@ -1,4 +1,5 @@
 """A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean."""
+
 import os
 import struct
 import sys
@@ -55,13 +56,28 @@ def refused(error):
     say("refused", error.name())
 
 
-settings = {"bootstrap.servers": BOOTSTRAP, "group.id": GROUP, "client.id": NAME, "topic.metadata.refresh.interval.ms": 2000,
-            "metadata.max.age.ms": 6000, "auto.offset.reset": "earliest", "enable.auto.commit": False, "log.connection.close": False}
+settings = {
+    "bootstrap.servers": BOOTSTRAP,
+    "group.id": GROUP,
+    "client.id": NAME,
+    "topic.metadata.refresh.interval.ms": 2000,
+    "metadata.max.age.ms": 6000,
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+    "log.connection.close": False,
+}
 if NEWER:
     # Time-outs are the broker's matter.
-    settings |= {"group.protocol": "consumer", "group.remote.assignor": ASSIGNOR.removeprefix(REMOTE)}
+    settings |= {
+        "group.protocol": "consumer",
+        "group.remote.assignor": ASSIGNOR.removeprefix(REMOTE),
+    }
 else:
-    settings |= {"partition.assignment.strategy": ASSIGNOR, "session.timeout.ms": int(SESSION_MS), "heartbeat.interval.ms": 1000}
+    settings |= {
+        "partition.assignment.strategy": ASSIGNOR,
+        "session.timeout.ms": int(SESSION_MS),
+        "heartbeat.interval.ms": 1000,
+    }
 if INSTANCE != "-":
     settings["group.instance.id"] = INSTANCE
 consumer = Consumer(settings)
@@ -74,10 +90,17 @@ while not leaving.is_set():
     if message.error():
         refused(message.error())
         continue
-    now, topic, partition, offset = generation(), message.topic(), message.partition(), message.offset()
+    now, topic, partition, offset = (
+        generation(),
+        message.topic(),
+        message.partition(),
+        message.offset(),
+    )
     say("read", now, topic, partition, offset, offset)
     try:
-        consumer.commit(offsets=[TopicPartition(topic, partition, offset + 1, "by " + NAME)], asynchronous=False)
+        consumer.commit(
+            offsets=[TopicPartition(topic, partition, offset + 1, "by " + NAME)], asynchronous=False
+        )
         say("committed", now, topic, partition, offset + 1)
     except KafkaException as refusal:
         refused(refusal.args[0])

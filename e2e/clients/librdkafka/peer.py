@@ -1,16 +1,26 @@
 """The broker under test, and how librdkafka's programs reach it. Called as PROGRAM BOOTSTRAP PEER."""
+
 import os
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 import confluent_kafka
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from statements import PATIENCE_S, eventually, expect, name
 
 BOOTSTRAP, PEER = sys.argv[1:3]
-print(f"# librdkafka {confluent_kafka.libversion()[0]}, confluent-kafka {confluent_kafka.version()} against {PEER}")
+print(
+    f"# librdkafka {confluent_kafka.libversion()[0]}, confluent-kafka {confluent_kafka.version()} against {PEER}"
+)
 # Connections that idle are closed by either side; librdkafka would otherwise write so to stderr.
 admin = AdminClient({"bootstrap.servers": BOOTSTRAP, "log.connection.close": False})
 
@@ -41,12 +51,16 @@ def topic(hint, partitions=1, **config):
     def led():
         # Kafka's controller answers before the broker leads the partitions.
         try:
-            if len(admin.list_topics(created, timeout=PATIENCE_S).topics[created].partitions) != partitions:
+            if (
+                len(admin.list_topics(created, timeout=PATIENCE_S).topics[created].partitions)
+                != partitions
+            ):
                 return False
             ends = {TopicPartition(created, p): OffsetSpec.latest() for p in range(partitions)}
             return all(f.result(PATIENCE_S).offset == 0 for f in admin.list_offsets(ends).values())
         except KafkaException:
             return False
+
     eventually("the topic is led", led)
     return created
 
@@ -60,7 +74,9 @@ def send(records, **settings):
     def note(i):
         def delivered(error, message):
             told[i] = error or message
+
         return delivered
+
     for i, record in enumerate(records):
         producer.produce(**record, on_delivery=note(i))
         producer.poll(0)
@@ -74,8 +90,14 @@ def send(records, **settings):
 def consumer(**settings):
     settings = {key.replace("_", "."): value for key, value in settings.items()}
     # librdkafka wants a group's name even where no group is used.
-    base = {"bootstrap.servers": BOOTSTRAP, "group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "earliest",
-            "fetch.wait.max.ms": 100, "log.connection.close": False}
+    base = {
+        "bootstrap.servers": BOOTSTRAP,
+        "group.id": "unused",
+        "enable.auto.commit": False,
+        "auto.offset.reset": "earliest",
+        "fetch.wait.max.ms": 100,
+        "log.connection.close": False,
+    }
     return Consumer({**base, **settings})
 
 

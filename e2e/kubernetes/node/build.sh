@@ -6,7 +6,11 @@ cd "$(dirname "$0")"
 . ../versions.env
 
 programs=$(./programs.sh)
-key=$({ basename "$programs"; cat build.sh Dockerfile; find root -type f | sort | xargs cat; } | sha256sum | cut -c 1-12)
+key=$({
+    basename "$programs"
+    cat build.sh Dockerfile
+    find root -type f | sort | xargs cat
+} | sha256sum | cut -c 1-12)
 node=e2e.local/node:$KUBERNETES_VERSION-$key
 if docker image inspect "$node" >/dev/null 2>&1; then
     echo "$node"
@@ -23,7 +27,10 @@ if ! docker image inspect "$base" >/dev/null 2>&1; then
     echo "kubernetes: installing Debian for the nodes"
     # From the mirror that this machine's own apt uses, if it is a Debian.
     mirror=$(apt-get indextargets --format '$(SITE)' 'Created-By: Packages' 'Codename: bookworm' 2>/dev/null | head -n 1)
-    debootstrap --variant=minbase --include="$packages" bookworm "$work/debian" ${mirror:+"$mirror"} >"$work/log" || { tail -n 20 "$work/log"; exit 1; }
+    debootstrap --variant=minbase --include="$packages" bookworm "$work/debian" ${mirror:+"$mirror"} >"$work/log" || {
+        tail -n 20 "$work/log"
+        exit 1
+    }
     rm -rf "$work"/debian/var/{cache/apt/archives/*.deb,lib/apt/lists/*} "$work"/debian/usr/share/{doc,man,locale,info}/*
     tar -C "$work/debian" -c . | docker import - "$base" >/dev/null
 fi
@@ -64,5 +71,8 @@ cp -r root Dockerfile "$work/context/"
 mkdir -p "$work/context/root/usr/bin"
 ln "$programs"/{kubeadm,kubelet,kubectl} "$work/context/root/usr/bin/"
 printf %s "$KUBERNETES_VERSION" >"$work/context/root/kind/version"
-docker build --quiet --build-arg "BASE=$base" --tag "$node" "$work/context" >"$work/log" 2>&1 || { cat "$work/log"; exit 1; }
+docker build --quiet --build-arg "BASE=$base" --tag "$node" "$work/context" >"$work/log" 2>&1 || {
+    cat "$work/log"
+    exit 1
+}
 echo "$node" >&3

@@ -8,7 +8,10 @@ here=$(cd "$(dirname "$0")" && pwd)
 ALL=(kube-apiserver etcd helm kubectl kubeadm kubelet kube-controller-manager kube-scheduler kube-proxy coredns local-path-provisioner pause kind)
 (($#)) || set -- "${ALL[@]}"
 
-key=$({ echo "$KUBERNETES_VERSION $KIND_VERSION $HELM_VERSION"; cat "$here"/go/go.* "$here"/go/*/*.go "$here/pause.c"; } | sha256sum | cut -c 1-16)
+key=$({
+    echo "$KUBERNETES_VERSION $KIND_VERSION $HELM_VERSION"
+    cat "$here"/go/go.* "$here"/go/*/*.go "$here/pause.c"
+} | sha256sum | cut -c 1-16)
 folder=$("$here/../../../tools/cache-dir.sh")/kubernetes/programs-$key
 mkdir -p "$folder"
 # Two who need a program at the same time build it once.
@@ -30,10 +33,13 @@ from_release() { # package@version [VARIABLE=VALUE...]: with the dependencies th
 
 for program in "$@"; do
     [[ -x $folder/$program ]] && continue
-    command -v go >/dev/null || { echo "kubernetes: Go is needed to build $program: https://go.dev/dl" >&2; exit 1; }
+    command -v go >/dev/null || {
+        echo "kubernetes: Go is needed to build $program: https://go.dev/dl" >&2
+        exit 1
+    }
     echo "kubernetes: building $program" >&2
     case $program in
-    kube* ) from_module "k8s.io/kubernetes/cmd/$program" ;;
+    kube*) from_module "k8s.io/kubernetes/cmd/$program" ;;
     etcd) from_module go.etcd.io/etcd/server/v3 ;;
     coredns) from_module ./coredns ;;
     local-path-provisioner) from_module github.com/rancher/local-path-provisioner ;;
@@ -41,8 +47,12 @@ for program in "$@"; do
     kind) from_release "sigs.k8s.io/kind@$KIND_VERSION" ;;
     helm) # `helm template` asks no cluster which Kubernetes it is for
         charts=helm.sh/helm/v3/pkg/chartutil.k8sVersion
-        from_release "helm.sh/helm/v3/cmd/helm@$HELM_VERSION" "${charts}Major=1" "${charts}Minor=${minor%%.*}" ;;
-    *) echo "kubernetes: unknown program $program; known: ${ALL[*]}" >&2; exit 2 ;;
+        from_release "helm.sh/helm/v3/cmd/helm@$HELM_VERSION" "${charts}Major=1" "${charts}Minor=${minor%%.*}"
+        ;;
+    *)
+        echo "kubernetes: unknown program $program; known: ${ALL[*]}" >&2
+        exit 2
+        ;;
     esac
 done >&2
 echo "$folder"

@@ -1,8 +1,20 @@
 """Java, Python and Go in pods: what they state of Kafka elsewhere, and, through faults, what the judge of e2e/chaos says of all that they saw."""
+
 import os
 import subprocess
 
-from kubernetes import BROKERS, HERE, OPERATOR, SYSTEM, Logs, Namespace, install, kubectl, step, until
+from kubernetes import (
+    BROKERS,
+    HERE,
+    OPERATOR,
+    SYSTEM,
+    Logs,
+    Namespace,
+    install,
+    kubectl,
+    step,
+    until,
+)
 
 STATEMENTS = ("java", "librdkafka", "sarama")
 # How long one of them may take.
@@ -25,16 +37,28 @@ logs = Logs()
 data = Namespace("clients")
 image = None
 # The clients' image is large: one node has it.
-NODE = kubectl("get", "nodes", "-l", "!node-role.kubernetes.io/control-plane", "-o", "jsonpath={.items[0].metadata.name}")
+NODE = kubectl(
+    "get",
+    "nodes",
+    "-l",
+    "!node-role.kubernetes.io/control-plane",
+    "-o",
+    "jsonpath={.items[0].metadata.name}",
+)
 
 
 def cluster(name, count):
-    until("a KafkaCluster is taken", lambda: data.apply(CLUSTER.replace("NAME", name).replace("COUNT", str(count))))
+    until(
+        "a KafkaCluster is taken",
+        lambda: data.apply(CLUSTER.replace("NAME", name).replace("COUNT", str(count))),
+    )
     data.await_ready("kafkacluster", name)
 
 
 def in_sync():
-    behind = data.tool("judged-broker-0", "kafka-topics", "--describe", "--under-replicated-partitions").strip()
+    behind = data.tool(
+        "judged-broker-0", "kafka-topics", "--describe", "--under-replicated-partitions"
+    ).strip()
     return not behind or f"not yet: {behind}"
 
 
@@ -46,11 +70,16 @@ def settle():
 @step("an image of the clients is on a node")
 def _():
     global image
-    image = subprocess.run([os.path.join(HERE, "..", "clients.sh")], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-    subprocess.run([os.path.join(HERE, "..", "cluster.sh"), "load", "--nodes", NODE, image], check=True)
+    image = subprocess.run(
+        [os.path.join(HERE, "..", "clients.sh")], check=True, stdout=subprocess.PIPE, text=True
+    ).stdout.strip()
+    subprocess.run(
+        [os.path.join(HERE, "..", "cluster.sh"), "load", "--nodes", NODE, image], check=True
+    )
 
 
 for name in STATEMENTS:
+
     @step(f"what {name} states of Kafka holds in a pod")
     def _():
         if name == STATEMENTS[0]:
@@ -60,7 +89,9 @@ for name in STATEMENTS:
         try:
             data.await_end(name, CLIENT_S)
         except AssertionError as why:
-            failed = [line for line in data.kubectl("logs", name).splitlines() if line.startswith("FAIL")]
+            failed = [
+                line for line in data.kubectl("logs", name).splitlines() if line.startswith("FAIL")
+            ]
             raise AssertionError("\n".join([str(why), *failed])) from why
         return f"{data.kubectl('logs', name).count('ok ')} statements"
 
@@ -69,7 +100,19 @@ for name in STATEMENTS:
 def _():
     data.kubectl("delete", "kafkacluster", "stated")
     cluster("judged", 3)
-    data.run("judge", image, "chaos-beside", "judged-bootstrap:9092", "--results", "/tmp/results", "--seconds", 1800, "--rate", 20, node=NODE)
+    data.run(
+        "judge",
+        image,
+        "chaos-beside",
+        "judged-bootstrap:9092",
+        "--results",
+        "/tmp/results",
+        "--seconds",
+        1800,
+        "--rate",
+        20,
+        node=NODE,
+    )
     until("they work", lambda: "clients work" in data.kubectl("logs", "judge"), 120)
 
 
@@ -77,17 +120,34 @@ def _():
 def _():
     before = data.uids(BROKERS)
     data.kubectl("delete", "pod", "judged-broker-1", "--grace-period=0", "--force")
-    until("another pod is in its place", lambda: data.uids(BROKERS).get("judged-broker-1", before["judged-broker-1"]) != before["judged-broker-1"])
+    until(
+        "another pod is in its place",
+        lambda: (
+            data.uids(BROKERS).get("judged-broker-1", before["judged-broker-1"])
+            != before["judged-broker-1"]
+        ),
+    )
     settle()
 
 
 @step("a setting restarts all brokers, and the operator is killed meanwhile")
 def _():
     before = data.uids(BROKERS)
-    data.kubectl("patch", "kafkacluster", "judged", "--type=merge", "-p", '{"spec": {"config": {"socket.request.max.bytes": 50000000}}}')
+    data.kubectl(
+        "patch",
+        "kafkacluster",
+        "judged",
+        "--type=merge",
+        "-p",
+        '{"spec": {"config": {"socket.request.max.bytes": 50000000}}}',
+    )
     until("the first broker restarts", lambda: data.uids(BROKERS) != before)
     kubectl("delete", "pod", "--namespace", SYSTEM, "-l", OPERATOR, "--grace-period=0", "--force")
-    until("all brokers have restarted", lambda: not set(before.values()) & set(data.uids(BROKERS).values()), 180)
+    until(
+        "all brokers have restarted",
+        lambda: not set(before.values()) & set(data.uids(BROKERS).values()),
+        180,
+    )
     settle()
 
 
@@ -101,11 +161,24 @@ def _():
 @step("a node is stopped, and comes back")
 def _():
     nodes = {pod["spec"]["nodeName"] for pod in data.get("pods", selector=BROKERS)} - {NODE}
-    workers = set(kubectl("get", "nodes", "-l", "!node-role.kubernetes.io/control-plane", "-o", "jsonpath={.items[*].metadata.name}").split())
+    workers = set(
+        kubectl(
+            "get",
+            "nodes",
+            "-l",
+            "!node-role.kubernetes.io/control-plane",
+            "-o",
+            "jsonpath={.items[*].metadata.name}",
+        ).split()
+    )
     (node,) = nodes & workers
     subprocess.run(["docker", "stop", node], check=True, capture_output=True)
     try:
-        until("the status names who is away", lambda: data.ready("kafkacluster", "judged")["status"] == "False", NODE_S)
+        until(
+            "the status names who is away",
+            lambda: data.ready("kafkacluster", "judged")["status"] == "False",
+            NODE_S,
+        )
     finally:
         subprocess.run(["docker", "start", node], check=True, capture_output=True)
     settle()

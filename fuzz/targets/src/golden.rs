@@ -1,7 +1,7 @@
 //! What Apache Kafka's own classes wrote (`wire/tests/golden/`), as seeds.
 
-const MESSAGES: &str = include_str!("../../../wire/tests/golden/messages.txt");
-const BATCHES: &str = include_str!("../../../wire/tests/golden/java.txt");
+const MESSAGES: &str = include_str!("../../../libs/wire/tests/golden/messages.txt");
+const BATCHES: &str = include_str!("../../../libs/wire/tests/golden/java.txt");
 
 /// The words of each line; `Messages.java` says what they are. No line has fewer than four.
 pub fn messages() -> impl Iterator<Item = Vec<&'static str>> {

@@ -3,7 +3,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
-use millrace_broker::storage::log::{Record, decode_record, replay_bytes};
+use millrace_storage::log::{Record, decode_record, replay_bytes};
 
 const SEGMENT_HEADER_LEN: usize = 4096;
 const NUMBER: u64 = 1;

@@ -2,9 +2,9 @@
 //! same partition.
 
 use crc32c::{crc32c, crc32c_append};
-use millrace_broker::partition::{Partition, TopicConfig};
-use millrace_broker::raft::ports::StateMachine as _;
-use millrace_broker::storage::entry::SnapshotHeader;
+use millrace_partition::{Partition, TopicConfig};
+use millrace_common::ports::StateMachine as _;
+use millrace_common::entry::SnapshotHeader;
 
 const VERSION: u8 = 1;
 

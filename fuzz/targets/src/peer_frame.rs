@@ -1,9 +1,9 @@
 //! Whatever another broker says, reading it does not panic, takes memory only for what came, and what is read can be written again.
 
 use bytes::Bytes;
-use millrace_broker::peers::hello::{Errand, Hello};
-use millrace_broker::peers::{Address, Lane, messages};
-use millrace_broker::raft::ports::GroupId;
+use millrace_rpc::hello::{Errand, Hello};
+use millrace_rpc::{Address, Lane, messages};
+use millrace_common::ports::GroupId;
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 
 /// Of an entry without context and data, on the wire.

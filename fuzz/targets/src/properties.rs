@@ -1,7 +1,7 @@
 //! Whatever a settings file holds, reading it does not panic; what is read can be written and read again, and a broker is
 //! configured or told what is wrong.
 
-use millrace_broker::config::{BrokerConfig, Properties, SettingsFile, Sources, TopicSettings};
+use millrace_config::{BrokerConfig, Properties, SettingsFile, Sources, TopicSettings};
 
 pub fn run(input: &[u8]) -> bool {
     let Ok(properties) = Properties::parse_bytes(input) else {

@@ -1,10 +1,10 @@
 //! Whatever the small rows and headers hold, reading them does not panic, and what is read can be written again.
 
 use bytes::Bytes;
-use millrace_broker::storage::entry::{EntryHeader, EntryKind, SnapshotHeader};
-use millrace_broker::storage::ids::Offset;
-use millrace_broker::storage::log::Position;
-use millrace_broker::storage::rows::{GroupRow, Run};
+use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
+use millrace_common::ids::Offset;
+use millrace_storage::log::Position;
+use millrace_storage::rows::{GroupRow, Run};
 use raft::eraftpb::{ConfState, HardState};
 
 /// The version of the rows' format, their first byte.

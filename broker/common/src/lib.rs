@@ -1,0 +1,15 @@
+//! Types and utilities that every layer of the broker may use.
+//!
+//! [`ports`] holds the interfaces between the raft runtime and its log, state machines and
+//! transport, so that storage and RPC can implement them without depending on the runtime.
+
+pub mod budget;
+pub mod clock;
+pub mod complaints;
+pub mod entry;
+pub mod ids;
+pub mod log_filter;
+pub mod metrics;
+pub mod planted;
+pub mod ports;
+pub mod varint;

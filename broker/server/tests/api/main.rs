@@ -1,0 +1,24 @@
+//! What clients are promised, through a real socket.
+
+#![allow(clippy::unwrap_used)]
+
+mod admin_http;
+mod administration;
+mod client;
+mod cluster;
+mod configs;
+mod consume;
+mod consumer_groups;
+mod directories;
+mod epochs;
+mod group_configs;
+mod groups;
+mod produce;
+mod producers;
+mod quotas;
+mod records;
+mod rig;
+mod telemetry;
+mod throttling;
+mod topics;
+mod versions;

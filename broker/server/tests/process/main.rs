@@ -1,0 +1,16 @@
+//! Tests that run the engine or whole brokers on real files and in real processes, and then kill
+//! them, corrupt their data or fill their disks.
+
+mod cluster;
+mod damage;
+mod dump_log;
+mod failed_directory;
+mod full_disk;
+mod hostile;
+mod joining;
+mod kill;
+mod kill_socket;
+mod lost_directory;
+mod recover;
+mod reseed;
+mod support;

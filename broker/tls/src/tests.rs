@@ -1,0 +1,117 @@
+//! What is read, and what takes its place.
+
+use std::path::Path;
+
+use expect_test::{Expect, expect};
+
+use super::Certificates;
+use millrace_config::{Password, Pem, TlsSettings};
+
+use crate::test_util::settings;
+use crate::test_util::authority::{Authority, Flaw};
+
+#[track_caller]
+fn refused(settings: TlsSettings, expected: Expect) {
+    match Certificates::load(settings) {
+        Ok(_) => panic!("it is taken"),
+        Err(error) => expected.assert_eq(&error.to_string()),
+    }
+}
+
+/// A key made by `openssl ecparam -genkey -name prime256v1`, encrypted by `openssl pkcs8 -topk8` with the password `grist`, and its certificate.
+const ENCRYPTED: &str = include_str!("tests/encrypted.pem");
+
+#[test]
+fn an_encrypted_key_needs_its_password() {
+    let of = |password: Option<&str>| TlsSettings {
+        key_password: password.map(|text| Password(text.to_owned())),
+        ..settings(ENCRYPTED.to_owned(), ENCRYPTED.to_owned())
+    };
+    assert!(Certificates::load(of(Some("grist"))).is_ok());
+    refused(
+        of(None),
+        expect![
+            "ssl.keystore.certificate.chain: its key is encrypted; write the password in ssl.key.password"
+        ],
+    );
+    refused(
+        of(Some("chaff")),
+        expect![
+            "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: PKCS#5 decryption failed"
+        ],
+    );
+}
+
+#[test]
+fn what_does_not_fit_together_is_refused() {
+    let authority = Authority::new("mill");
+    let (one, other) = (
+        authority.sign("localhost", Flaw::None),
+        authority.sign("localhost", Flaw::None),
+    );
+    let begin = "-----BEGIN CERTIFICATE-----";
+    let (key, _) = one.split_once(begin).expect("it has both");
+    let (_, certificate) = other.split_once(begin).expect("it has both");
+    let check =
+        |keystore: String, expected| refused(settings(keystore, authority.pem.clone()), expected);
+    check(
+        format!("{key}{begin}{certificate}"),
+        expect![
+            "ssl.keystore.certificate.chain: its key does not belong to its first certificate, which must be this broker's own"
+        ],
+    );
+    check(
+        key.to_owned(),
+        expect!["ssl.keystore.certificate.chain: it has no certificate"],
+    );
+    check(
+        format!("{begin}{certificate}"),
+        expect![
+            "ssl.keystore.certificate.chain: it has no private key; write it there beside the certificate, as `cat tls.key tls.crt` does"
+        ],
+    );
+    check(
+        format!("{one}{other}"),
+        expect![
+            "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first certificate"
+        ],
+    );
+    refused(
+        settings(one.clone(), "nobody".to_owned()),
+        expect!["ssl.truststore.certificates: it has no certificate"],
+    );
+    refused(
+        TlsSettings {
+            keystore: Pem::File(Path::new("/nowhere/keystore.pem").to_owned()),
+            ..settings(one, authority.pem.clone())
+        },
+        expect!["/nowhere/keystore.pem: No such file or directory (os error 2)"],
+    );
+}
+
+#[test]
+fn files_that_changed_are_used_and_broken_ones_are_not() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let authority = Authority::new("mill");
+    let file = folder.path().join("keystore.pem");
+    let write = |text: &str| std::fs::write(&file, text).expect("written");
+    write(&authority.sign("localhost", Flaw::None));
+    let certificates = Certificates::load(TlsSettings {
+        keystore: Pem::File(file.clone()),
+        ..settings(String::new(), authority.pem.clone())
+    });
+    let certificates = certificates.expect("they are fine");
+    let until = certificates.valid_until();
+    assert!(!certificates.refresh().expect("nothing changed"));
+
+    write("half of it");
+    assert!(certificates.refresh().is_err());
+    std::fs::remove_file(&file).expect("it was there");
+    assert!(certificates.refresh().is_err());
+    assert_eq!(certificates.valid_until(), until, "those before stay");
+
+    write(&authority.sign("localhost", Flaw::Expired));
+    assert!(certificates.refresh().expect("it can be read"));
+    // The second of February 2020.
+    assert_eq!(certificates.valid_until(), 1_580_601_600);
+}

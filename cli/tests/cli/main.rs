@@ -1,0 +1,4 @@
+//! Runs the `millrace-tools` binary as a shell would, against an in-process broker where needed.
+
+mod groups;
+mod tools;

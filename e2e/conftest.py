@@ -1,0 +1,50 @@
+"""Fixtures shared by all end-to-end tests."""
+
+import itertools
+
+import pytest
+from harness import SYSTEMS, Cluster
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--system",
+        action="append",
+        choices=sorted(SYSTEMS),
+        help="the broker to test (default: millrace); repeat the option to test both",
+    )
+
+
+def pytest_generate_tests(metafunc):
+    if "system" in metafunc.fixturenames:
+        names = metafunc.config.getoption("system") or ["millrace"]
+        metafunc.parametrize("system", names, indirect=True, scope="session")
+
+
+@pytest.fixture(scope="session")
+def system(request):
+    """The broker implementation under test: Millrace or Apache Kafka."""
+    return SYSTEMS[request.param]()
+
+
+@pytest.fixture
+def start_cluster(system, tmp_path):
+    """Returns a function that starts a cluster and waits until every broker serves clients.
+
+    The function takes the arguments of `Cluster`: `nodes`, `settings` and `node_settings`. When the
+    test ends, the brokers are killed and the end of each log is added to the report of a failure.
+    """
+    clusters = []
+    numbers = itertools.count(1)
+
+    def start(**options):
+        cluster = Cluster(system, tmp_path / f"cluster-{next(numbers)}", **options)
+        clusters.append(cluster)
+        cluster.start()
+        return cluster
+
+    yield start
+    for cluster in clusters:
+        cluster.close()
+        for node in cluster.nodes.values():
+            print(f"--- {node.log_path}\n{node.log_tail()}")

@@ -1,0 +1,7 @@
+"""Starts Millrace or Apache Kafka clusters on loopback for end-to-end tests."""
+
+from .cluster import Cluster, Node
+from .systems import SYSTEMS
+from .wait import wait_until
+
+__all__ = ["SYSTEMS", "Cluster", "Node", "wait_until"]

@@ -1,0 +1,155 @@
+"""A cluster of broker processes on loopback."""
+
+import base64
+import os
+import socket
+import struct
+import subprocess
+import uuid
+
+from .ports import PortPool
+from .wait import wait_until
+
+START_TIMEOUT_S = 120
+STOP_TIMEOUT_S = 60
+API_VERSIONS_KEY = 18
+
+
+class Node:
+    """One broker process. Its settings, data and log are in `directory`."""
+
+    def __init__(self, system, node_id, directory, ports):
+        self.id = node_id
+        self.directory = directory
+        self.port, self.controller_port = ports.take(), ports.take()
+        self.address = f"127.0.0.1:{self.port}"
+        self.log_path = directory / "server.log"
+        # Written at every start, so a test can change them before a restart.
+        self.settings = system.node_settings(ports)
+        self.process = None
+        self._system = system
+        directory.mkdir(parents=True)
+        self.log_path.touch()
+
+    def format(self, cluster_id):
+        arguments = ["format", f"--cluster-id={cluster_id}", "--config", self._write_properties()]
+        self.process = self._spawn([*self._system.storage_command(), *arguments])
+        if self.process.wait(START_TIMEOUT_S):
+            raise RuntimeError(f"formatting node {self.id} failed:\n{self.log_tail()}")
+
+    def start(self, wait=True):
+        self.process = self._spawn(self._system.server_command(self._write_properties()))
+        if wait:
+            self.wait_until_serving()
+
+    def wait_until_serving(self):
+        wait_until(f"node {self.id} serves clients", self._is_serving, START_TIMEOUT_S)
+
+    def stop(self):
+        """Shuts the broker down with SIGTERM and returns its exit code."""
+        self.process.terminate()
+        return self.process.wait(STOP_TIMEOUT_S)
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait(STOP_TIMEOUT_S)
+
+    def log_tail(self, lines=30):
+        return "\n".join(self.log_path.read_text(errors="replace").splitlines()[-lines:])
+
+    def _write_properties(self):
+        path = self.directory / "server.properties"
+        path.write_text("".join(f"{name}={value}\n" for name, value in self.settings.items()))
+        return path
+
+    def _spawn(self, command):
+        # The broker reads MILLRACE_* variables as settings, so only the log filter is inherited.
+        environment = {
+            name: value
+            for name, value in os.environ.items()
+            if name == "MILLRACE_LOG" or not name.startswith("MILLRACE_")
+        }
+        with self.log_path.open("ab") as log:
+            return subprocess.Popen(
+                command,
+                cwd=self.directory,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def _is_serving(self):
+        """Returns whether the broker responds to an ApiVersions request."""
+        if (code := self.process.poll()) is not None:
+            raise RuntimeError(f"node {self.id} exited with {code}:\n{self.log_tail()}")
+        request = struct.pack(">hhih", API_VERSIONS_KEY, 0, 1, -1)
+        try:
+            with socket.create_connection(("127.0.0.1", self.port), timeout=2) as connection:
+                connection.sendall(struct.pack(">i", len(request)) + request)
+                return bool(connection.recv(4))
+        except OSError:
+            return False
+
+
+class Cluster:
+    """`nodes` brokers with ids from 1, each of which is also a controller.
+
+    `settings` apply to every node and override the defaults. `node_settings` is a function from a
+    `Node` to further settings for that node.
+    """
+
+    def __init__(self, system, directory, nodes=1, settings=None, node_settings=None):
+        self.id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        self.ports = PortPool()
+        self.nodes = {
+            node_id: Node(system, node_id, directory / f"node-{node_id}", self.ports)
+            for node_id in range(1, nodes + 1)
+        }
+        for node in self.nodes.values():
+            node.settings |= self._default_settings(node) | (settings or {})
+            if node_settings:
+                node.settings |= node_settings(node)
+
+    @property
+    def bootstrap(self):
+        return ",".join(node.address for node in self.nodes.values())
+
+    def start(self):
+        for node in self.nodes.values():
+            node.format(self.id)
+        # No node can serve before a majority of the controllers runs.
+        for node in self.nodes.values():
+            node.start(wait=False)
+        for node in self.nodes.values():
+            node.wait_until_serving()
+
+    def close(self):
+        for node in self.nodes.values():
+            node.kill()
+        self.ports.close()
+
+    def _default_settings(self, node):
+        voters = [f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in self.nodes.values()]
+        listeners = f"PLAINTEXT://{node.address},CONTROLLER://127.0.0.1:{node.controller_port}"
+        replication_factor = min(len(self.nodes), 3)
+        min_isr = replication_factor // 2 + 1
+        return {
+            "node.id": node.id,
+            "process.roles": "broker,controller",
+            "listeners": listeners,
+            "advertised.listeners": f"PLAINTEXT://{node.address}",
+            "controller.listener.names": "CONTROLLER",
+            "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+            "controller.quorum.voters": ",".join(voters),
+            "log.dirs": node.directory / "data",
+            "default.replication.factor": replication_factor,
+            "min.insync.replicas": min_isr,
+            "offsets.topic.num.partitions": 4,
+            "offsets.topic.replication.factor": replication_factor,
+            "transaction.state.log.num.partitions": 4,
+            "transaction.state.log.replication.factor": replication_factor,
+            "transaction.state.log.min.isr": min_isr,
+            "group.initial.rebalance.delay.ms": 0,
+        }

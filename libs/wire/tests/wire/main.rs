@@ -1,0 +1,9 @@
+//! Integration tests of the wire formats.
+
+mod batch;
+mod check;
+mod frame;
+mod golden;
+mod messages;
+mod produced;
+mod properties;
