@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints the folder for what outlives a clone: RocksDB's archive and the tools. broker/build.rs chooses the same one.
+# Prints the cache directory shared by all clones, which holds the RocksDB library and the installed
+# tools. broker/rocksdb/build.rs must choose the same directory.
 set -euo pipefail
 
 if [[ -n ${MILLRACE_CACHE_DIR-} ]]; then

@@ -1,29 +1,31 @@
 #!/usr/bin/env bash
-# tools/cluster.sh: runs the three brokers of config/cluster in the foreground, until Ctrl-C or SIGTERM ends them all.
+# Runs the three brokers of config/cluster in the foreground until Ctrl-C or SIGTERM.
 #
-# DATA is where they keep everything: directories, logs, the secret, and the settings they were started with (millrace-cluster).
-# Each directory is formatted once, all with one cluster id; what is gone afterwards is not formatted again, the broker refuses it.
-# MILLRACE names the broker's program; the tools are beside it.
+# DATA      directory for the data, logs, peer secret and configs (default: ./millrace-cluster)
+# MILLRACE  path of the broker binary; millrace-tools must be in the same directory
+#
+# Each log directory is formatted only once, with a shared cluster id. A log directory that is
+# deleted later is not formatted again, so its broker fails to start.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 DATA=${DATA:-$PWD/millrace-cluster}
 MILLRACE=${MILLRACE:-${CARGO_TARGET_DIR:-$PWD/target}/release/millrace}
 NODES=(1 2 3)
-declare -A broker_of=()
+declare -A node_by_pid=()
 
 fail() {
     echo "cluster: $*" >&2
     exit 1
 }
 
-# --- what is there before they start -------------------------------------------------------------------------------
+# --- Setup ---
 
 tool() {
     "$(dirname "$MILLRACE")/millrace-tools" "$@"
 }
 
-# Others shall not read it, not even for a moment; and it is there whole or not at all.
+# Creates the peer secret atomically. The umask keeps it private from the moment it exists.
 make_secret() {
     [[ -s $DATA/peer.secret ]] && return
     (umask 077 && head -c 32 /dev/urandom | base64 >"$DATA/peer.secret.tmp")
@@ -51,7 +53,7 @@ format() { # node
 prepare() {
     mkdir -p "$DATA"
     DATA=$(cd "$DATA" && pwd)
-    [[ $DATA != *[\|\&\\,]* ]] || fail "the path $DATA holds one of |, &, \\ and the comma: choose another DATA"
+    [[ $DATA != *[\|\&\\,]* ]] || fail "DATA=$DATA must not contain |, &, \\ or a comma"
     make_secret
     local node
     for node in "${NODES[@]}"; do
@@ -60,44 +62,45 @@ prepare() {
     done
 }
 
-# --- their life ----------------------------------------------------------------------------------------------------
+# --- Starting and stopping ---
 
 start() { # node
     local log=$DATA/$1.log
-    # A session of its own: Ctrl-C reaches this script, which ends all of them once.
+    # Use a separate session, so that Ctrl-C reaches only this script, which then signals each
+    # broker once.
     setsid "$MILLRACE" server "$DATA/$1.properties" </dev/null >>"$log" 2>&1 &
-    broker_of[$!]=$1
+    node_by_pid[$!]=$1
     echo "broker $1: process $!, $(setting "$1" listeners), log $log"
 }
 
 stop_all() {
     trap '' INT TERM
     local id
-    for id in "${!broker_of[@]}"; do
+    for id in "${!node_by_pid[@]}"; do
         kill -TERM "$id" 2>/dev/null || true
     done
-    for id in "${!broker_of[@]}"; do
+    for id in "${!node_by_pid[@]}"; do
         wait "$id" || true
     done
 }
 
-[[ -x $MILLRACE ]] || fail "$MILLRACE is missing: run make build, or name the program in MILLRACE"
+[[ -x $MILLRACE ]] || fail "$MILLRACE is missing: run make build, or set MILLRACE to the broker binary"
 prepare
 trap 'stop_all; exit 0' INT TERM
 trap stop_all EXIT
 for node in "${NODES[@]}"; do
     start "$node"
 done
-echo "clients: --bootstrap-server 127.0.0.1:19092,127.0.0.1:19192,127.0.0.1:19292; Ctrl-C ends all three"
+echo "clients: --bootstrap-server 127.0.0.1:19092,127.0.0.1:19192,127.0.0.1:19292; Ctrl-C stops all three brokers"
 
-# The others go on when one ends: that is what a cluster is for.
-while ((${#broker_of[@]} > 0)); do
+# If one broker exits, report it and keep the others running.
+while ((${#node_by_pid[@]} > 0)); do
     code=0
-    wait -n -p ended "${!broker_of[@]}" || code=$?
-    [[ -n ${ended-} ]] || continue
-    node=${broker_of[$ended]}
-    unset "broker_of[$ended]"
-    echo "cluster: broker $node (process $ended) ended with code $code; the end of its log:" >&2
+    wait -n -p exited_pid "${!node_by_pid[@]}" || code=$?
+    [[ -n ${exited_pid-} ]] || continue
+    node=${node_by_pid[$exited_pid]}
+    unset "node_by_pid[$exited_pid]"
+    echo "cluster: broker $node (process $exited_pid) exited with code $code; last log lines:" >&2
     tail -n 3 "$DATA/$node.log" >&2
 done
-fail "no broker is left"
+fail "all brokers have exited"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks the dependencies by deny.toml: licences, sources and bans always; known vulnerabilities when their database, a git
-# repository apart from the registry, can be fetched. Where it cannot, that check is left out and the output says so.
+# Checks the dependencies against deny.toml. Licenses, sources and bans are always checked. Security
+# advisories need a database from a git repository outside the registry; if it cannot be fetched,
+# that check is skipped with a warning.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,9 +11,9 @@ run=("$deny" --locked --workspace --all-features)
 "${run[@]}" check --hide-inclusion-graph bans licenses sources
 
 export GIT_TERMINAL_PROMPT=0
-if why=$(timeout 120 "${run[@]}" fetch db 2>&1 </dev/null); then
+if output=$(timeout 120 "${run[@]}" fetch db 2>&1 </dev/null); then
     "${run[@]}" check --disable-fetch advisories
 else
-    echo "$why" | sed -n 's/^\(fatal\|error\): /advisories: /p' >&2
-    echo "advisories: NOT CHECKED, their database cannot be fetched from here; run 'make test' where it can" >&2
+    echo "$output" | sed -n 's/^\(fatal\|error\): /advisories: /p' >&2
+    echo "advisories: NOT CHECKED: cannot fetch the database; run 'make check' with network access" >&2
 fi

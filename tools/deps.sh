@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs what a build needs and this machine lacks, and says what that was. Asks nothing; silent when nothing is missing.
+# Installs missing build dependencies without prompting, and prints what it installs. Prints nothing
+# if all are present.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,9 +9,9 @@ fail() {
     exit 1
 }
 
-# --- what is there -------------------------------------------------------------------------------------------------
+# --- Detection ---
 
-# RocksDB 11 is C++20.
+# RocksDB 11 requires C++20.
 has_cxx() {
     echo '#include <cstdint>' | ${CXX:-c++} -std=c++20 -x c++ -fsyntax-only - 2>/dev/null
 }
@@ -19,10 +20,11 @@ has_linker() {
     command -v "${CC:-cc}" >/dev/null
 }
 
-# Where crate clang-sys looks, in its order: LIBCLANG_PATH alone if it is set, otherwise all the others.
+# Prints the directories that the clang-sys crate searches, in its order. If LIBCLANG_PATH is set,
+# it is the only one.
 libclang_folders() {
     if [[ -n ${LIBCLANG_PATH-} ]]; then
-        # A folder, or the library itself.
+        # LIBCLANG_PATH may be a directory or the library itself.
         if [[ -d $LIBCLANG_PATH ]]; then echo "$LIBCLANG_PATH"; else dirname "$LIBCLANG_PATH"; fi
         return
     fi
@@ -43,7 +45,7 @@ libclang_folders() {
     compgen -G '/Library/Developer/CommandLineTools/usr/lib' || true
 }
 
-# The first libclang library, or nothing.
+# Prints the first libclang library found, or nothing.
 libclang() {
     local folder file
     while IFS= read -r folder; do
@@ -57,7 +59,8 @@ libclang() {
     done < <(libclang_folders)
 }
 
-# libclang brings stddef.h and its like in a package of its own, and looks for them relative to itself.
+# The built-in headers such as stddef.h are packaged separately. libclang looks for them relative to
+# its own path.
 has_clang_headers() {
     local home
     home=$(dirname "$(readlink -f "$1")")
@@ -67,7 +70,7 @@ has_clang_headers() {
         [[ $(uname) == Darwin ]]
 }
 
-# --- what to do about it -------------------------------------------------------------------------------------------
+# --- Installation ---
 
 as_root() {
     if [[ $(id -u) == 0 ]]; then
@@ -85,17 +88,17 @@ install_packages() {
     as_root apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null || fail "apt-get could not install $*"
 }
 
-# The libclang this Debian or Ubuntu calls its own (14 on Debian 12).
+# Prints the default libclang version of this Debian or Ubuntu release (14 on Debian 12).
 clang_version() {
     apt-cache depends libclang-dev 2>/dev/null | sed -n 's/.*Depends: libclang-\([0-9]\+\)-dev.*/\1/p' | head -n 1
 }
 
 install_system_packages() { # needs: cxx and/or clang
     if ! command -v apt-get >/dev/null; then
-        fail "this machine lacks: $*. Without apt-get nothing is installed for you; install with your package manager:
+        fail "missing: $*. Automatic installation needs apt-get; use your package manager to install:
   cxx    a C++20 compiler and linker (g++ 10 or clang++ 10, or newer), found as c++ and cc, or through CXX and CC
   clang  libclang 10 or newer with its headers (Fedora: clang-devel; Arch: clang; macOS: xcode-select --install),
-         in a folder of the system's or in the one LIBCLANG_PATH names"
+         in a system library directory or in LIBCLANG_PATH"
     fi
     as_root apt-get update -qq </dev/null >/dev/null || fail "apt-get update failed"
     local packages=() version need
@@ -104,7 +107,7 @@ install_system_packages() { # needs: cxx and/or clang
         cxx) packages+=(g++) ;;
         clang)
             version=$(clang_version)
-            [[ -n $version ]] || fail "no package libclang-dev is known here: install libclang with its headers, and set LIBCLANG_PATH"
+            [[ -n $version ]] || fail "apt has no libclang-dev package: install libclang with its headers, and set LIBCLANG_PATH"
             packages+=("libclang1-$version" "libclang-common-$version-dev")
             ;;
         esac
@@ -115,19 +118,19 @@ install_system_packages() { # needs: cxx and/or clang
 ensure_system_packages() {
     local needs=() library
     if ! has_cxx && [[ -n ${CXX-} ]]; then
-        fail "CXX=$CXX compiles no C++20: unset it, or name a compiler that does"
+        fail "CXX=$CXX does not support C++20: unset it, or set it to a C++20 compiler"
     fi
     has_cxx && has_linker || needs+=(cxx)
     library=$(libclang)
     if [[ -z $library && -n ${LIBCLANG_PATH-} ]]; then
-        fail "LIBCLANG_PATH=$LIBCLANG_PATH holds no libclang library: unset it, or name the folder that does"
+        fail "LIBCLANG_PATH=$LIBCLANG_PATH contains no libclang: unset it, or set it to the library's directory"
     fi
     [[ -n $library ]] && has_clang_headers "$library" || needs+=(clang)
     if ((${#needs[@]})); then
         install_system_packages "${needs[@]}"
-        has_cxx && has_linker || fail "there is still no C++20 compiler and linker: c++ is $(c++ --version 2>/dev/null | head -n 1)"
+        has_cxx && has_linker || fail "no C++20 compiler and linker found after installation: c++ is $(c++ --version 2>/dev/null | head -n 1)"
         library=$(libclang)
-        [[ -n $library ]] && has_clang_headers "$library" || fail "there is still no libclang with its headers"
+        [[ -n $library ]] && has_clang_headers "$library" || fail "libclang or its headers not found after installation"
     fi
 }
 
@@ -143,7 +146,7 @@ ensure_rust() {
     [[ $toolchain == "$channel" ]] || return 0
     echo "deps: installing the Rust toolchain $channel"
     rustup toolchain install "$channel" --profile minimal --component rustfmt --component clippy --no-self-update ||
-        fail "Rust $channel could not be installed, and no installed toolchain is of that version: $(rustup toolchain list | tr '\n' ' ')"
+        fail "Rust $channel could not be installed, and no installed toolchain has that version: $(rustup toolchain list | tr '\n' ' ')"
 }
 
 ensure_packages() { # description of what is missing, then its Debian packages

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of fuzz/ for FUZZ_SECONDS (default 600) each; stops at the first that fails. `tools/fuzz.sh NAME...`
-# runs only those named. What it found is kept in the cache, so that the next run starts from it.
+# Runs each fuzz target in fuzz/ for FUZZ_SECONDS (default 600) and stops at the first failure.
+# `tools/fuzz.sh NAME...` runs only the named targets. The corpus is kept in the cache, so each run
+# continues from the previous one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,7 +19,8 @@ if ((${#targets[@]} == 0)); then
     exit 1
 fi
 
-# cargo-fuzz passes -Zsanitizer, which the pinned toolchain takes when told so: no nightly of unknown date is needed.
+# cargo-fuzz passes -Zsanitizer. RUSTC_BOOTSTRAP enables it on the pinned stable toolchain, so no
+# nightly is needed.
 export RUSTC_BOOTSTRAP=1
 for target in "${targets[@]}"; do
     mkdir -p "$corpora/$target"
@@ -26,4 +28,4 @@ for target in "${targets[@]}"; do
     "$fuzz" run --fuzz-dir fuzz "$target" "$corpora/$target" -- \
         -max_total_time="$seconds" -rss_limit_mb=2048 -timeout=10 -print_final_stats=1
 done
-echo "fuzz: ${#targets[@]} targets held for $seconds s each"
+echo "fuzz: ${#targets[@]} targets ran for $seconds s each without a failure"

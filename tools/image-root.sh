@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Makes target/image/{broker,operator}, the whole file systems of the images: what `make build` left (in target/release, or the folder that
-# PROGRAMS names) without its debug information, the libraries it is linked with, the tools as links, the settings.
+# Builds target/image/{broker,operator}, the root file systems of the container images. They contain
+# the stripped binaries from `make build` (target/release, or the PROGRAMS directory), their shared
+# libraries, symlinks for the tools, and the config.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [[ $(uname) != Linux ]]; then
-    echo "image: images are made of programs for Linux: run this there, or in a virtual machine" >&2
+    echo "image: the images need Linux binaries: run this on Linux or in a Linux VM" >&2
     exit 1
 fi
 release=${PROGRAMS:-${CARGO_TARGET_DIR:-target}/release}
 
-root_of() { # image program...: sets `root` and `bin`
+build_root() { # image program...: sets `root` and `bin`
     root=target/image/$1 bin=target/image/$1/opt/millrace/bin
     shift
     mkdir -p "$bin" "$root/etc"
@@ -21,7 +22,8 @@ root_of() { # image program...: sets `root` and `bin`
             exit 1
         fi
         strip -o "$bin/$program" "$release/$program"
-        # Each library, and the loader, where the program looks for it. What has no path is the kernel's.
+        # Copy each library and the dynamic loader to its original path. The vDSO has no path and is
+        # provided by the kernel.
         ldd "$release/$program" | grep -o '/[^ ]*' | while read -r library; do
             install -D -m 755 "$(readlink -f "$library")" "$root$library"
         done
@@ -31,10 +33,11 @@ root_of() { # image program...: sets `root` and `bin`
 }
 
 rm -rf target/image
-root_of operator millrace-operator
-root_of broker millrace millrace-tools
+build_root operator millrace-operator
+build_root broker millrace millrace-tools
 mkdir -p "$root/etc/millrace" "$root/var/lib/millrace"
-# The tools go by the name they are called by; bin/run-tool would need a shell.
+# millrace-tools selects the tool by the name it is invoked as. bin/run-tool would need a shell,
+# which the image lacks.
 for tool in bin/*.sh; do
     ln -s millrace-tools "$bin/$(basename "$tool")"
 done

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds millrace/broker and millrace/operator with Docker, out of what `make build` left (see tools/image-root.sh), and prints their names.
-# Their tag is the version in Cargo.toml, which is that of the chart, too.
+# Builds the Docker images millrace/broker and millrace/operator from the output of `make build`
+# (see tools/image-root.sh), and prints their names. The tag is the version in Cargo.toml, which is
+# also the chart's version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

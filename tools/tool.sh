@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints the path of a cargo tool (`tools/tool.sh cargo-deny`), built first where it is missing.
-# Tools live in the cache, one folder a version: no other project's tools are touched, and a clone finds them built.
+# Prints the path of a cargo tool (`tools/tool.sh cargo-deny`), building it first if needed. Each
+# version has its own directory in the cache, so other projects' tools are unaffected and all clones
+# share the build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,7 +22,8 @@ if [[ ! -x $root/bin/$name ]]; then
     mkdir -p "$root"
     scratch=$(mktemp -d "$root/build.XXXXXX")
     trap 'rm -rf "$scratch"' EXIT
-    # A tool that runs for a second does not repay an optimised build: without this cargo-deny takes minutes.
+    # These tools run only briefly, so skip optimization. An optimized cargo-deny takes minutes to
+    # build.
     export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16
     export CARGO_PROFILE_RELEASE_DEBUG=false CARGO_TARGET_DIR=$scratch
     log=$scratch/log

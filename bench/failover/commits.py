@@ -1,18 +1,24 @@
-"""commits.py BOOTSTRAP JOURNAL TOPIC GROUPS EVERY_MS: so many groups, each with a coordinator of its own as long as `__consumer_offsets` has as many partitions, commit an
-offset every so often, one commit at a time; each that is acknowledged is written down as `GROUP TIME`. librdkafka and its defaults."""
+"""Commits offsets continuously, to measure how long group coordinators are unavailable.
+
+Usage: commits.py BOOTSTRAP JOURNAL TOPIC GROUPS INTERVAL_MS
+
+Each group commits synchronously every INTERVAL_MS, using librdkafka's defaults. Each acknowledged
+commit is journaled as `GROUP TIME`. The groups map to different partitions of `__consumer_offsets`
+if it has at least GROUPS partitions.
+"""
 
 import sys
 import threading
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from role import Journal, begin, leaving, now
+from worker import Journal, now, stopping, watch_stdin
 
 BOOTSTRAP, JOURNAL, TOPIC = sys.argv[1:4]
-GROUPS, EVERY_S = int(sys.argv[4]), float(sys.argv[5]) / 1000
+GROUPS, INTERVAL_S = int(sys.argv[4]), float(sys.argv[5]) / 1000
 
 
 def commit(number):
-    # Names that differ in their last digit have coordinators that follow one another.
+    # Group ids that differ only in the last digit hash to consecutive partitions.
     consumer = Consumer(
         {
             "bootstrap.servers": BOOTSTRAP,
@@ -22,18 +28,18 @@ def commit(number):
         }
     )
     offset = 0
-    while not leaving.wait(EVERY_S):
+    while not stopping.wait(INTERVAL_S):
         offset += 1
         try:
             consumer.commit(offsets=[TopicPartition(TOPIC, 0, offset)], asynchronous=False)
         except KafkaException:
-            continue  # nobody coordinates the group at the moment
+            continue  # the group currently has no coordinator
         journal.write(str(number), now())
         journal.flush()
     consumer.close()
 
 
-begin()
+watch_stdin()
 journal = Journal(JOURNAL)
 threads = [threading.Thread(target=commit, args=(number,)) for number in range(GROUPS)]
 for thread in threads:

@@ -1,5 +1,11 @@
-"""failover.py kafka|millrace FOLDER RESULTS FIRST LAST LOAD_MB CASE...: one cluster, the runs FIRST to LAST of each case; a line for each to RESULTS:
-system, case, run, the longest gap in ms, the longest while the node came back, the longest between two commits of a group, how late the prober itself was, the machine's load."""
+"""Measures failover on one cluster, performing runs FIRST to LAST of each case.
+
+Usage: failover.py kafka|millrace FOLDER RESULTS FIRST LAST LOAD_MB CASE...
+
+Appends one line per run to RESULTS: system, case, run, the longest produce gap after the signal,
+the longest produce gap while the node rejoined, the longest gap between a group's commits, the
+longest stall of the probe itself (all in ms), and the load average.
+"""
 
 import os
 import signal
@@ -12,64 +18,65 @@ sys.path.append(CHAOS)
 
 from admin import Admin
 from availability import longest
+from client_pool import ClientPool
 from cluster import Cluster
-from crew import Crew
 from network import Loopback, Namespaces
 from systems import SYSTEMS
 
 NODES, REPLICATION, MIN_INSYNC = 3, 3, 2
-PROBED, PROBED_PARTITIONS, EVERY_MS = "failover", 30, 20
-LOADED, LOADED_PARTITIONS = "load", 6
-# One for each partition of __consumer_offsets (../../e2e/chaos/systems.py).
+PROBE_TOPIC, PROBE_PARTITIONS, INTERVAL_MS = "failover", 30, 20
+LOAD_TOPIC, LOAD_PARTITIONS = "load", 6
+# One group per partition of __consumer_offsets (see e2e/chaos/systems.py).
 GROUPS = 4
-# Before the signal, once every leader is where it is preferred, and all have found it.
-CALM_S = 2
-# A gap counts from the last acknowledgement before the signal, which was less than this ago.
+# The pause before the signal, once all preferred leaders are elected and the clients have found
+# them.
+SETTLE_S = 2
+# A gap starts at the last acknowledgment before the signal, which is at most this old.
 BEFORE_S = 0.5
-# After it: until every partition has been acknowledged again and for so long behind that; at most so long.
-AFTER_S, GIVE_UP_S = 5, 90
-IN_SYNC_S = 300
+# Measurement continues until AFTER_S after every partition has recovered, or until the timeout.
+AFTER_S, RECOVERY_TIMEOUT_S = 5, 90
+IN_SYNC_TIMEOUT_S = 300
 
 
 class Probe:
-    """What a prober has written down so far: of so many partitions, or groups."""
+    """Incrementally reads the journal of a probe that covers `count` partitions or groups."""
 
     def __init__(self, file, count):
-        self.file, self.at, self.rest = file, 0, ""
-        self.times, self.late, self.refused = {number: [] for number in range(count)}, [], 0
+        self.file, self.position, self.partial_line = file, 0, ""
+        self.times, self.late, self.failures = {number: [] for number in range(count)}, [], 0
 
     def read(self):
         try:
             with open(self.file, encoding="utf-8") as file:
-                file.seek(self.at)
+                file.seek(self.position)
                 new = file.read()
         except FileNotFoundError:
             return
-        self.at += len(new)
-        *lines, self.rest = (self.rest + new).split("\n")
+        self.position += len(new)
+        *lines, self.partial_line = (self.partial_line + new).split("\n")
         for line in lines:
-            kind, *facts = line.split()
+            kind, *fields = line.split()
             if kind == "late":
-                self.late.append((float(facts[1]), float(facts[0])))
+                self.late.append((float(fields[1]), float(fields[0])))
             elif kind == "refused":
-                self.refused += 1
+                self.failures += 1
             else:
-                self.times[int(kind)].append(float(facts[0]))
+                self.times[int(kind)].append(float(fields[0]))
 
     def gap(self, begin, end):
-        """The longest of any of them, and which."""
+        """Returns the longest gap between acknowledgments, and its partition or group."""
         return max(
             (longest(times, begin, end), partition) for partition, times in self.times.items()
         )
 
-    def all_again(self, since):
+    def all_acked_since(self, since):
         return all(times and times[-1] > since for times in self.times.values())
 
     def lateness(self, begin, end):
         return max((late for at, late in self.late if begin <= at <= end), default=0.0)
 
 
-def say(text):
+def log(text):
     print(time.strftime("%H:%M:%S"), text, flush=True)
 
 
@@ -81,26 +88,28 @@ def wait(probes, seconds):
         time.sleep(0.1)
 
 
-def balanced(admin, probes):
-    """All in sync, and every preferred leader leading."""
-    deadline = time.monotonic() + IN_SYNC_S
+def wait_until_balanced(admin, probes):
+    """Waits until all replicas are in sync and every partition is led by its preferred leader."""
+    deadline = time.monotonic() + IN_SYNC_TIMEOUT_S
     while True:
-        amiss = admin.in_sync([PROBED, LOADED])
-        if not amiss:
-            refused = admin.elect_preferred()
-            state = admin.topics([PROBED, LOADED])
-            if not refused and all(leader == replicas[0] for leader, replicas, _ in state.values()):
+        problem = admin.sync_problem([PROBE_TOPIC, LOAD_TOPIC])
+        if not problem:
+            election_errors = admin.elect_preferred()
+            state = admin.topics([PROBE_TOPIC, LOAD_TOPIC])
+            if not election_errors and all(
+                leader == replicas[0] for leader, replicas, _ in state.values()
+            ):
                 return
-            amiss = str(refused)
+            problem = str(election_errors)
         if time.monotonic() > deadline:
-            raise OSError(f"not balanced within {IN_SYNC_S} s: {amiss}")
+            raise OSError(f"not balanced within {IN_SYNC_TIMEOUT_S} s: {problem}")
         wait(probes, 1)
 
 
-def victim(case, run, cluster, admin):
+def pick_victim(case, run, cluster, admin):
     leader = admin.metadata_leader()
     if leader is None:
-        raise OSError("nobody says who leads the metadata")
+        raise OSError("no broker reports an active controller")
     nodes = sorted(cluster.nodes)
     if case == "metadata":
         return leader
@@ -110,45 +119,45 @@ def victim(case, run, cluster, admin):
     return nodes[run % len(nodes)]
 
 
-def await_all(probes, since):
-    """A client may take ten seconds to connect anew to a node that was away."""
-    deadline = time.monotonic() + GIVE_UP_S
-    while not all(probe.all_again(since) for probe in probes) and time.monotonic() < deadline:
+def wait_for_acks(probes, since):
+    """Waits for an acknowledgment on every probe. Reconnecting to a restarted node can take 10 s."""
+    deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+    while not all(probe.all_acked_since(since) for probe in probes) and time.monotonic() < deadline:
         wait(probes, 0.5)
 
 
-def once(case, run, cluster, admin, probes):
-    balanced(admin, probes)
-    await_all(probes, time.monotonic())
-    wait(probes, CALM_S)
-    node = victim(case, run, cluster, admin)
-    begun = time.monotonic()
+def run_once(case, run, cluster, admin, probes):
+    wait_until_balanced(admin, probes)
+    wait_for_acks(probes, time.monotonic())
+    wait(probes, SETTLE_S)
+    node = pick_victim(case, run, cluster, admin)
+    started = time.monotonic()
     if case == "planned":
         if not cluster.stop(node):
-            raise OSError(f"node {node} did not end after SIGTERM")
+            raise OSError(f"node {node} did not exit after SIGTERM")
     else:
         cluster.kill(node)
-    # A tick later: what was on its way when the signal came does not count as acknowledged after it.
-    await_all(probes, time.monotonic() + 0.5)
+    # Allow half a second, so that acknowledgments already in flight do not count as recovery.
+    wait_for_acks(probes, time.monotonic() + 0.5)
     wait(probes, AFTER_S)
     ended = time.monotonic()
     probe, commits = probes
-    gap, partition = probe.gap(begun - BEFORE_S, ended)
-    committing, _ = commits.gap(begun - BEFORE_S, ended)
+    gap, partition = probe.gap(started - BEFORE_S, ended)
+    commit_gap, _ = commits.gap(started - BEFORE_S, ended)
     cluster.start(node)
-    balanced_since = time.monotonic()
-    if amiss := admin.await_in_sync([PROBED, LOADED], IN_SYNC_S):
+    restarted = time.monotonic()
+    if problem := admin.await_in_sync([PROBE_TOPIC, LOAD_TOPIC], IN_SYNC_TIMEOUT_S):
         raise OSError(
-            f"node {node} is not in sync {time.monotonic() - balanced_since:.0f} s after its start: {amiss}"
+            f"node {node} is not in sync {time.monotonic() - restarted:.0f} s after restarting: {problem}"
         )
     wait(probes, 1)
-    back, _ = probe.gap(ended, time.monotonic())
-    late = probe.lateness(begun, ended)
-    say(
-        f"{cluster.system.name}, {case}, run {run}: node {node}, partition {partition} had no acknowledgement for {gap * 1000:.0f} ms, "
-        f"{back * 1000:.0f} ms while it came back, and no commit for {committing * 1000:.0f} ms; the prober was {late * 1000:.0f} ms late at most"
+    rejoin_gap, _ = probe.gap(ended, time.monotonic())
+    late = probe.lateness(started, ended)
+    log(
+        f"{cluster.system.name}, {case}, run {run}: node {node}, partition {partition} had no acknowledgment for {gap * 1000:.0f} ms, "
+        f"{rejoin_gap * 1000:.0f} ms while the node rejoined, and no commit for {commit_gap * 1000:.0f} ms; the probe stalled for at most {late * 1000:.0f} ms"
     )
-    return gap, back, committing, late
+    return gap, rejoin_gap, commit_gap, late
 
 
 def main():
@@ -159,56 +168,56 @@ def main():
     nodes = range(1, NODES + 1)
     network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
     cluster = Cluster(SYSTEMS[system](), network, NODES, os.path.join(folder, "nodes"), disks=False)
-    crew = Crew(folder)
+    pool = ClientPool(folder)
     try:
         cluster.start_all()
         admin = Admin(cluster)
-        if amiss := admin.await_in_sync([], IN_SYNC_S):
-            raise OSError(f"the cluster did not come up: {amiss}")
+        if problem := admin.await_in_sync([], IN_SYNC_TIMEOUT_S):
+            raise OSError(f"the cluster did not come up: {problem}")
         admin.create(
-            {PROBED: PROBED_PARTITIONS, LOADED: LOADED_PARTITIONS},
+            {PROBE_TOPIC: PROBE_PARTITIONS, LOAD_TOPIC: LOAD_PARTITIONS},
             REPLICATION,
             MIN_INSYNC,
             retention_bytes=64 << 20,
         )
         os.environ["PYTHONPATH"] = os.path.join(CHAOS, "clients")
         programs = {
-            "probe": (HERE, PROBED, PROBED_PARTITIONS, EVERY_MS),
-            "commits": (HERE, PROBED, GROUPS, EVERY_MS),
-            "load": (os.path.join(CHAOS, "clients"), LOADED, LOADED_PARTITIONS, load_mb),
+            "probe": (HERE, PROBE_TOPIC, PROBE_PARTITIONS, INTERVAL_MS),
+            "commits": (HERE, PROBE_TOPIC, GROUPS, INTERVAL_MS),
+            "load": (os.path.join(CHAOS, "clients"), LOAD_TOPIC, LOAD_PARTITIONS, load_mb),
         }
-        for name, (where, *arguments) in programs.items():
-            crew.start(
+        for name, (directory, *arguments) in programs.items():
+            pool.start(
                 name,
-                [sys.executable, os.path.join(where, f"{name}.py"), cluster.bootstrap],
+                [sys.executable, os.path.join(directory, f"{name}.py"), cluster.bootstrap],
                 *arguments,
                 named=False,
             )
         probes = (
-            Probe(os.path.join(crew.journals, "probe-1"), PROBED_PARTITIONS),
-            Probe(os.path.join(crew.journals, "commits-2"), GROUPS),
+            Probe(os.path.join(pool.journals, "probe-1"), PROBE_PARTITIONS),
+            Probe(os.path.join(pool.journals, "commits-2"), GROUPS),
         )
         for run in range(first, last + 1):
             for case in cases:
-                figures = once(case, run, cluster, admin, probes)
-                if ended := list(crew.look()):
-                    raise OSError(f"{ended} ended by itself, see clients.log")
+                durations = run_once(case, run, cluster, admin, probes)
+                if ended := list(pool.poll()):
+                    raise OSError(f"{ended} exited unexpectedly, see clients.log")
                 with open(results, "a", encoding="utf-8") as out:
                     print(
                         system,
                         case,
                         run,
-                        *(f"{value * 1000:.0f}" for value in figures),
+                        *(f"{value * 1000:.0f}" for value in durations),
                         f"{os.getloadavg()[0]:.1f}",
                         sep="\t",
                         file=out,
                     )
-    except OSError as trouble:
-        print(f"failover: {trouble}", file=sys.stderr)
+    except OSError as error:
+        print(f"failover: {error}", file=sys.stderr)
         return 2
     finally:
-        crew.end()
-        cluster.end()
+        pool.close()
+        cluster.close()
     return 0
 
 

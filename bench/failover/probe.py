@@ -1,27 +1,32 @@
-"""probe.py BOOTSTRAP JOURNAL TOPIC PARTITIONS EVERY_MS: a record to each partition every so often; every acknowledgement is written down as
-`PARTITION TIME`, and as `late SECONDS TIME` where this program itself was held up. librdkafka, idempotent, its defaults otherwise."""
+"""Produces a record to every partition at a fixed interval, to measure gaps in availability.
+
+Usage: probe.py BOOTSTRAP JOURNAL TOPIC PARTITIONS INTERVAL_MS
+
+Each acknowledgment is journaled as `PARTITION TIME`, and each stall of this process as
+`late SECONDS TIME`. The producer is an idempotent librdkafka client, otherwise with default settings.
+"""
 
 import sys
 import time
 
 from confluent_kafka import Producer
-from role import Journal, begin, leaving, now
+from worker import Journal, now, stopping, watch_stdin
 
 BOOTSTRAP, JOURNAL, TOPIC = sys.argv[1:4]
-PARTITIONS, EVERY_S = int(sys.argv[4]), float(sys.argv[5]) / 1000
-# A gap of this program that must be told of: it would be taken for one of the cluster.
-LATE_S = 0.1
+PARTITIONS, INTERVAL_S = int(sys.argv[4]), float(sys.argv[5]) / 1000
+# Longer stalls of this process are journaled, so that they are not mistaken for cluster outages.
+STALL_THRESHOLD_S = 0.1
 VALUE = b"." * 100
 
 
-def told(error, message):
+def on_delivery(error, message):
     if error is None:
         journal.write(str(message.partition()), now())
     else:
         journal.write("refused", message.partition(), error.name(), now())
 
 
-begin()
+watch_stdin()
 journal = Journal(JOURNAL)
 producer = Producer(
     {
@@ -33,20 +38,20 @@ producer = Producer(
     }
 )
 due = time.monotonic()
-while not leaving.is_set():
+while not stopping.is_set():
     for partition in range(PARTITIONS):
         try:
-            producer.produce(TOPIC, VALUE, partition=partition, on_delivery=told)
+            producer.produce(TOPIC, VALUE, partition=partition, on_delivery=on_delivery)
         except BufferError:
-            pass  # an outage of minutes: there is enough to be acknowledged
-    due += EVERY_S
+            pass  # the queue is full after a long outage, so enough records are pending
+    due += INTERVAL_S
     while True:
-        left = due - time.monotonic()
-        producer.poll(max(0.0, min(left, EVERY_S)))
-        if left <= 0:
+        remaining = due - time.monotonic()
+        producer.poll(max(0.0, min(remaining, INTERVAL_S)))
+        if remaining <= 0:
             break
-    if -left > LATE_S:
-        journal.write("late", f"{-left:.3f}", now())
+    if -remaining > STALL_THRESHOLD_S:
+        journal.write("late", f"{-remaining:.3f}", now())
         due = time.monotonic()
     journal.flush()
 producer.purge()

@@ -1,23 +1,26 @@
 #!/usr/bin/env bash
-# Failover of Millrace beside that of Apache Kafka: three nodes each, the same client (librdkafka), the two systems taking turns.
+# Compares failover of Millrace and Apache Kafka, with three nodes each and the same librdkafka
+# client. The systems alternate.
 #
-#   bench/failover/run.sh     the table goes to standard output, what happens to standard error
+#   bench/failover/run.sh     prints the table to stdout and progress to stderr
 #
-# One record a partition every 20 ms with acks=all, to 30 partitions with three replicas, while another producer writes some MB/s; then
-#   partitions  kill -9 of a node that leads a third of the partitions, and not the metadata
-#   metadata    kill -9 of the node that leads the metadata as well
-#   planned     SIGTERM to a node, each in turn
-# A run's figures are the longest time any partition went without an acknowledgement, and any of four groups without a commit, from the signal until all have them again. The nodes are in
-# namespaces of their own where that is allowed (root); everything but what tests of a cluster need is at its default, on both sides.
+# A probe sends one record every 20 ms with acks=all to each of 30 partitions with three replicas,
+# while another producer adds a few MB/s of load. The cases are:
+#   partitions  kill -9 a node that leads a third of the partitions but is not the active controller
+#   metadata    kill -9 the active controller, which also leads partitions
+#   planned     send SIGTERM to each node in turn
+# Each run measures, from the signal until recovery, the longest time that any partition had no
+# acknowledgment and that any of four groups had no commit. When run as root, each node gets its own
+# namespaces. Both systems use default settings, apart from those that a test cluster needs.
 #
 # Environment (defaults in brackets):
-#   RUNS [20]            of each case and system
-#   ROUNDS [4]           in each of which both clusters start anew and do their part of the runs
+#   RUNS [20]            runs per case and system
+#   ROUNDS [4]           the runs are split into rounds, each with fresh clusters
 #   SYSTEMS [kafka millrace], CASES [partitions metadata planned]
-#   LOAD_MB [4]          MB a second of 1 KiB records, beside
+#   LOAD_MB [4]          background load in MB/s of 1 KiB records
 #   KAFKA_HEAP [512M]
-#   MILLRACE, TOOLS [those of make build]  the programs millrace and millrace-tools
-#   WORK [a new folder in the cache]  data and logs, on a disk and not in memory; removed at the end unless it was given
+#   MILLRACE, TOOLS [from make build]  paths of the millrace and millrace-tools binaries
+#   WORK [a temporary directory in the cache]  data and logs; must be on a disk; kept only if set
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=../work.sh
@@ -33,13 +36,13 @@ export_clients
 ((ROUNDS <= RUNS)) || ROUNDS=$RUNS
 for round in $(seq "$ROUNDS"); do
     first=$(((round - 1) * RUNS / ROUNDS + 1)) last=$((round * RUNS / ROUNDS))
-    # shellcheck disable=SC2086 # a word for each system
-    for system in $(in_turns "$round" $SYSTEMS); do
+    # shellcheck disable=SC2086 # split into one word per system
+    for system in $(alternate_order "$round" $SYSTEMS); do
         folder=$WORK/$round-$system
-        # shellcheck disable=SC2086 # a word for each case
+        # shellcheck disable=SC2086 # split into one word per case
         in_namespaces "$PYTHON_LIBRDKAFKA" "$HERE/failover.py" "$system" "$folder" "$results" "$first" "$last" "$LOAD_MB" $CASES >&2 &
         running=$!
-        wait "$running" || die "$system's round $round could not be run, see $folder"
+        wait "$running" || die "round $round of $system failed, see $folder"
         running=
         rm -rf "$folder"/nodes/*/volume "$folder"/nodes/*/volume.img
     done

@@ -13,24 +13,27 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Rebalance BOOTSTRAP TOPIC PARTITIONS MEMBERS PROTOCOL TIMES SECONDS: how long members need until each has its final share.
+ * Measures how long a consumer group takes to reach its final assignment.
  *
- * PROTOCOL is range or cooperative-sticky (classic, the client's assignors), or consumer. TIMES groups, one after the other, each a group of
- * its own: all members start together; one leaves; one joins. Prints `STEP MILLISECONDS` for each, from the first call to the last
- * callback; `STEP late` when it is not done after SECONDS. Consumers are made before the clock starts, and one group is not printed, for a
- * fresh JVM is another program.
+ * Usage: Rebalance BOOTSTRAP TOPIC PARTITIONS MEMBERS PROTOCOL TIMES SECONDS
+ *
+ * PROTOCOL is range or cooperative-sticky (classic protocol with client-side assignors), or
+ * consumer. TIMES separate groups run one after another, each through three steps: all members
+ * start together, one leaves, and one joins. Each step prints `STEP MILLISECONDS`, measured from the
+ * first call to the last rebalance callback, or `STEP late` if it takes longer than SECONDS.
+ * Consumers are created before the clock starts. An extra, unreported group warms up the JVM.
  */
 public final class Rebalance {
-    /** For so long nobody must be told anything anew, or it was not the final share. */
+    /** An assignment counts as final once it has not changed for this long. */
     private static final long QUIET_NS = TimeUnit.SECONDS.toNanos(3);
 
     private static String bootstrap;
     private static String topic;
     private static String protocol;
     private static int partitions;
-    private static long boundNs;
+    private static long timeoutNs;
 
-    /** What all members own, and when one of them was last told something. */
+    /** The current members, and the last time that any member's assignment changed. */
     private final List<Member> members = new ArrayList<>();
     private long changedNs = System.nanoTime();
 
@@ -41,14 +44,14 @@ public final class Rebalance {
         int count = Integer.parseInt(arguments[3]);
         protocol = arguments[4];
         int times = Integer.parseInt(arguments[5]);
-        boundNs = TimeUnit.SECONDS.toNanos(Long.parseLong(arguments[6]));
+        timeoutNs = TimeUnit.SECONDS.toNanos(Long.parseLong(arguments[6]));
         for (int i = 0; i <= times; i++) {
-            new Rebalance().once("rebalance-" + protocol + "-" + System.nanoTime(), count, i > 0);
+            new Rebalance().runGroup("rebalance-" + protocol + "-" + System.nanoTime(), count, i > 0);
         }
         System.exit(0);
     }
 
-    private void once(String group, int count, boolean isPrinted) throws Exception {
+    private void runGroup(String group, int count, boolean isPrinted) throws Exception {
         List<Member> first = new ArrayList<>();
         for (int i = 0; i < count; i++) {
             first.add(new Member(group));
@@ -66,20 +69,20 @@ public final class Rebalance {
         late.thread.join();
     }
 
-    private void step(String name, boolean isPrinted, Runnable what) throws Exception {
+    private void step(String name, boolean isPrinted, Runnable action) throws Exception {
         long began = System.nanoTime();
-        what.run();
+        action.run();
         while (true) {
             long now = System.nanoTime();
             synchronized (this) {
-                if (isFinal() && now - changedNs > QUIET_NS) {
+                if (isBalanced() && now - changedNs > QUIET_NS) {
                     if (isPrinted) {
                         System.out.println(name + " " + TimeUnit.NANOSECONDS.toMillis(changedNs - began));
                     }
                     return;
                 }
             }
-            if (now - began > boundNs) {
+            if (now - began > timeoutNs) {
                 System.out.println(name + " late");
                 return;
             }
@@ -87,19 +90,19 @@ public final class Rebalance {
         }
     }
 
-    /** Every partition has one owner, and no member has two more than another. */
-    private boolean isFinal() {
+    /** Returns whether every partition has exactly one owner and member counts differ by at most one. */
+    private boolean isBalanced() {
         Set<TopicPartition> all = new HashSet<>();
         int sum = 0;
-        int least = Integer.MAX_VALUE;
-        int most = 0;
+        int min = Integer.MAX_VALUE;
+        int max = 0;
         for (Member member : members) {
             all.addAll(member.owned);
             sum += member.owned.size();
-            least = Math.min(least, member.owned.size());
-            most = Math.max(most, member.owned.size());
+            min = Math.min(min, member.owned.size());
+            max = Math.max(max, member.owned.size());
         }
-        return sum == partitions && all.size() == partitions && most - least <= 1;
+        return sum == partitions && all.size() == partitions && max - min <= 1;
     }
 
     private final class Member implements ConsumerRebalanceListener {
@@ -126,7 +129,7 @@ public final class Rebalance {
             thread.start();
         }
 
-        /** Does not wait for it. */
+        /** Makes the member leave, without waiting for it. */
         private void end() {
             synchronized (Rebalance.this) {
                 members.remove(this);
@@ -142,15 +145,15 @@ public final class Rebalance {
                     consumer.poll(Duration.ofMillis(100));
                 }
             } catch (org.apache.kafka.common.errors.WakeupException leaving) {
-                // As it should.
+                // Expected: end() wakes the consumer to make it leave.
             } finally {
                 consumer.close();
             }
         }
 
-        private void told(Collection<TopicPartition> some, boolean isOwned) {
+        private void updateOwned(Collection<TopicPartition> changed, boolean isOwned) {
             synchronized (Rebalance.this) {
-                if (isOwned ? owned.addAll(some) : owned.removeAll(some)) {
+                if (isOwned ? owned.addAll(changed) : owned.removeAll(changed)) {
                     changedNs = System.nanoTime();
                 }
             }
@@ -158,12 +161,12 @@ public final class Rebalance {
 
         @Override
         public void onPartitionsAssigned(Collection<TopicPartition> added) {
-            told(added, true);
+            updateOwned(added, true);
         }
 
         @Override
         public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
-            told(revoked, false);
+            updateOwned(revoked, false);
         }
     }
 }

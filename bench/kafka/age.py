@@ -1,4 +1,4 @@
-"""age.py: reads `CreateTime:MS` lines of a console consumer as they come; prints how old they were, in ms: the mean and the 99th percentile."""
+"""Reads `CreateTime:MS` lines from a console consumer and prints the mean and p99 age in ms."""
 
 import sys
 import time

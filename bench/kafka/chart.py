@@ -1,4 +1,4 @@
-"""Bars with their names and figures beside them, as SVG that is legible by day and by night, in colour or without."""
+"""Renders labeled bar charts as SVG that is readable in light mode, dark mode and grayscale."""
 
 from xml.sax.saxutils import escape
 
@@ -11,15 +11,15 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .title { font-size: 15p
 
 
 def bars(title, groups, number):
-    """`groups` are a name each and its bars: their class, name and value."""
-    most = max(value for _, some in groups for _, _, value in some) or 1
+    """Returns the SVG. `groups` is a list of (name, bars), and a bar is (CSS class, label, value)."""
+    largest = max(value for _, entries in groups for _, _, value in entries) or 1
     shapes, y = [f'<text class="title" x="16" y="28">{escape(title)}</text>'], 34
-    for name, some in groups:
+    for name, entries in groups:
         y += LINE + 4
         shapes.append(f'<text class="group" x="16" y="{y}">{escape(name)}</text>')
-        for kind, label, value in some:
+        for kind, label, value in entries:
             y += LINE
-            width = max(1, round(value / most * BAR_WIDTH))
+            width = max(1, round(value / largest * BAR_WIDTH))
             shapes.append(
                 f'<text x="{BAR_LEFT - 8}" y="{y}" text-anchor="end">{escape(label)}</text>'
             )

@@ -1,7 +1,10 @@
-"""first_produce.py HOST:PORT SECONDS PID - returns as soon as a broker there, which may not listen yet, has acknowledged a record;
-with exit code 1 when the time is over or the process is.
+"""Waits until a starting broker acknowledges its first record.
 
-The topic `first` is created by asking for it, as clients do."""
+Usage: first_produce.py HOST:PORT SECONDS PID
+
+The broker may not be listening yet. Exits with 1 after SECONDS, or if process PID exits. A Metadata
+request auto-creates the topic `first`, as with a normal client.
+"""
 
 import socket
 import struct
@@ -12,7 +15,7 @@ TOPIC = b"first"
 PAUSE_SECONDS = 0.005
 
 
-def text(value):
+def encode_string(value):
     return struct.pack(">h", len(value)) + value
 
 
@@ -26,7 +29,7 @@ def crc32c(data):
 
 
 def batch():
-    # One record without key and headers: attributes, two deltas of 0, a key of -1, a value of one byte, no headers.
+    # One record: attributes, two zero deltas, a null key, a one-byte value and no headers.
     record = bytes([0, 0, 0, 1, 2]) + b"x" + bytes([0])
     record = bytes([len(record) * 2]) + record
     now = int(time.time() * 1000)
@@ -35,7 +38,7 @@ def batch():
     return struct.pack(">qi", 0, len(rest)) + rest
 
 
-def ask(sock, key, version, body):
+def send_request(sock, key, version, body):
     frame = struct.pack(">hhih", key, version, 1, -1) + body
     sock.sendall(struct.pack(">i", len(frame)) + frame)
     size = struct.unpack(">i", read(sock, 4))[0]
@@ -53,25 +56,25 @@ def read(sock, count):
 
 
 def produce(sock):
-    """The error code of the answer."""
+    """Produces one record and returns the response's error code."""
     records = batch()
     partition = struct.pack(">ii", 0, len(records)) + records
     body = (
         struct.pack(">hhi", -1, -1, 30000)
         + struct.pack(">i", 1)
-        + text(TOPIC)
+        + encode_string(TOPIC)
         + struct.pack(">i", 1)
         + partition
     )
-    answer = ask(sock, 0, 3, body)
-    # A count of topics, the name, a count of partitions, an index.
-    return struct.unpack(">h", answer[4 + 2 + len(TOPIC) + 4 + 4 :][:2])[0]
+    response = send_request(sock, 0, 3, body)
+    # Skip the topic count, topic name, partition count and partition index.
+    return struct.unpack(">h", response[4 + 2 + len(TOPIC) + 4 + 4 :][:2])[0]
 
 
 def attempt(address):
     with socket.create_connection(address, timeout=30) as sock:
         while True:
-            ask(sock, 3, 4, struct.pack(">i", 1) + text(TOPIC) + b"\1")
+            send_request(sock, 3, 4, struct.pack(">i", 1) + encode_string(TOPIC) + b"\1")
             if produce(sock) == 0:
                 return
             time.sleep(PAUSE_SECONDS)

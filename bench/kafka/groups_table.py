@@ -1,4 +1,7 @@
-"""groups_table.py RESULTS ROUNDS KAFKA_VERSION KAFKA_HEAP - the figures of groups.sh as markdown: medians, with ranges."""
+"""Prints the results of groups.sh as a Markdown table of medians and ranges.
+
+Usage: groups_table.py RESULTS ROUNDS KAFKA_VERSION KAFKA_HEAP
+"""
 
 import os
 import sys
@@ -12,46 +15,46 @@ MEASURES = {
         ("join", "one joins, ms"),
     ],
     "groups": [
-        ("join-s", "all have joined, s"),
-        ("join-cpu-s", "the broker's CPU for it, s"),
+        ("join-s", "time until all have joined, s"),
+        ("join-cpu-s", "broker CPU while joining, s"),
         ("rss-before", "RSS before, MiB"),
         ("rss-after", "RSS after, MiB"),
         ("live-before", "live heap before, MiB"),
         ("live-after", "live heap after, MiB"),
-        ("cpu-cores", "the broker's CPU under heartbeats, cores"),
-        ("client-cores", "the client's, cores"),
-        ("heartbeats", "heartbeats a second"),
+        ("cpu-cores", "broker CPU during heartbeats, cores"),
+        ("client-cores", "client CPU during heartbeats, cores"),
+        ("heartbeats", "heartbeats per second"),
         ("p50", "heartbeat p50, ms"),
         ("p99", "heartbeat p99, ms"),
-        ("refused", "members that were refused"),
+        ("refused", "members that got an error"),
     ],
 }
 
 
 def load(path):
-    """(case, protocol, measure, peer) -> [(round, value)]; a round of rebalance has several."""
-    figures = {}
+    """Returns {(case, protocol, measure, peer): [(round, value)]}. A round may have many values."""
+    results = {}
     for line in open(path, encoding="utf-8"):
         round_, peer, case, protocol, measure, value = line.rstrip("\n").split("\t")[:6]
         if value:
-            figures.setdefault((case, protocol, measure, peer), []).append(
+            results.setdefault((case, protocol, measure, peer), []).append(
                 (int(round_), float(value))
             )
-    return figures
+    return results
 
 
-def of_rounds(some):
-    """The median of each round, to be set against the other's of the same round."""
+def median_by_round(samples):
+    """Returns the median of each round, for comparison with the other system in the same round."""
     by_round = {}
-    for round_, value in some:
+    for round_, value in samples:
         by_round.setdefault(round_, []).append(value)
     return {round_: sorted(values)[len(values) // 2] for round_, values in by_round.items()}
 
 
 def main():
     path, rounds, version, heap = sys.argv[1:]
-    figures = load(path)
-    loads = [value for key, some in figures.items() if key[2] == "load" for _, value in some]
+    results = load(path)
+    loads = [value for key, samples in results.items() if key[2] == "load" for _, value in samples]
     print(
         f"Apache Kafka {version} (heap {heap}) and Millrace, {rounds} rounds, {os.cpu_count()} cores,",
         end=" ",
@@ -62,18 +65,18 @@ def main():
     print(row(["case", "protocol", "", "Kafka", "Millrace", "ratio"]))
     print(row(["---"] * 6))
     for case, measures in MEASURES.items():
-        for protocol in dict.fromkeys(key[1] for key in figures if key[0] == case):
+        for protocol in dict.fromkeys(key[1] for key in results if key[0] == case):
             for measure, title in measures:
-                some = [figures.get((case, protocol, measure, peer), []) for peer in PEERS]
-                if any(some):
-                    kafka, millrace = map(of_rounds, some)
+                samples = [results.get((case, protocol, measure, peer), []) for peer in PEERS]
+                if any(samples):
+                    kafka, millrace = map(median_by_round, samples)
                     print(
                         row(
                             [
                                 case,
                                 protocol,
                                 title,
-                                *(spread([value for _, value in of]) for of in some),
+                                *(spread([value for _, value in series]) for series in samples),
                                 spread(ratios(millrace, kafka)),
                             ]
                         )

@@ -1,56 +1,59 @@
-# Sourced by run.sh for PAGE=latency: how long records wait while a broker is busy. Kafka is as it comes.
+# Sourced by run.sh for PAGE=latency. Measures latency under load. Kafka uses its default settings.
+# shellcheck disable=SC2154 # uses variables of run.sh
 
-# Rates are parts of what the system that goes first in a round takes at most, and the same for both.
+# "ROUND RATE": the peak throughput of the system that runs first in this round. Both systems are
+# then measured at the same fractions of that rate.
 PEAK=
 
 cases() {
-    local part
-    # The first is no comparison of its own: it says what PEAK is.
+    local percent
+    # This case only determines PEAK.
     produce produce-peak rust 100 1024 -1
     [[ $PEAK == "$round "* ]] || PEAK="$round $(awk -F '\t' -v round="$round" '$1 == round && $3 == "produce-peak" && $4 == "mib" { print int($5 * 1024); exit }' "$RESULTS")"
-    for part in 25 50 75; do
-        calm
-        [[ -z ${PEAK#* } ]] || FOLLOWED=1 produce "latency-peak-$part" rust 100 1024 $((${PEAK#* } * part / 100)) linger.ms=0
+    for percent in 25 50 75; do
+        wait_for_idle_disk
+        [[ -z ${PEAK#* } ]] || TAIL_CONSUMER=1 produce "latency-peak-$percent" rust 100 1024 $((${PEAK#* } * percent / 100)) linger.ms=0
     done
-    beside_reader
-    # Those above end about when Millrace's log has outgrown its budget.
-    calm
-    FOLLOWED=1 RUN_SECONDS=18 produce latency-long rust 100 1024 100000 linger.ms=0
+    latency_with_cold_reader
+    # The cases above end at about the time when Millrace's shared log exceeds its budget, so add a
+    # longer one.
+    wait_for_idle_disk
+    TAIL_CONSUMER=1 RUN_SECONDS=18 produce latency-long rust 100 1024 100000 linger.ms=0
 }
 
-# A consumer reads a topic again and again from the disk, beside a producer of another one.
-beside_reader() {
-    local reading
-    wanted latency-beside || return 0
-    fill old 1 "$READ"
-    calm
+# Measures produce latency while a consumer repeatedly reads another topic from disk.
+latency_with_cold_reader() {
+    local reader_pid
+    is_selected latency-beside || return 0
+    fill old 1 "$READ_RECORDS"
+    wait_for_idle_disk
     produce latency-alone rust 1 1024 5000 linger.ms=0
     touch "$WORK/reading"
     while [[ -e $WORK/reading ]]; do
-        forget
-        consumer old "$READ" >/dev/null 2>&1 || true
+        drop_page_cache
+        consumer old "$READ_RECORDS" >/dev/null 2>&1 || true
     done &
-    reading=$!
+    reader_pid=$!
     produce latency-beside rust 1 1024 5000 linger.ms=0
     rm "$WORK/reading"
-    wait "$reading" || true
+    wait "$reader_pid" || true
     drop_topic old
 }
 
-# A consumer at the end of one of a topic's partitions tells how old records are when it has them.
-follow() { # topic
-    settle
+# Starts a consumer at the end of one partition, which reports the age of records on arrival.
+start_tail_consumer() { # topic
+    sync_disk
     timeout 60 "$TOOLS" kafka-console-consumer --bootstrap-server "$PEER_ADDRESS" --topic "$1" --partition 0 --timeout-ms 1500 \
         --formatter-property print.timestamp=true --formatter-property print.value=false 2>/dev/null | python3 "$HERE/age.py" >"$WORK/age" &
-    following=$!
+    tail_pid=$!
     sleep 0.2
 }
 
-note_followed() {
+record_tail_latency() {
     local name=$name-consumed mean p99
-    wait "$following" || true
+    wait "$tail_pid" || true
     read -r mean p99 <"$WORK/age" || return 0
-    note mean "$mean"
-    note p99 "$p99"
-    outcome "$mean ms in the mean, p99 $p99 ms"
+    record mean "$mean"
+    record p99 "$p99"
+    log_result "mean $mean ms, p99 $p99 ms"
 }

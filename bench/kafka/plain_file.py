@@ -1,4 +1,9 @@
-"""plain_file.py FILE GROUP_BYTES SECONDS: how many MiB a second a new file takes that is appended to in groups, each synced: the limit of a log on this disk."""
+"""Prints the MiB/s of appending to a new file with an fdatasync after every GROUP_BYTES.
+
+Usage: plain_file.py FILE GROUP_BYTES SECONDS
+
+This is the upper bound for a durable log on this disk.
+"""
 
 import os
 import sys

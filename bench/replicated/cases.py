@@ -1,5 +1,10 @@
-"""cases.py kafka|millrace FOLDER RESULTS ROUND SECONDS: one cluster of three, every case once; its figures go to RESULTS as bench/kafka/report.py reads them.
-With `groups` in place of the round, the rebalances of as many groups as ROUNDS says, which count as a round each."""
+"""Runs every case once on a three-node cluster.
+
+Usage: cases.py kafka|millrace FOLDER RESULTS ROUND SECONDS
+
+Appends the measurements to RESULTS in the format that bench/kafka/report.py reads. If ROUND is
+`groups`, it instead measures the rebalances of $ROUNDS consumer groups, each reported as one round.
+"""
 
 import os
 import re
@@ -13,14 +18,14 @@ from typing import NamedTuple
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
 
-from admin import Admin, answer
+from admin import Admin, result_of
 from cluster import Cluster
 from confluent_kafka.admin import NewTopic
 from network import Loopback, Namespaces
 from systems import PEERS, SYSTEMS
 
 NODES = 3
-OF_ONE_BROKER = os.path.join(HERE, "..", "kafka")
+SINGLE_BROKER_BENCH = os.path.join(HERE, "..", "kafka")
 
 
 class Case(NamedTuple):
@@ -28,18 +33,18 @@ class Case(NamedTuple):
     partitions: int
     size: int = 1024
     rate: int = -1
-    # Properties of the producer, then options of its tool.
+    # Producer properties, followed by options for the perf tool.
     options: str = ""
     producers: int = 1
-    is_synced_too: bool = False
-    # It lasts so many times as long as others.
-    length: int = 1
+    also_synced: bool = False
+    # Multiplies the run time of this case.
+    duration_factor: int = 1
 
 
 CASES = [
-    Case("latency-5000", 1, rate=5000, options="linger.ms=0", is_synced_too=True),
-    Case("produce-1KiB-1", 1, is_synced_too=True),
-    Case("produce-1KiB-100", 100, is_synced_too=True),
+    Case("latency-5000", 1, rate=5000, options="linger.ms=0", also_synced=True),
+    Case("produce-1KiB-1", 1, also_synced=True),
+    Case("produce-1KiB-100", 100, also_synced=True),
     Case("produce-100B-1", 1, size=100),
     Case(
         "produce-keyed-100",
@@ -52,14 +57,14 @@ CASES = [
         Case(f"produce-{codec}", 100, options=f"compression.type={codec}")
         for codec in ("gzip", "snappy", "lz4", "zstd")
     ),
-    # With small buffers, or filling these is what is measured.
+    # Use small buffers, or the benchmark would measure how fast the producers fill them.
     Case("producers-10", 100, options=f"buffer.memory={2 << 20}", producers=10),
 ]
-# Records of 1 KiB that are written while a broker is away.
-MISSED = 300_000
-# Three JVMs on few cores take long to compile what serves requests.
+# The number of 1 KiB records written while one broker is down.
+CATCH_UP_RECORDS = 300_000
+# On few cores, three JVMs need a long time to JIT-compile the request path.
 WARM_UP_S = {"kafka": 25, "millrace": 3}
-GIVE_UP_S, IN_SYNC_S = 300, 120
+TOOL_TIMEOUT_S, IN_SYNC_TIMEOUT_S = 300, 120
 
 
 def cpu_s(cluster):
@@ -71,7 +76,7 @@ def cpu_s(cluster):
     return total / os.sysconf("SC_CLK_TCK")
 
 
-def together(count, work):
+def run_in_parallel(count, work):
     with ThreadPoolExecutor(count) as pool:
         return list(pool.map(lambda _: work(), range(count)))
 
@@ -81,9 +86,9 @@ def create(admin, topic, partitions, syncs):
     for future in admin.client.create_topics(
         [NewTopic(topic, partitions, NODES, config=config)], request_timeout=60
     ).values():
-        answer(future)
-    if amiss := admin.await_in_sync([topic], IN_SYNC_S):
-        raise OSError(f"{topic} is not in sync: {amiss}")
+        result_of(future)
+    if problem := admin.await_in_sync([topic], IN_SYNC_TIMEOUT_S):
+        raise OSError(f"{topic} is not in sync: {problem}")
 
 
 class Round:
@@ -97,16 +102,16 @@ class Round:
         )
         self.admin, self.system, self.topics = Admin(cluster), cluster.system.name, []
 
-    def note(self, case, figures, syncs=False, number=None):
+    def record(self, case, metrics, syncs=False, number=None):
         number = number or self.number
         system = f"{self.system}-synced" if syncs else self.system
-        print(f"{time.strftime('%T')} round {number}, {system}, {case}: {figures}", flush=True)
+        print(f"{time.strftime('%T')} round {number}, {system}, {case}: {metrics}", flush=True)
         with open(self.results, "a", encoding="utf-8") as out:
-            for measure, value in (figures | {"load": os.getloadavg()[0]}).items():
+            for measure, value in (metrics | {"load": os.getloadavg()[0]}).items():
                 print(number, system, case, measure, value, sep="\t", file=out)
 
     def tool(self, seconds, name, topic, *options):
-        """What it says; when its time is over it is interrupted, and still tells how far it came."""
+        """Runs a tool and returns its output. On timeout it gets SIGINT and prints partial results."""
         command = [
             "timeout",
             "-s",
@@ -131,7 +136,7 @@ class Round:
         ).stdout
 
     def produce(self, topic, seconds, size=1024, rate=-1, properties=(), records=20_000_000):
-        said = self.tool(
+        output = self.tool(
             seconds,
             "kafka-producer-perf-test",
             topic,
@@ -148,29 +153,29 @@ class Round:
         # 12345 records sent, 678.9 records/sec (0.66 MB/sec), 1.20 ms avg latency, ..., 3 ms 99th, 4 ms 99.9th.
         found = re.search(
             r"^([1-9][0-9]*) records sent, .* \(([0-9.]+) MB/sec\), ([0-9.]+) ms avg.* ([0-9]+) ms 99th",
-            said,
+            output,
             re.M,
         )
         if not found:
-            raise OSError(f"no record arrived in {topic}: {said[-500:]}")
+            raise OSError(f"no record was acknowledged for {topic}: {output[-500:]}")
         return dict(zip(("records", "mib", "mean", "p99"), map(float, found.groups())))
 
     def topic(self, name, partitions, syncs=False):
-        """Followers have begun to follow, and files are made."""
+        """Creates and warms up a topic, so that followers are replicating and files exist."""
         create(self.admin, name, partitions, syncs)
-        self.produce(name, GIVE_UP_S, records=partitions * 50)
+        self.produce(name, TOOL_TIMEOUT_S, records=partitions * 50)
 
     def delete(self, topic):
-        answer(self.admin.client.delete_topics([topic], request_timeout=60)[topic])
+        result_of(self.admin.client.delete_topics([topic], request_timeout=60)[topic])
 
     def case(self, case, syncs=False):
-        # Cases share their topics: Kafka takes longer to make one than a case lasts.
+        # Cases share topics, because Kafka takes longer to create one than a case takes to run.
         topic = f"cases-{case.partitions}-{syncs}"
         if topic not in self.topics:
             self.topic(topic, case.partitions, syncs)
             self.topics.append(topic)
-        elif amiss := self.admin.await_in_sync([topic], IN_SYNC_S):
-            raise OSError(f"{topic} is not in sync: {amiss}")
+        elif problem := self.admin.await_in_sync([topic], IN_SYNC_TIMEOUT_S):
+            raise OSError(f"{topic} is not in sync: {problem}")
         os.sync()
         before = cpu_s(self.cluster)
         with ThreadPoolExecutor(case.producers) as pool:
@@ -178,67 +183,78 @@ class Round:
                 pool.submit(
                     self.produce,
                     topic,
-                    self.seconds * case.length,
+                    self.seconds * case.duration_factor,
                     case.size,
                     case.rate,
                     case.options.split(),
                 )
                 for _ in range(case.producers)
             ]
-        each = [run.result() for run in runs if not isinstance(run.exception(), OSError)]
-        if not each:
+        results = [run.result() for run in runs if not isinstance(run.exception(), OSError)]
+        if not results:
             raise runs[0].exception()
-        if len(each) < len(runs):
+        if len(results) < len(runs):
             print(
-                f"{self.system}, {case.name}: {len(runs) - len(each)} producers had no answer in their time",
+                f"{self.system}, {case.name}: {len(runs) - len(results)} producers got no acknowledgment in time",
                 flush=True,
             )
-        figures = {
-            measure: of_all(one[measure] for one in each)
-            for measure, of_all in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))
+        metrics = {
+            measure: aggregate(result[measure] for result in results)
+            for measure, aggregate in (("records", sum), ("mib", sum), ("mean", max), ("p99", max))
         }
-        gigabytes = figures.pop("records") * case.size / 1e9
-        self.note(
+        gigabytes = metrics.pop("records") * case.size / 1e9
+        self.record(
             case.name,
-            figures | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)},
+            metrics | {"cpu": round((cpu_s(self.cluster) - before) / gigabytes, 2)},
             syncs,
         )
-        return figures["mib"]
+        return metrics["mib"]
 
     def catch_up(self, topic):
         self.topic(topic, 100)
         self.cluster.stop(NODES)
-        if self.produce(topic, GIVE_UP_S, records=MISSED)["records"] != MISSED:
-            raise OSError("not all records arrived while a broker was away")
+        if (
+            self.produce(topic, TOOL_TIMEOUT_S, records=CATCH_UP_RECORDS)["records"]
+            != CATCH_UP_RECORDS
+        ):
+            raise OSError("not all records were acknowledged while a broker was down")
         began = time.monotonic()
         self.cluster.start(NODES)
-        if amiss := self.admin.await_in_sync([topic], IN_SYNC_S):
-            raise OSError(f"the broker that was away is not in sync: {amiss}")
-        self.note("away", {"ms": round((time.monotonic() - began) * 1000)})
+        if problem := self.admin.await_in_sync([topic], IN_SYNC_TIMEOUT_S):
+            raise OSError(f"the restarted broker is not in sync: {problem}")
+        self.record("away", {"ms": round((time.monotonic() - began) * 1000)})
 
-    def consume(self, topic, records=MISSED):
-        said = self.tool(
-            GIVE_UP_S, "kafka-consumer-perf-test", topic, "--num-records", records, "--hide-header"
+    def consume(self, topic, records=CATCH_UP_RECORDS):
+        output = self.tool(
+            TOOL_TIMEOUT_S,
+            "kafka-consumer-perf-test",
+            topic,
+            "--num-records",
+            records,
+            "--hide-header",
         )
-        # Of its ten columns the fifth counts the records, and the ninth is MiB a second since it had its partitions.
-        rows = [row for line in said.splitlines() if len(row := line.split(", ")) == 10]
+        # Of the ten columns, the fifth is the record count and the ninth is MiB/s since partitions
+        # were assigned.
+        rows = [row for line in output.splitlines() if len(row := line.split(", ")) == 10]
         if not rows or int(rows[0][4]) < records:
-            raise OSError(f"not all records were read: {said[-500:]}")
+            raise OSError(f"not all records were read: {output[-500:]}")
         return float(rows[0][8])
 
     def consume_cold(self, topic):
         subprocess.run(
-            [sys.executable, os.path.join(OF_ONE_BROKER, "forget.py"), self.folder], check=True
+            [sys.executable, os.path.join(SINGLE_BROKER_BENCH, "drop_page_cache.py"), self.folder],
+            check=True,
         )
         return self.consume(topic)
 
     def consumers(self, topic):
-        self.note("consume-100", {"mib": self.consume(topic)})
-        self.note(
-            "consume-20", {"mib": sum(together(20, lambda: self.consume(topic, MISSED // 3)))}
+        self.record("consume-100", {"mib": self.consume(topic)})
+        self.record(
+            "consume-20",
+            {"mib": sum(run_in_parallel(20, lambda: self.consume(topic, CATCH_UP_RECORDS // 3)))},
         )
         os.sync()
-        self.note("consume-100-cold", {"mib": self.consume_cold(topic)})
+        self.record("consume-100-cold", {"mib": self.consume_cold(topic)})
         self.case(Case("latency-alone", 1, rate=5000, options="linger.ms=0"))
         with ThreadPoolExecutor(1) as pool:
             producing = pool.submit(
@@ -255,32 +271,42 @@ class Round:
         mib = {}
         for case in CASES:
             mib[case.name] = self.case(case)
-            if case.is_synced_too and self.system == "kafka":
+            if case.also_synced and self.system == "kafka":
                 self.case(case, syncs=True)
-        # Of its own peak: the two are so far apart that a part of the higher is more than all of the lower.
+        # Rates are relative to each system's own peak. The peaks differ so much that a fraction of
+        # the higher one would exceed the lower one.
         peak = mib["produce-1KiB-100"]
-        for part in (25, 50, 75):
+        for percent in (25, 50, 75):
             self.case(
                 Case(
-                    f"latency-peak-{part}",
+                    f"latency-peak-{percent}",
                     100,
-                    rate=int(peak * 1024 * part / 100),
+                    rate=int(peak * 1024 * percent / 100),
                     options="linger.ms=0",
                 )
             )
-        # Last of its topic: what they have sent when they are interrupted keeps the brokers busy for seconds.
+        # This case runs last on its topic, because its in-flight requests keep the brokers busy for
+        # seconds after the producers are interrupted.
         self.case(
-            Case("producers-100", 100, options=f"buffer.memory={2 << 20}", producers=100, length=3)
+            Case(
+                "producers-100",
+                100,
+                options=f"buffer.memory={2 << 20}",
+                producers=100,
+                duration_factor=3,
+            )
         )
         while self.topics:
             self.delete(self.topics.pop())
         self.catch_up("away")
         self.consumers("away")
-        # Last: so many partitions slow down all else.
+        # This case runs last, because so many partitions slow down every other case.
         self.case(Case("produce-1KiB-1000", 1000))
 
     def rebalances(self, times):
-        """Both protocols at once: members mostly wait for their next heartbeat."""
+        """Runs both protocols concurrently, since members mostly just wait for their next
+        heartbeat.
+        """
         self.topic("many", 900)
         java = [
             "timeout",
@@ -291,7 +317,7 @@ class Round:
             f"-Dlog4j2.configurationFile={os.path.join(PEERS, 'log4j2-tools.yaml')}",
             "-cp",
             os.path.join(os.environ["KAFKA_JARS"], "*"),
-            os.path.join(OF_ONE_BROKER, "Rebalance.java"),
+            os.path.join(SINGLE_BROKER_BENCH, "Rebalance.java"),
             self.cluster.bootstrap,
             "many",
             "900",
@@ -307,7 +333,7 @@ class Round:
             steps = re.findall(r"^(start|leave|join) (\w+)$", members.communicate()[0], re.M)
             for at, (step, ms) in enumerate(steps):
                 if ms != "late":
-                    self.note(f"rebalance-{protocol}-{step}", {"ms": ms}, number=1 + at // 3)
+                    self.record(f"rebalance-{protocol}-{step}", {"ms": ms}, number=1 + at // 3)
 
 
 def main():
@@ -318,16 +344,16 @@ def main():
     cluster = Cluster(SYSTEMS[system](), network, NODES, os.path.join(folder, "nodes"), disks=False)
     try:
         cluster.start_all()
-        turn = Round(cluster, folder, results, number, int(seconds))
+        benchmark = Round(cluster, folder, results, number, int(seconds))
         if number == "groups":
-            turn.rebalances(os.environ["ROUNDS"])
+            benchmark.rebalances(os.environ["ROUNDS"])
         else:
-            turn.run()
-    except OSError as trouble:
-        print(f"replicated: {trouble}", file=sys.stderr)
+            benchmark.run()
+    except OSError as error:
+        print(f"replicated: {error}", file=sys.stderr)
         return 2
     finally:
-        cluster.end()
+        cluster.close()
     return 0
 
 

@@ -1,22 +1,25 @@
 #!/usr/bin/env bash
-# Producing to three replicas, consuming and catching up, Millrace beside Apache Kafka: three nodes each on this machine, the same client, the systems taking turns.
+# Compares producing, consuming and follower catch-up on three-node local clusters of Millrace and
+# Apache Kafka, with the same client. The systems alternate.
 #
-#   bench/replicated/run.sh     the tables go to standard output, what happens to standard error
+#   bench/replicated/run.sh     prints the tables to stdout and progress to stderr
 #
-# What is compared, each pair in the same round, always with three replicas, min.insync.replicas=2 and acks=all:
-#   durable    both sync before they acknowledge: Kafka with flush.messages=1 on the topic, Millrace as it is
-#   defaults   each as it comes: Kafka does not sync, Millrace does
-# The client is our lean one (millrace-tools kafka-producer-perf-test): on few cores a Java client is often the limit.
+# Each round makes two comparisons, always with three replicas, min.insync.replicas=2 and acks=all:
+#   durable    both fsync before acknowledging: Kafka with flush.messages=1, Millrace by default
+#   defaults   both use their defaults: Kafka does not fsync, Millrace does
+# The client is our lightweight millrace-tools kafka-producer-perf-test, because a Java client is
+# often the bottleneck on a machine with few cores.
 #
 # Environment (defaults in brackets):
-#   ROUNDS [5]           in each of which both clusters start anew, are warmed up, and run every case once
-#   RUN_SECONDS [3]      how long records are produced for a case
-#   PARTS [records groups]  groups are clusters of their own after the rounds, in which ten consumers share 900 partitions
-#   OUT [none]           a folder for the figures, their page and charts
+#   ROUNDS [5]           each round starts and warms up fresh clusters, then runs every case once
+#   RUN_SECONDS [3]      how long each case produces records
+#   PARTS [records groups]  `groups` runs after the rounds, on separate clusters: ten consumers
+#                        share 900 partitions
+#   OUT [none]           output directory for the results, report page and charts
 #   SYSTEMS [kafka millrace]
 #   KAFKA_HEAP [512M]
-#   MILLRACE, TOOLS [those of make build]  the programs millrace and millrace-tools
-#   WORK [a new folder in the cache]  data and logs, on a disk and not in memory; removed at the end unless it was given
+#   MILLRACE, TOOLS [from make build]  paths of the millrace and millrace-tools binaries
+#   WORK [a temporary directory in the cache]  data and logs; must be on a disk; kept only if set
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=../work.sh
@@ -29,10 +32,10 @@ results=$WORK/results.tsv
 
 run_cluster() { # system round|groups
     local folder=$WORK/$2-$1
-    python3 "$HERE/../kafka/calm.py" "$WORK"
+    python3 "$HERE/../kafka/wait_for_disk.py" "$WORK"
     in_namespaces "$PYTHON_LIBRDKAFKA" "$HERE/cases.py" "$1" "$folder" "$results" "$2" "$RUN_SECONDS" >&2 &
     running=$!
-    wait "$running" || die "$1's round $2 could not be run, see $folder"
+    wait "$running" || die "round $2 of $1 failed, see $folder"
     running=
     rm -rf "$folder"
 }
@@ -41,8 +44,8 @@ export_system millrace >&2
 export_clients
 if [[ $PARTS == *records* ]]; then
     for round in $(seq "$ROUNDS"); do
-        # shellcheck disable=SC2086 # a word for each system
-        for system in $(in_turns "$round" $SYSTEMS); do run_cluster "$system" "$round"; done
+        # shellcheck disable=SC2086 # split into one word per system
+        for system in $(alternate_order "$round" $SYSTEMS); do run_cluster "$system" "$round"; done
     done
 fi
 if [[ $PARTS == *groups* ]]; then

@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
-# Very many partitions: three brokers on this machine, 10,000 partitions of three replicas, mostly idle.
+# Measures the cost of many mostly idle partitions: 10,000 partitions with three replicas on three
+# local brokers.
 #
-#   bench/scale/run.sh     figures go to standard output, what happens to standard error
+#   bench/scale/run.sh     prints results to stdout and progress to stderr
 #
-# What is measured: how long it takes until all partitions are made and led; what a broker costs while nothing happens (CPU, memory);
-# kill -9 of one, until the others lead what it led; its return, until all replicas are in sync; SIGTERM to one; a start of all.
+# It measures the time until all partitions are created and have a leader, the CPU and memory of an
+# idle broker, failover after kill -9, the time for that broker to get back in sync, shutdown on
+# SIGTERM, and a restart of the whole cluster.
 #
 # Environment (defaults in brackets):
-#   TOPICS [100], PARTITIONS [100]   of each topic
-#   IDLE_S [60]                      how long idling is measured
-#   MILLRACE, TOOLS [those of make build]  the programs millrace and millrace-tools
-#   WORK [a new folder in the cache]  data and logs, on a disk and not in memory; removed at the end unless it was given
+#   TOPICS [100], PARTITIONS [100]   the number of topics, and of partitions per topic
+#   IDLE_S [60]                      the duration of each idle measurement
+#   MILLRACE, TOOLS [from make build]  paths of the millrace and millrace-tools binaries
+#   WORK [a temporary directory in the cache]  data and logs; must be on a disk; kept only if set
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=../work.sh

@@ -1,4 +1,7 @@
-"""scale.py FOLDER TOPICS PARTITIONS IDLE_S: one cluster of three, TOPICS times PARTITIONS partitions of three replicas, and what they cost."""
+"""Measures the cost of TOPICS x PARTITIONS partitions with three replicas on three brokers.
+
+Usage: scale.py FOLDER TOPICS PARTITIONS IDLE_S
+"""
 
 import functools
 import os
@@ -15,16 +18,16 @@ from network import Loopback, Namespaces
 from systems import SYSTEMS
 
 NODES, REPLICATION = 3, 3
-GIVE_UP_S = 600
-# After this long without anything to do the brokers are at rest.
-CALM_S = 20
+TIMEOUT_S = 600
+# After this much idle time, all raft groups are quiesced.
+SETTLE_S = 20
 
 
-def say(text):
+def log(text):
     print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
 
 
-def figure(name, value):
+def report(name, value):
     print(f"{name:48} {value}", flush=True)
 
 
@@ -34,30 +37,30 @@ def client(address):
 
 
 def partitions(cluster, number):
-    """As a broker tells them: leader and those in sync of each. None while it does not answer."""
+    """Returns each partition's leader and ISR according to one broker, or None if it is down."""
     try:
         topics = client(cluster.network.address(number)).list_topics(timeout=10).topics
-    except Exception:  # noqa: BLE001 it is starting, or ending
+    except Exception:  # noqa: BLE001 the broker is starting or shutting down
         return None
-    made = [topic for name, topic in topics.items() if name.startswith("scale-")]
-    return [(one.leader, set(one.isrs)) for topic in made for one in topic.partitions.values()]
+    ours = [topic for name, topic in topics.items() if name.startswith("scale-")]
+    return [(item.leader, set(item.isrs)) for topic in ours for item in topic.partitions.values()]
 
 
-def until(what, holds, cluster, total):
-    """How long it took until it holds of all partitions, as every broker that runs tells them."""
-    begun = time.monotonic()
+def wait_until(description, condition, cluster, total):
+    """Waits until every running broker reports `condition` for all partitions. Returns seconds."""
+    started = time.monotonic()
     while True:
         running = [number for number, node in cluster.nodes.items() if node.running()]
         seen = [partitions(cluster, number) for number in running]
-        held = [
-            0 if one is None else sum(holds(leader, in_sync) for leader, in_sync in one)
-            for one in seen
+        matching = [
+            0 if item is None else sum(condition(leader, in_sync) for leader, in_sync in item)
+            for item in seen
         ]
-        if all(count == total for count in held):
-            return time.monotonic() - begun
-        if time.monotonic() - begun > GIVE_UP_S:
+        if all(count == total for count in matching):
+            return time.monotonic() - started
+        if time.monotonic() - started > TIMEOUT_S:
             raise OSError(
-                f"not within {GIVE_UP_S} s: {what}; brokers {running} say that of {held} of {total}"
+                f"timed out after {TIMEOUT_S} s waiting until {description}; brokers {running} report {matching} of {total} partitions"
             )
         time.sleep(0.05)
 
@@ -73,17 +76,17 @@ def memory_mib(pid, kind):
         for line in file:
             if line.startswith(kind + ":"):
                 return int(line.split()[1]) / 1024
-    raise OSError(f"no {kind} of process {pid}")
+    raise OSError(f"process {pid} has no {kind} in its status")
 
 
 def idle(cluster, seconds):
     pids = [node.process.pid for node in cluster.nodes.values()]
     before = [cpu_s(pid) for pid in pids]
-    begun = time.monotonic()
+    started = time.monotonic()
     time.sleep(seconds)
-    passed = time.monotonic() - begun
-    cores = [(cpu_s(pid) - was) / passed for pid, was in zip(pids, before)]
-    return " ".join(f"{one * 100:.1f}" for one in cores)
+    elapsed = time.monotonic() - started
+    cores = [(cpu_s(pid) - previous) / elapsed for pid, previous in zip(pids, before)]
+    return " ".join(f"{item * 100:.1f}" for item in cores)
 
 
 def memory(cluster):
@@ -93,66 +96,76 @@ def memory(cluster):
     )
 
 
-def measure(cluster, topics, each, idle_s):
-    total = topics * each
-    figure("memory of each broker, empty, MiB anon/all", memory(cluster))
-    begun = time.monotonic()
+def measure(cluster, topics, per_topic, idle_s):
+    total = topics * per_topic
+    report("memory per empty broker, MiB anon/total", memory(cluster))
+    started = time.monotonic()
     admin = client(cluster.network.address(1))
-    new = [NewTopic(f"scale-{number}", each, REPLICATION) for number in range(topics)]
-    for made in admin.create_topics(new, operation_timeout=300, request_timeout=300).values():
-        made.result()
-    created = time.monotonic() - begun
-    until("all are led", lambda leader, _: leader > 0, cluster, total)
-    figure(f"{total} partitions: CreateTopics answered after, s", f"{created:.1f}")
-    figure("all led, as every broker says, after, s", f"{time.monotonic() - begun:.1f}")
+    new = [NewTopic(f"scale-{number}", per_topic, REPLICATION) for number in range(topics)]
+    for future in admin.create_topics(new, operation_timeout=300, request_timeout=300).values():
+        future.result()
+    created = time.monotonic() - started
+    wait_until("all partitions have a leader", lambda leader, _: leader > 0, cluster, total)
+    report(f"{total} partitions: CreateTopics latency, s", f"{created:.1f}")
+    report("time until every broker sees all leaders, s", f"{time.monotonic() - started:.1f}")
 
-    def whole(leader, in_sync):
+    def is_healthy(leader, in_sync):
         return leader > 0 and len(in_sync) == REPLICATION
 
-    until("all replicas are in sync", whole, cluster, total)
-    say("at rest")
-    time.sleep(CALM_S)
-    figure("idle CPU of each broker, % of a core", idle(cluster, idle_s))
-    figure("memory of each broker, MiB anon/all", memory(cluster))
+    wait_until("all replicas are in sync", is_healthy, cluster, total)
+    log("waiting for the brokers to quiesce")
+    time.sleep(SETTLE_S)
+    report("idle CPU per broker, % of a core", idle(cluster, idle_s))
+    report("memory per broker, MiB anon/total", memory(cluster))
     mib = sum(memory_mib(node.process.pid, "RssAnon") for node in cluster.nodes.values())
-    figure("memory of a replica, KiB", f"{mib * 1024 / (total * REPLICATION):.1f}")
+    report("memory per replica, KiB", f"{mib * 1024 / (total * REPLICATION):.1f}")
 
-    lost = 2
-    say(f"kill -9 of node {lost}")
-    cluster.kill(lost)
-    taken = until("others lead", lambda leader, _: leader not in (-1, lost), cluster, total)
-    figure("kill -9: others lead all that it led after, s", f"{taken:.2f}")
-    time.sleep(CALM_S)
-    say("it returns")
-    cluster.start(lost)
-    begun = time.monotonic()
-    until("all replicas are in sync", whole, cluster, total)
-    figure("it is back, all replicas in sync after, s", f"{time.monotonic() - begun:.1f}")
-    time.sleep(CALM_S)
-    figure("idle CPU of each broker, % of a core", idle(cluster, idle_s))
+    victim = 2
+    log(f"kill -9 of node {victim}")
+    cluster.kill(victim)
+    elapsed = wait_until(
+        "other brokers lead all partitions",
+        lambda leader, _: leader not in (-1, victim),
+        cluster,
+        total,
+    )
+    report("kill -9: failover time, s", f"{elapsed:.2f}")
+    time.sleep(SETTLE_S)
+    log(f"restarting node {victim}")
+    cluster.start(victim)
+    started = time.monotonic()
+    wait_until("all replicas are in sync", is_healthy, cluster, total)
+    report("restart: time until all replicas are in sync, s", f"{time.monotonic() - started:.1f}")
+    time.sleep(SETTLE_S)
+    report("idle CPU per broker, % of a core", idle(cluster, idle_s))
 
-    lost = 3
-    say(f"SIGTERM to node {lost}")
-    begun = time.monotonic()
-    if not cluster.stop(lost):
-        raise OSError(f"node {lost} did not end after SIGTERM")
-    figure("SIGTERM: it has ended after, s", f"{time.monotonic() - begun:.2f}")
-    taken = until("others lead", lambda leader, _: leader not in (-1, lost), cluster, total)
-    figure("from then on, until others lead all, s", f"{taken:.2f}")
+    victim = 3
+    log(f"SIGTERM to node {victim}")
+    started = time.monotonic()
+    if not cluster.stop(victim):
+        raise OSError(f"node {victim} did not exit after SIGTERM")
+    report("SIGTERM: shutdown time, s", f"{time.monotonic() - started:.2f}")
+    elapsed = wait_until(
+        "other brokers lead all partitions",
+        lambda leader, _: leader not in (-1, victim),
+        cluster,
+        total,
+    )
+    report("SIGTERM: remaining failover time after exit, s", f"{elapsed:.2f}")
 
-    say("all end, and start")
+    log("restarting all brokers")
     for number in cluster.nodes:
         cluster.stop(number)
-    begun = time.monotonic()
+    started = time.monotonic()
     for number in cluster.nodes:
         cluster.start(number)
-    until("all are led and in sync", whole, cluster, total)
-    figure("start of all, all led and in sync after, s", f"{time.monotonic() - begun:.1f}")
+    wait_until("all partitions have a leader and are in sync", is_healthy, cluster, total)
+    report("full restart: time until all are in sync, s", f"{time.monotonic() - started:.1f}")
 
 
 def main():
     folder = sys.argv[1]
-    topics, each, idle_s = (int(argument) for argument in sys.argv[2:])
+    topics, per_topic, idle_s = (int(argument) for argument in sys.argv[2:])
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     nodes = range(1, NODES + 1)
     network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
@@ -161,13 +174,13 @@ def main():
     )
     try:
         cluster.start_all()
-        measure(cluster, topics, each, idle_s)
-        figure("load of the machine at the end", f"{os.getloadavg()[0]:.1f}")
-    except OSError as trouble:
-        print(f"scale: {trouble}", file=sys.stderr)
+        measure(cluster, topics, per_topic, idle_s)
+        report("load average at the end", f"{os.getloadavg()[0]:.1f}")
+    except OSError as error:
+        print(f"scale: {error}", file=sys.stderr)
         return 2
     finally:
-        cluster.end()
+        cluster.close()
     return 0
 
 

@@ -1,8 +1,10 @@
-//! Builds RocksDB once for every profile, clone and branch.
+//! Builds RocksDB once and shares it across profiles, clones and branches.
 //!
-//! Crate `librocksdb-sys` compiles 343 files at -O3, again for each profile: 12 minutes on two cores, twice. Here the same
-//! sources (they come with that crate) are compiled as a dozen large files at -O2 with hardware checksums, about 4 minutes,
-//! into `$MILLRACE_CACHE_DIR`, by default `~/.cache/millrace`, under a key of all that went into them.
+//! The `librocksdb-sys` crate compiles 343 files at -O3 for each profile, which takes 12 minutes on
+//! two cores, once for each of two profiles. This script compiles the same sources, which that
+//! crate ships, as a dozen large translation units at -O2 with hardware checksums, in about 4
+//! minutes. The result is cached in `$MILLRACE_CACHE_DIR` (default `~/.cache/millrace`) under a
+//! hash of all inputs.
 
 use std::collections::hash_map::DefaultHasher;
 use std::ffi::OsString;
@@ -10,7 +12,8 @@ use std::fs;
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-/// How many translation units: enough to fill the cores, few enough that each header is parsed seldom.
+/// The number of translation units: enough to use all cores, but few enough that headers are rarely
+/// parsed again.
 const UNITS: usize = 12;
 
 fn main() {
@@ -18,22 +21,23 @@ fn main() {
     println!("cargo:rerun-if-env-changed=MILLRACE_CACHE_DIR");
     let crate_dir = PathBuf::from(env("DEP_ROCKSDB_CARGO_MANIFEST_DIR"));
     let build = compiler(&crate_dir);
-    let folder = cache_dir().join(format!("rocksdb-{:016x}", key(&build, &crate_dir)));
-    fs::create_dir_all(&folder).expect("the cache folder can be created");
-    // Two cargo processes (an editor's and a shell's) must not build into the same folder.
-    let lock = fs::File::create(folder.join("lock")).expect("the lock file can be created");
+    let dir = cache_dir().join(format!("rocksdb-{:016x}", key(&build, &crate_dir)));
+    fs::create_dir_all(&dir).expect("create the cache directory");
+    // Two cargo processes, such as an editor's and a shell's, must not build in the same directory
+    // at once.
+    let lock = fs::File::create(dir.join("lock")).expect("the lock file can be created");
     lock.lock().expect("the lock file can be locked");
-    let archive = folder.join("librocksdb.a");
+    let archive = dir.join("librocksdb.a");
     if !archive.exists() {
-        let scratch = folder.join("build");
+        let scratch = dir.join("build");
         let _ = fs::remove_dir_all(&scratch);
-        fs::create_dir_all(&scratch).expect("the build folder can be created");
+        fs::create_dir_all(&scratch).expect("create the build directory");
         compile(build, &crate_dir, &scratch);
         fs::rename(scratch.join("librocksdb.a"), &archive).expect("the archive can be moved");
         let _ = fs::remove_dir_all(&scratch);
     }
     println!("cargo:rerun-if-changed={}", archive.display());
-    println!("cargo:rustc-link-search=native={}", folder.display());
+    println!("cargo:rustc-link-search=native={}", dir.display());
 }
 
 fn env(name: &str) -> String {
@@ -91,7 +95,8 @@ fn compiler(crate_dir: &Path) -> cc::Build {
         }
     }
     match env("CARGO_CFG_TARGET_ARCH").as_str() {
-        // Every x86-64 machine since 2010; without it RocksDB's CRC32C is a table look-up.
+        // Every x86-64 CPU since 2010 has these. Without them, RocksDB computes CRC32C with a
+        // lookup table.
         "x86_64" => {
             build.flag("-msse4.2").flag("-mpclmul");
         }
@@ -100,7 +105,7 @@ fn compiler(crate_dir: &Path) -> cc::Build {
         }
         _ => {}
     }
-    // A sanitizer of the Rust code (fuzzing) must not cost another build of RocksDB.
+    // Enabling a sanitizer for the Rust code (for fuzzing) must not trigger another RocksDB build.
     if std::env::var_os("CARGO_CFG_SANITIZE").is_some() {
         build.flag("-fno-sanitize=all");
     }
@@ -126,7 +131,7 @@ fn key(build: &cc::Build, crate_dir: &Path) -> u64 {
 fn compile(mut build: cc::Build, crate_dir: &Path, scratch: &Path) {
     let list = fs::read_to_string(crate_dir.join("rocksdb_lib_sources.txt"))
         .expect("the crate lists its sources");
-    // The crate ships its own build_version.cc beside the list.
+    // The crate ships its own build_version.cc, which is added below.
     let sources: Vec<&str> = list
         .lines()
         .map(str::trim)

@@ -1,25 +1,29 @@
-# The operator's image. Without a tag it is the chart's appVersion.
+# The operator image. The tag defaults to the chart's appVersion.
 image:
   repository: millrace/operator
   tag: ""
   pullPolicy: IfNotPresent
 
-# The brokers' image, for clusters whose `spec.image` names none. Without a tag it is the chart's appVersion.
+# The broker image for clusters that do not set `spec.image`. The tag defaults to the chart's
+# appVersion.
 brokerImage:
   repository: millrace/broker
   tag: ""
 
-# Secrets with which the operator's image is pulled: [{name: registry}].
+# Pull secrets for the operator image, for example [{name: registry}].
 imagePullSecrets: []
 
-# Empty: the operator looks after KafkaClusters and KafkaTopics of all namespaces. Otherwise only after those of this namespace, and it may touch nothing in any other.
+# If set, the operator manages KafkaClusters and KafkaTopics only in this namespace and cannot
+# modify resources in others. If empty, it watches all namespaces.
 watchNamespace: ""
 
 crds:
-  # Whether the chart brings the resource definitions, and renews them with each upgrade. They are kept when it is uninstalled, and with them all clusters.
+  # Whether to install and upgrade the CRDs with the chart. Uninstalling the chart keeps the CRDs
+  # and all clusters.
   install: true
 
-# Operators beyond the first wait, and one of them takes over within seconds when the first is gone.
+# The number of operator replicas. One is active, and a standby takes over within seconds if it
+# fails.
 replicas: 1
 
 resources:
@@ -29,18 +33,20 @@ resources:
   limits:
     memory: 128Mi
 
-# What is logged: error, warn, info, debug; or by part: info,millrace_operator::topic=debug.
+# The log filter: error, warn, info or debug, optionally per module, as in
+# info,millrace_operator::topic=debug.
 logLevel: info
 
 serviceAccount:
-  # Its name; without one the release's.
+  # Defaults to a name derived from the release name.
   name: ""
   annotations: {}
 
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
-# When its node is lost it starts elsewhere after half a minute; without a word Kubernetes waits for five. Clusters go on meanwhile.
+# Reschedule the operator 30 seconds after its node fails, instead of Kubernetes' default of five
+# minutes. Clusters keep running in the meantime.
 tolerations:
   - { key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30 }
   - { key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30 }
@@ -48,6 +54,6 @@ affinity: {}
 priorityClassName: ""
 
 podMonitor:
-  # Lets the Prometheus operator scrape the operator's own metrics; its PodMonitor has to be known to the cluster.
+  # Creates a PodMonitor for the operator's metrics. Requires the Prometheus operator's CRDs.
   enabled: false
   labels: {}

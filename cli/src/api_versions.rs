@@ -1,24 +1,25 @@
-//! `kafka-broker-api-versions`: what each broker says it speaks, and what these tools would use.
+//! `kafka-broker-api-versions`: lists the API versions each broker supports, and the version these
+//! tools would use.
 
-use crate::args::{Spec, value};
-use crate::failure::{Failure, describe};
+use crate::args::{ToolSpec, value};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect};
 use millrace_client::Versions;
 use millrace_client::wire::ApiKey;
 use std::fmt::Write as _;
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to retrieve broker version information.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "List the protocol APIs and versions that each broker supports.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server(s) to use for bootstrapping",
-            "REQUIRED: The server to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "command-config",
-            "String: command config property file path",
-            "A property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
     ],
 };
@@ -26,12 +27,14 @@ const SPEC: Spec = Spec {
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["bootstrap-server"])?;
-    let properties = connect::file(&args, "command-config")?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let client = connect::client(args.value("bootstrap-server")?, &properties, "admin")?;
     let cluster = client.describe_cluster(false).await?;
     let metadata = client
         .retry("metadata", async || {
-            client.refresh(millrace_client::Topics::None, false).await
+            client
+                .refresh(millrace_client::TopicSelection::None, false)
+                .await
         })
         .await?;
     for broker in &cluster.brokers {
@@ -46,21 +49,22 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             continue;
         }
         match client.broker_versions(broker.id).await {
-            Ok(versions) => writeln!(out, "{}", shown(&versions))?,
-            Err(error) => writeln!(out, "ERROR: {}", describe(&error))?,
+            Ok(versions) => writeln!(out, "{}", format_versions(&versions))?,
+            Err(error) => writeln!(out, "ERROR: {}", describe_error(&error))?,
         }
     }
     Ok(())
 }
 
-/// Every api that either side knows: `Produce(0): 0 to 13 [usable: 12],`.
-fn shown(versions: &Versions) -> String {
+/// Formats one line for each API known to the broker or this client, such as `Produce(0): 0 to 13
+/// [usable: 12],`.
+fn format_versions(versions: &Versions) -> String {
     let mut lines: Vec<String> = Vec::new();
     let mut unknown: Vec<String> = Vec::new();
     for &api in ApiKey::ALL {
         let key = i16::from(api);
         let Some((_, min, max)) = versions.iter().find(|(known, _, _)| *known == key) else {
-            if is_shown(api) {
+            if is_client_api(api) {
                 lines.push(format!("{api}({key}): UNSUPPORTED"));
             }
             continue;
@@ -70,34 +74,35 @@ fn shown(versions: &Versions) -> String {
             None if max < *api.versions().start() => "[unusable: node too old]".to_owned(),
             None => "[unusable: node too new]".to_owned(),
         };
-        lines.push(format!("{api}({key}): {} {usable}", range(min, max)));
+        lines.push(format!("{api}({key}): {} {usable}", format_range(min, max)));
     }
     for (key, min, max) in versions
         .iter()
         .filter(|(key, _, _)| ApiKey::try_from(*key).is_err())
     {
-        unknown.push(format!("UNKNOWN({key}): {}", range(min, max)));
+        unknown.push(format!("UNKNOWN({key}): {}", format_range(min, max)));
     }
     lines.extend(unknown);
     let mut text = "(\n".to_owned();
     let last = lines.len().saturating_sub(1);
-    for (at, line) in lines.iter().enumerate() {
-        let _ = writeln!(text, "\t{line}{}", if at == last { "" } else { "," });
+    for (index, line) in lines.iter().enumerate() {
+        let _ = writeln!(text, "\t{line}{}", if index == last { "" } else { "," });
     }
     text.push(')');
     text
 }
 
-fn range(min: i16, max: i16) -> String {
+fn format_range(min: i16, max: i16) -> String {
     match min == max {
         true => min.to_string(),
         false => format!("{min} to {max}"),
     }
 }
 
-/// Keys that clients may use; those between brokers and controllers are not said to be missing.
-fn is_shown(api: ApiKey) -> bool {
-    let between_brokers = [
+/// Returns whether clients may use this API. Inter-broker and controller APIs are not reported as
+/// unsupported.
+fn is_client_api(api: ApiKey) -> bool {
+    let inter_broker = [
         ApiKey::Vote,
         ApiKey::BeginQuorumEpoch,
         ApiKey::EndQuorumEpoch,
@@ -111,7 +116,7 @@ fn is_shown(api: ApiKey) -> bool {
         ApiKey::AssignReplicasToDirs,
         ApiKey::UpdateRaftVoter,
     ];
-    !api.versions().is_empty() && !between_brokers.contains(&api)
+    !api.versions().is_empty() && !inter_broker.contains(&api)
 }
 
 #[cfg(test)]
@@ -121,14 +126,14 @@ mod tests {
     use millrace_client::wire::messages::api_versions_response::ApiVersion;
 
     #[test]
-    fn each_api_says_its_versions_and_the_one_to_use() {
+    fn each_api_shows_its_range_and_usable_version() {
         let mut response = ApiVersionsResponse::default();
         for (key, min, max) in [(0, 0, 99), (1, 4, 4), (2, 0, 0), (999, 0, 2)] {
             let mut api = ApiVersion::default();
             (api.api_key, api.min_version, api.max_version) = (key, min, max);
             response.api_keys.push(api);
         }
-        let text = shown(&Versions::of(&response));
+        let text = format_versions(&Versions::from_response(&response));
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "(");
         assert_eq!(lines[1], "\tProduce(0): 0 to 99 [usable: 13],");

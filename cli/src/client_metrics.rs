@@ -1,8 +1,9 @@
-//! `kafka-client-metrics`: which clients are to push which of their metrics (KIP-714).
+//! `kafka-client-metrics`: manages the subscriptions that select which clients push which metrics
+//! (KIP-714).
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::configs::parse_pairs;
-use crate::failure::{Failure, Trouble, describe, message};
+use crate::failure::{CommandError, Failure, describe_error, message};
 use crate::{Output, connect};
 use millrace_client::Client;
 use millrace_client::admin::{
@@ -10,58 +11,51 @@ use millrace_client::admin::{
 };
 use millrace_client::uuid;
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to manipulate and describe client metrics configurations.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Manage the subscriptions that tell clients which metrics to push (KIP-714).",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The Kafka server to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "command-config",
-            "String: command config property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag(
-            "alter",
-            "Alter the configuration for the client metrics resource.",
-        ),
-        flag(
-            "delete",
-            "Delete the configuration for the client metrics resource.",
-        ),
+        flag("alter", "Create a subscription or change an existing one."),
+        flag("delete", "Remove the subscription given by --name."),
         flag(
             "describe",
-            "List configurations for the client metrics resource.",
+            "Show the settings of the subscription given by --name, or of every subscription.",
         ),
-        flag("list", "List the client metrics resources."),
-        value(
-            "name",
-            "String: name",
-            "Name of client metrics configuration resource.",
+        flag("list", "Print the names of all subscriptions."),
+        value("name", "name", "The subscription to act on."),
+        flag(
+            "generate-name",
+            "With --alter: pick a random name for the new subscription.",
         ),
-        flag("generate-name", "Generate a UUID to use as the name."),
         value(
             "interval",
-            "String: push interval",
-            "The metrics push interval in milliseconds.\nLeave empty to reset the interval.",
+            "ms",
+            "How often clients push their metrics. An empty value restores the default.",
         ),
         value(
             "match",
-            "String: k1=v1,k2=v2",
-            "Matching selector 'k1=v1,k2=v2'. The following is a list of valid selector names:\n  client_id\n  client_instance_id\n  client_software_name\n  client_software_version\n  client_source_address\n  client_source_port",
+            "key=regex,...",
+            "Limit the subscription to clients that match every pattern. Keys: client_id, client_instance_id, client_software_name, client_software_version, client_source_address, client_source_port.",
         ),
         value(
             "metrics",
-            "String: m1,m2",
-            "Telemetry metric name prefixes 'm1,m2'.",
+            "prefix,...",
+            "Collect the metrics whose names start with one of these prefixes.",
         ),
     ],
 };
 
-/// The options, and the settings they are.
-const SETTINGS: [(&str, &str); 3] = [
+/// Maps each option to the config it sets.
+const OPTION_CONFIGS: [(&str, &str); 3] = [
     ("interval", "interval.ms"),
     ("match", "match"),
     ("metrics", "metrics"),
@@ -69,57 +63,56 @@ const SETTINGS: [(&str, &str); 3] = [
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    check(&args)?;
-    let properties = connect::file(&args, "command-config")?;
+    validate(&args)?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
         "adminclient-1",
     )?;
-    let done = if args.has("alter") {
+    let result = if args.has("alter") {
         alter(&client, &args, out).await
     } else if args.has("delete") {
         delete(&client, args.value("name")?.unwrap_or_default(), out).await
     } else if args.has("describe") {
-        show(&client, args.value("name")?, out).await
+        describe_subscriptions(&client, args.value("name")?, out).await
     } else {
         list(&client, out).await
     };
-    done.map_err(|trouble| match trouble {
-        Trouble::Client(error) => Failure {
-            stdout: format!(
-                "Error while executing client metrics command : {}",
-                message(&error)
-            ),
-            ..Failure::plain(describe(&error))
+    result.map_err(|error| match error {
+        CommandError::Client(error) => Failure {
+            stdout: format!("kafka-client-metrics failed: {}", message(&error)),
+            ..Failure::on_stderr(describe_error(&error))
         },
-        Trouble::Own(failure) => failure,
+        CommandError::Local(failure) => failure,
     })
 }
 
-fn check(args: &Args) -> Result<(), Failure> {
+fn validate(args: &Args) -> Result<(), Failure> {
     let actions = ["alter", "delete", "describe", "list"];
     if actions.iter().filter(|action| args.has(action)).count() != 1 {
-        return Err(args.usage(
-            "Command must include exactly one action: --alter, --delete, --describe or --list.",
-        ));
+        return Err(args.usage("expected exactly one of --alter, --delete, --describe or --list"));
     }
     if !args.has("bootstrap-server") {
-        return Err(Failure::plain("--bootstrap-server must be specified."));
-    }
-    if args.has("alter") && args.has("name") == args.has("generate-name") {
-        return Err(Failure::plain(
-            "One of --name or --generate-name must be specified with --alter.",
+        return Err(Failure::on_stderr(
+            "missing required option --bootstrap-server",
         ));
     }
-    let settings = SETTINGS.map(|(option, _)| option);
+    if args.has("alter") && args.has("name") == args.has("generate-name") {
+        return Err(Failure::on_stderr(
+            "--alter needs either --name or --generate-name, but not both",
+        ));
+    }
+    let settings = OPTION_CONFIGS.map(|(option, _)| option);
     if args.has("alter") && !settings.iter().any(|option| args.has(option)) {
-        return Err(Failure::plain(
-            "At least one of --interval, --match or --metrics must be specified with --alter.",
+        return Err(Failure::on_stderr(
+            "--alter has nothing to change: add --interval, --match or --metrics",
         ));
     }
     if args.has("delete") && !args.has("name") {
-        return Err(Failure::plain("--name must be specified with --delete."));
+        return Err(Failure::on_stderr(
+            "--delete needs the --name of a subscription",
+        ));
     }
     args.forbid("list", &["name"])
 }
@@ -131,18 +124,18 @@ fn resource(name: &str) -> ConfigResource {
     }
 }
 
-async fn alter(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+async fn alter(client: &Client, args: &Args, out: &mut Output) -> Result<(), CommandError> {
     let name = match args.value("name")? {
         Some(name) => name.to_owned(),
         None => uuid::to_text(uuid::random()),
     };
     let mut changes = Vec::new();
-    for (option, setting) in SETTINGS {
+    for (option, setting) in OPTION_CONFIGS {
         match args.value(option)? {
             Some("") => changes.push(AlterConfig::Delete(setting.to_owned())),
             Some(value) => {
                 if option == "match" {
-                    parse_pairs(value).map_err(Failure::plain)?;
+                    parse_pairs(value).map_err(Failure::on_stderr)?;
                 }
                 changes.push(AlterConfig::Set(setting.to_owned(), value.to_owned()));
             }
@@ -155,7 +148,7 @@ async fn alter(client: &Client, args: &Args, out: &mut Output) -> Result<(), Tro
     Ok(writeln!(out, "Altered client metrics config for {name}.")?)
 }
 
-async fn delete(client: &Client, name: &str, out: &mut Output) -> Result<(), Trouble> {
+async fn delete(client: &Client, name: &str, out: &mut Output) -> Result<(), CommandError> {
     let set = client.describe_configs(&resource(name)).await?;
     let set = set.into_iter().filter(is_set);
     let changes: Vec<AlterConfig> = set.map(|entry| AlterConfig::Delete(entry.name)).collect();
@@ -171,12 +164,20 @@ fn is_set(entry: &ConfigEntry) -> bool {
     entry.source == ConfigSource::ClientMetrics
 }
 
-async fn names(client: &Client) -> Result<Vec<String>, Trouble> {
+async fn names(client: &Client) -> Result<Vec<String>, CommandError> {
     let listed = client.list_config_resources(&[ResourceType::ClientMetrics]);
-    Ok(listed.await?.into_iter().map(|one| one.name).collect())
+    Ok(listed
+        .await?
+        .into_iter()
+        .map(|resource| resource.name)
+        .collect())
 }
 
-async fn show(client: &Client, name: Option<&str>, out: &mut Output) -> Result<(), Trouble> {
+async fn describe_subscriptions(
+    client: &Client,
+    name: Option<&str>,
+    out: &mut Output,
+) -> Result<(), CommandError> {
     let names = match name {
         Some(name) if names(client).await?.iter().any(|known| known == name) => {
             vec![name.to_owned()]
@@ -200,7 +201,7 @@ async fn show(client: &Client, name: Option<&str>, out: &mut Output) -> Result<(
     Ok(())
 }
 
-async fn list(client: &Client, out: &mut Output) -> Result<(), Trouble> {
+async fn list(client: &Client, out: &mut Output) -> Result<(), CommandError> {
     Ok(writeln!(out, "{}", names(client).await?.join("\n"))?)
 }
 
@@ -208,30 +209,31 @@ async fn list(client: &Client, out: &mut Output) -> Result<(), Trouble> {
 mod tests {
     use super::*;
 
-    fn checked(line: &str) -> Result<(), String> {
+    fn validate_line(line: &str) -> Result<(), String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let checked = SPEC.parse(&args).and_then(|args| check(&args));
-        checked.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
+        let result = SPEC.parse(&args).and_then(|args| validate(&args));
+        result.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
     }
 
     #[test]
-    fn what_is_missing_is_said_in_kafkas_words() {
-        let refused = |line: &str, words: &str| assert_eq!(checked(line), Err(words.to_owned()));
-        refused(
+    fn missing_options_are_reported() {
+        let assert_rejected =
+            |line: &str, expected: &str| assert_eq!(validate_line(line), Err(expected.to_owned()));
+        assert_rejected(
             "--bootstrap-server h:1",
-            "Command must include exactly one action: --alter, --delete, --describe or --list.",
+            "expected exactly one of --alter, --delete, --describe or --list",
         );
-        refused("--list", "--bootstrap-server must be specified.");
-        refused(
+        assert_rejected("--list", "missing required option --bootstrap-server");
+        assert_rejected(
             "--bootstrap-server h:1 --alter",
-            "One of --name or --generate-name must be specified with --alter.",
+            "--alter needs either --name or --generate-name, but not both",
         );
-        refused(
+        assert_rejected(
             "--bootstrap-server h:1 --delete",
-            "--name must be specified with --delete.",
+            "--delete needs the --name of a subscription",
         );
         assert_eq!(
-            checked("--bootstrap-server h:1 --alter --name a --interval 100"),
+            validate_line("--bootstrap-server h:1 --alter --name a --interval 100"),
             Ok(())
         );
     }

@@ -1,4 +1,4 @@
-//! What time it is.
+//! Wall-clock time.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

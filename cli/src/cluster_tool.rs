@@ -1,60 +1,45 @@
-//! `kafka-cluster`: the cluster's id, its endpoints, and letting a broker go.
+//! `kafka-cluster`: shows the cluster ID, lists broker endpoints and unregisters brokers.
 
-use crate::args::{Spec, flag, value};
-use crate::failure::{Failure, describe};
+use crate::args::{ToolSpec, flag, value};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect};
 use millrace_client::admin::DescribedBroker;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 
-const USAGE: &str = "usage: kafka-cluster [-h] {cluster-id,unregister,list-endpoints} ...
+const USAGE: &str = "usage: kafka-cluster [-h] {cluster-id,unregister,list-endpoints} ...\n\nInspect a cluster and manage its broker registrations.\n\nCommands:\n  cluster-id       Print the cluster ID.\n  unregister       Remove a broker from the cluster metadata.\n  list-endpoints   Print each broker's address, rack and state.\n\nRun a command with --help to see its options.";
 
-The Kafka cluster tool.
-
-positional arguments:
-  {cluster-id,unregister,list-endpoints}
-    cluster-id           Get information about the ID of a cluster.
-    unregister           Unregister a broker.
-    list-endpoints       List endpoints
-
-optional arguments:
-  -h, --help             show this help message and exit";
-
-const SPEC: Spec = Spec {
-    about: "The Kafka cluster tool.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Inspect a cluster and manage its broker registrations.",
     options: &[
         value(
             "bootstrap-server",
-            "BOOTSTRAP_SERVER",
-            "A list of host/port pairs to use for establishing the connection to the Kafka cluster.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas.",
         ),
         value(
             "bootstrap-controller",
-            "BOOTSTRAP_CONTROLLER",
-            connect::CONTROLLERS,
+            "host:port,...",
+            connect::BOOTSTRAP_CONTROLLER_HELP,
         ),
-        value(
-            "config",
-            "CONFIG",
-            "(DEPRECATED) A property file containing configurations for the Admin client.",
-        ),
+        value("config", "file", "Deprecated alias of --command-config."),
         value(
             "command-config",
-            "CONFIG",
-            "A property file containing configurations for the Admin client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        value("id", "ID", "The ID of the broker to unregister."),
+        value("id", "id", "With unregister: the broker to remove."),
         flag(
             "include-fenced-brokers",
-            "Whether to include fenced brokers when listing broker endpoints.",
+            "With list-endpoints: also show brokers that are fenced.",
         ),
     ],
 };
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let Some((command, rest)) = args.split_first() else {
-        return Err(Failure::plain(format!(
-            "{}\nkafka-cluster: error: too few arguments",
+        return Err(Failure::on_stderr(format!(
+            "{}\nkafka-cluster: missing command",
             usage_line()
         )));
     };
@@ -68,44 +53,41 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         command.as_str(),
         "cluster-id" | "unregister" | "list-endpoints"
     ) {
-        return Err(Failure::plain(format!(
-            "{}\nkafka-cluster: error: invalid choice: '{command}' (choose from 'cluster-id', 'unregister', 'list-endpoints')",
+        return Err(Failure::on_stderr(format!(
+            "{}\nkafka-cluster: unknown command '{command}'; expected cluster-id, unregister or list-endpoints",
             usage_line()
         )));
     }
     let args = SPEC.parse(rest)?;
     let bootstrap = connect::bootstrap(&args)?;
     if bootstrap.is_none() {
-        return Err(Failure::plain(format!(
-            "kafka-cluster {command}: error: one of the arguments --bootstrap-server/-b --bootstrap-controller/-C is required"
+        return Err(Failure::on_stderr(format!(
+            "kafka-cluster {command}: missing required option --bootstrap-server (or --bootstrap-controller)"
         )));
     }
-    let mut properties = connect::file(&args, "config")?;
-    properties.extend(connect::file(&args, "command-config")?);
+    let mut properties = connect::properties_file(&args, "config")?;
+    properties.extend(connect::properties_file(&args, "command-config")?);
     let client = connect::client(bootstrap, &properties, "adminclient-1")?;
     match command.as_str() {
         "cluster-id" => {
             let cluster = client.describe_cluster(false).await?;
             match cluster.cluster_id.is_empty() {
                 false => writeln!(out, "Cluster ID: {}", cluster.cluster_id)?,
-                true => writeln!(
-                    out,
-                    "No cluster ID found. The Kafka version is probably too old."
-                )?,
+                true => writeln!(out, "The broker did not report a cluster ID.")?,
             }
             Ok(())
         }
         "unregister" => {
             let id = args.number("id")?;
             let id = id.ok_or_else(|| {
-                Failure::plain("kafka-cluster unregister: error: argument --id/-i is required")
+                Failure::on_stderr("kafka-cluster unregister: missing required option --id")
             })?;
             unregister(&client, id, out).await
         }
         _ => {
             let with_fenced = args.has("include-fenced-brokers");
             let cluster = client.describe_cluster(with_fenced).await?;
-            write!(out, "{}", endpoints(&cluster.brokers))?;
+            write!(out, "{}", format_endpoints(&cluster.brokers))?;
             Ok(())
         }
     }
@@ -124,17 +106,18 @@ async fn unregister(client: &Client, id: i32, out: &mut Output) -> Result<(), Fa
             ..
         }) => Ok(writeln!(
             out,
-            "The target cluster does not support the broker unregistration API."
+            "This cluster cannot unregister brokers: it does not offer the UnregisterBroker API."
         )?),
-        Err(error) => Err(Failure::plain(describe(&error))),
+        Err(error) => Err(Failure::on_stderr(describe_error(&error))),
     }
 }
 
-fn endpoints(brokers: &[DescribedBroker]) -> String {
+fn format_endpoints(brokers: &[DescribedBroker]) -> String {
     if brokers.is_empty() {
         return "No endpoints found.\n".to_owned();
     }
-    // Kafka's widths: the longest host's, and the longest rack's or ten when there is none.
+    // Column widths match Kafka's: the longest host, and the longest rack (10 if no broker has a
+    // rack).
     let host_width = brokers
         .iter()
         .map(|broker| broker.host.len())
@@ -169,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_stand_in_kafkas_columns() {
+    fn endpoint_table_matches_kafka() {
         let broker = DescribedBroker {
             id: 1,
             host: "127.0.0.1".to_owned(),
@@ -178,9 +161,9 @@ mod tests {
             is_fenced: false,
         };
         assert_eq!(
-            endpoints(&[broker]),
+            format_endpoints(&[broker]),
             "ID         HOST      PORT       RACK       STATE      ENDPOINT_TYPE  \n1          127.0.0.1 29092      null       unfenced   broker         \n"
         );
-        assert_eq!(endpoints(&[]), "No endpoints found.\n");
+        assert_eq!(format_endpoints(&[]), "No endpoints found.\n");
     }
 }

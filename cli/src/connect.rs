@@ -1,4 +1,4 @@
-//! From options to a client.
+//! Builds a client from command-line options.
 
 use crate::args::Args;
 use crate::failure::Failure;
@@ -7,43 +7,47 @@ use millrace_client::properties::Properties;
 use millrace_client::{Client, ClientConfig};
 use std::path::Path;
 
-/// What today's documents say, where an old tutorial's option stands for a server.
-pub const TODAY: &str = "localhost:9092";
+/// The address used in place of an obsolete option such as `--zookeeper`. It matches the current
+/// Kafka quickstart.
+pub const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
-/// Of the option that every tool has which Kafka's controllers answer too.
-pub const CONTROLLERS: &str =
-    "Kafka's controllers have servers of their own; here every broker answers for them.";
+/// Help text for `--bootstrap-controller`, shared by all tools that have the option.
+pub const BOOTSTRAP_CONTROLLER_HELP: &str =
+    "Same as --bootstrap-server: every Millrace broker accepts controller requests.";
 
-/// `--bootstrap-server`, or a controller, which is any broker.
+/// Returns `--bootstrap-server`, or else `--bootstrap-controller`, since any broker accepts
+/// controller requests.
 pub fn bootstrap(args: &Args) -> Result<Option<&str>, Failure> {
     let servers = args.value("bootstrap-server")?;
     Ok(servers.or(args.value("bootstrap-controller")?))
 }
 
-/// Settings from the file of an option, if it was given.
-pub fn file(args: &Args, option: &str) -> Result<Properties, Failure> {
+/// Reads the properties file named by `option`. Returns no properties if the option is absent.
+pub fn properties_file(args: &Args, option: &str) -> Result<Properties, Failure> {
     match args.value(option)? {
         Some(path) => Ok(Properties::read(Path::new(path))?),
         None => Ok(Properties::default()),
     }
 }
 
-/// Settings from `name=value` options; with Kafka's meaning of a name without a value: it is empty.
-pub fn pairs(args: &Args, option: &str) -> Result<Properties, Failure> {
+/// Collects the `name=value` arguments of a repeated option. As in Kafka, `name=` sets the empty
+/// string.
+pub fn property_pairs(args: &Args, option: &str) -> Result<Properties, Failure> {
     let mut properties = Properties::default();
     for pair in args.values(option) {
         if let Some(name) = pair.strip_suffix('=') {
             properties.set(name, "");
             continue;
         }
-        properties
-            .set_pair(pair)
-            .map_err(|_| Failure::plain(format!("Invalid command line properties: {pair}")))?;
+        properties.set_pair(pair).map_err(|_| {
+            Failure::on_stderr(format!("invalid property '{pair}': expected key=value"))
+        })?;
     }
     Ok(properties)
 }
 
-/// `properties` are those of the tool's files and options; `bootstrap` wins over theirs.
+/// Creates a client from the properties in the tool's files and options. `bootstrap` overrides
+/// their `bootstrap.servers`.
 pub fn client(
     bootstrap: Option<&str>,
     properties: &Properties,
@@ -52,25 +56,26 @@ pub fn client(
     let mut config = ClientConfig::new(Vec::new()).with_client_id(client_id);
     config.apply(properties)?;
     if let Some(bootstrap) = bootstrap {
-        config.bootstrap =
-            Address::parse_list(bootstrap).map_err(|error| Failure::plain(error.to_string()))?;
+        config.bootstrap = Address::parse_list(bootstrap)
+            .map_err(|error| Failure::on_stderr(error.to_string()))?;
     }
     if config.bootstrap.is_empty() {
-        return Err(Failure::plain("--bootstrap-server must be specified"));
+        return Err(Failure::on_stderr(
+            "missing required option --bootstrap-server",
+        ));
     }
     Ok(Client::new(config))
 }
 
-/// One line for whoever follows a tutorial of the ZooKeeper days.
-pub fn advise(old: &str, today: &str) {
-    eprintln!("{old} is gone: write {today} today. Using that.");
+/// Warns that an option from ZooKeeper-era tutorials is obsolete, and says what is used instead.
+pub fn warn_obsolete(old: &str, replacement: &str) {
+    eprintln!("warning: {old} is obsolete; using {replacement} instead");
 }
 
-/// On standard error, where Kafka's tools put it among the records.
-pub fn deprecated(args: &Args, old: &str, today: &str) {
+/// Warns if the deprecated option `old` was given. The warning goes to standard error, whereas
+/// Kafka's tools mix it into the records on standard output.
+pub fn warn_if_deprecated(args: &Args, old: &str, replacement: &str) {
     if args.has(old) {
-        eprintln!(
-            "Option --{old} is deprecated and will be removed in a future version. Use --{today} instead."
-        );
+        eprintln!("warning: --{old} is deprecated; use --{replacement}");
     }
 }

@@ -1,29 +1,29 @@
-//! `kafka-delete-records`: raises partitions' starts, as a file of JSON says.
+//! `kafka-delete-records`: advances the log start offsets of the partitions listed in a JSON file.
 
-use crate::args::{Spec, value};
-use crate::failure::{Failure, describe};
+use crate::args::{ToolSpec, value};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect, json_file};
 use millrace_client::TopicPartition;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to delete records of the given partitions down to the specified offset.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Delete all records below a given offset in each listed partition.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server(s) to use for bootstrapping",
-            "REQUIRED: The server to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "offset-json-file",
-            "String: Offset json file path",
-            "REQUIRED: The JSON file with offset per partition. The format to use is:\n{\"partitions\":\n  [{\"topic\": \"foo\", \"partition\": 1, \"offset\": 1}],\n \"version\":1\n}",
+            "file",
+            "Partitions and their new start offsets; -1 deletes up to the high watermark. Required. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 500}]}",
         ),
         value(
             "command-config",
-            "String: command config property file path",
-            "A property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
     ],
 };
@@ -32,8 +32,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["bootstrap-server", "offset-json-file"])?;
     let path = args.value("offset-json-file")?.unwrap_or_default();
-    let offsets = parse(&json_file::read(path)?).map_err(Failure::plain)?;
-    let properties = connect::file(&args, "command-config")?;
+    let offsets = parse(&json_file::read(path)?).map_err(Failure::on_stderr)?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
@@ -48,19 +48,24 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
                 out,
                 "partition: {partition}\tlow_watermark: {low_watermark}"
             )?,
-            Err(error) => writeln!(out, "partition: {partition}\terror: {}", describe(&error))?,
+            Err(error) => writeln!(
+                out,
+                "partition: {partition}\terror: {}",
+                describe_error(&error)
+            )?,
         }
     }
     Ok(())
 }
 
 fn parse(text: &str) -> Result<Vec<(TopicPartition, i64)>, String> {
-    let partitions = json_file::versioned(text, "partitions")?;
+    let partitions = json_file::parse_entries(text, "partitions")?;
     let mut offsets = Vec::new();
     let mut seen = BTreeSet::new();
     for entry in &partitions {
-        let missing =
-            |field: &str| format!("an entry of partitions needs the field {field}: {entry}");
+        let missing = |field: &str| {
+            format!("an entry in \"partitions\" has no valid \"{field}\" field: {entry}")
+        };
         let partition = json_file::partition(entry)?;
         let offset = entry
             .get("offset")
@@ -68,7 +73,7 @@ fn parse(text: &str) -> Result<Vec<(TopicPartition, i64)>, String> {
             .ok_or_else(|| missing("offset"))?;
         if !seen.insert(partition.clone()) {
             return Err(format!(
-                "Offset json file contains duplicate topic partitions: {partition}"
+                "partition {partition} is listed more than once in the offsets file"
             ));
         }
         offsets.push((partition, offset));
@@ -81,29 +86,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_lists_partitions_and_offsets() {
+    fn parses_partitions_and_offsets() {
         let text =
             r#"{"partitions": [{"topic": "a", "partition": 1, "offset": -1}], "version": 1}"#;
         assert_eq!(parse(text), Ok(vec![(TopicPartition::new("a", 1), -1)]));
     }
 
     #[test]
-    fn what_is_wrong_with_the_file_is_said() {
+    fn invalid_file_is_rejected_with_reason() {
         let check = |text: &str, expected: &str| {
-            let error = parse(text).expect_err("refused");
+            let error = parse(text).expect_err("invalid file");
             assert!(error.starts_with(expected), "{error}");
         };
-        check("x", "The input string is not a valid JSON");
-        check(r#"{"x":[]}"#, "Missing partitions field");
-        check(r#"{"version":2}"#, "Not supported version field value 2");
+        check("x", "the file is not valid JSON");
+        check(r#"{"x":[]}"#, "the file has no \"partitions\" array");
+        check(r#"{"version":2}"#, "unsupported \"version\" 2");
         check(
             r#"{"partitions":[{"topic":"a","partition":0}]}"#,
-            "an entry of partitions needs the field offset",
+            "an entry in \"partitions\" has no valid \"offset\" field",
         );
-        let twice = r#"{"partitions":[{"topic":"a","partition":0,"offset":1},{"topic":"a","partition":0,"offset":1}]}"#;
+        let duplicated = r#"{"partitions":[{"topic":"a","partition":0,"offset":1},{"topic":"a","partition":0,"offset":1}]}"#;
         check(
-            twice,
-            "Offset json file contains duplicate topic partitions: a-0",
+            duplicated,
+            "partition a-0 is listed more than once in the offsets file",
         );
     }
 }

@@ -1,19 +1,20 @@
-//! How a tool ends when it does not end well: what it says where, and its exit code.
+//! Tool failures: the text to print, the stream it goes to, and the exit code.
 
 use millrace_client::Error;
 use millrace_client::wire::ErrorCode;
 use std::io;
 
+/// An early exit of a tool. `--help` and `--version` also exit this way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Kafka's tools say some of their errors on standard output.
+    /// Kafka's tools print some errors on standard output, so these tools do too.
     pub stdout: String,
     pub stderr: String,
     pub exit_code: u8,
 }
 
 impl Failure {
-    pub fn plain(stderr: impl Into<String>) -> Failure {
+    pub fn on_stderr(stderr: impl Into<String>) -> Failure {
         Failure {
             stdout: String::new(),
             stderr: stderr.into(),
@@ -29,7 +30,7 @@ impl Failure {
         }
     }
 
-    /// Everything was said already.
+    /// Exits without printing anything, for errors that have already been reported.
     pub fn silent(exit_code: u8) -> Failure {
         Failure {
             stdout: String::new(),
@@ -50,55 +51,57 @@ impl Failure {
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
         match error.kind() {
-            // Whoever read our output has seen enough.
+            // The reader closed the pipe, as `head` does.
             io::ErrorKind::BrokenPipe => Failure::silent(1),
-            _ => Failure::plain(error.to_string()),
+            _ => Failure::on_stderr(error.to_string()),
         }
     }
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
-        Failure::plain(describe(&error))
+        Failure::on_stderr(describe_error(&error))
     }
 }
 
-/// What the cluster said, which some tools put more words around, or what was wrong before it was asked.
-pub enum Trouble {
+/// An error from the cluster, which some tools wrap in more context, or a local failure that is
+/// reported as it is.
+pub enum CommandError {
     Client(Error),
-    Own(Failure),
+    Local(Failure),
 }
 
-impl From<Error> for Trouble {
-    fn from(error: Error) -> Trouble {
-        Trouble::Client(error)
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        CommandError::Client(error)
     }
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Own(failure)
+impl From<Failure> for CommandError {
+    fn from(failure: Failure) -> CommandError {
+        CommandError::Local(failure)
     }
 }
 
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Trouble {
-        Trouble::Own(error.into())
+impl From<io::Error> for CommandError {
+    fn from(error: io::Error) -> CommandError {
+        CommandError::Local(error.into())
     }
 }
 
-/// With the name of Kafka's exception before a broker's words, as Java's tools show them.
-pub fn describe(error: &Error) -> String {
-    match class(error) {
+/// Formats an error as the Java tools do: the exception class name, if there is one, and then the
+/// message.
+pub fn describe_error(error: &Error) -> String {
+    match exception_class(error) {
         Some(class) => format!("{class}: {}", message(error)),
         None => message(error),
     }
 }
 
-/// The exception of Kafka's Java client for an error, if it has one.
-pub fn class(error: &Error) -> Option<String> {
+/// Returns the exception class that the Java client would throw for this error, if any.
+pub fn exception_class(error: &Error) -> Option<String> {
     match error {
-        Error::Kafka { code, .. } => Some(exception(*code)),
+        Error::Kafka { code, .. } => Some(exception_for_code(*code)),
         Error::Connect { .. } | Error::Disconnected { .. } | Error::TimedOut { .. } => {
             Some("org.apache.kafka.common.errors.TimeoutException".to_owned())
         }
@@ -106,7 +109,7 @@ pub fn class(error: &Error) -> Option<String> {
     }
 }
 
-/// The words alone.
+/// Returns the error message without the exception class name.
 pub fn message(error: &Error) -> String {
     match error {
         Error::Kafka { message, .. } => message.clone(),
@@ -114,8 +117,8 @@ pub fn message(error: &Error) -> String {
     }
 }
 
-/// The exception of Kafka's Java client for a code.
-pub fn exception(code: ErrorCode) -> String {
+/// Returns the Java client's exception class for an error code.
+pub fn exception_for_code(code: ErrorCode) -> String {
     let name = match code {
         ErrorCode::UnknownServerError => "UnknownServer",
         ErrorCode::TopicAlreadyExists => "TopicExists",
@@ -137,9 +140,9 @@ pub fn exception(code: ErrorCode) -> String {
             let words = other.name().split('_');
             let camel = words.map(|word| {
                 let lower = word.to_ascii_lowercase();
-                let mut letters = lower.chars();
-                let first = letters.next().map(|first| first.to_ascii_uppercase());
-                first.into_iter().chain(letters).collect::<String>()
+                let mut chars = lower.chars();
+                let first = chars.next().map(|first| first.to_ascii_uppercase());
+                first.into_iter().chain(chars).collect::<String>()
             });
             return format!(
                 "org.apache.kafka.common.errors.{}Exception",
@@ -155,10 +158,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exceptions_have_the_names_that_java_gives_them() {
+    fn exception_names_match_java_client() {
         let check = |code, name| {
             assert_eq!(
-                exception(code),
+                exception_for_code(code),
                 format!("org.apache.kafka.common.errors.{name}")
             )
         };

@@ -1,54 +1,54 @@
-//! `kafka-get-offsets`: `topic:partition:offset`, a line each.
+//! `kafka-get-offsets`: prints one `topic:partition:offset` line for each partition.
 
-use crate::args::{Args, Spec, flag, value};
-use crate::failure::{Failure, describe};
-use crate::pattern::{Included, is_internal};
+use crate::args::{Args, ToolSpec, flag, value};
+use crate::failure::{Failure, describe_error};
+use crate::pattern::{TopicPattern, is_internal};
 use crate::{Output, connect};
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 
-const SPEC: Spec = Spec {
-    about: "An interactive shell for getting topic-partition offsets.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Print an offset for each selected partition, as topic:partition:offset.",
     options: &[
         value(
             "bootstrap-server",
-            "String: HOST1:PORT1,...,HOST3:PORT3",
-            "REQUIRED. The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "broker-list",
-            "String: HOST1:PORT1,...,HOST3:PORT3",
-            "Gone from Kafka: write --bootstrap-server instead.",
+            "host:port,...",
+            "Obsolete alias of --bootstrap-server.",
         ),
         value(
             "topic-partitions",
-            "String: topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
-            "Comma separated list of topic-partition patterns to get the offsets for: a regular expression for the topic, and after ':' a partition, a range ('0-3', without its end; '5-'; '-3') or nothing.",
+            "regex[:range],...",
+            "Select partitions by topic pattern and optional range: 'orders:1' is one partition, 'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. Replaces --topic and --partitions.",
         ),
         value(
             "topic",
-            "String: topic",
-            "The topic to get the offsets for. It also accepts a regular expression. If not present, all authorized topics are queried. Cannot be used if --topic-partitions is present.",
+            "regex",
+            "Select the topics that match this name or pattern. (default: all topics)",
         ),
         value(
             "partitions",
-            "String: partition ids",
-            "Comma separated list of partition ids to get the offsets for. If not present, all partitions of the authorized topics are queried. Cannot be used if --topic-partitions is present.",
+            "id,...",
+            "Select only these partitions of each topic. (default: all partitions)",
         ),
         value(
             "time",
-            "String: <timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload",
-            "timestamp of the offsets before that. [Note: No offset is returned, if the timestamp greater than recently committed record timestamp is given.] (default: latest)",
+            "time",
+            "Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4), latest-tiered (-5), earliest-pending-upload (-6), or the first one at or after a Unix time in milliseconds. Partitions without such an offset are omitted. (default: latest)",
         ),
         value(
             "command-config",
-            "String: config file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
         flag(
             "exclude-internal-topics",
-            "By default, internal topics are included. If specified, internal topics are excluded.",
+            "Skip internal topics such as __consumer_offsets.",
         ),
     ],
 };
@@ -56,122 +56,125 @@ const SPEC: Spec = Spec {
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     if !args.has("bootstrap-server") && !args.has("broker-list") {
-        return Err(args.usage("Missing required argument \"[bootstrap-server]\""));
+        return Err(args.usage("missing required option --bootstrap-server"));
     }
     args.forbid("topic-partitions", &["topic", "partitions"])?;
-    let wanted = wanted(&args)?;
+    let filters = filters_from_args(&args)?;
     let spec = parse_time(args.value("time")?.unwrap_or("latest"))?;
-    let properties = connect::file(&args, "command-config")?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let bootstrap = match (args.value("bootstrap-server")?, args.value("broker-list")?) {
         (Some(bootstrap), _) => bootstrap,
         (None, old) => {
-            let old = old.unwrap_or(connect::TODAY);
-            connect::advise("--broker-list", &format!("--bootstrap-server {old}"));
+            let old = old.unwrap_or(connect::DEFAULT_BOOTSTRAP);
+            connect::warn_obsolete("--broker-list", &format!("--bootstrap-server {old}"));
             old
         }
     };
     let client = connect::client(Some(bootstrap), &properties, "GetOffsetShell")?;
-    let partitions = matching(&client, &wanted, args.has("exclude-internal-topics")).await?;
+    let partitions =
+        matching_partitions(&client, &filters, args.has("exclude-internal-topics")).await?;
     if partitions.is_empty() {
-        return Err(Failure::plain(
-            "Error occurred: Could not match any topic-partitions with the specified filters",
+        return Err(Failure::on_stderr(
+            "no partition matches the given topic and partition filters",
         ));
     }
-    let asked: Vec<(TopicPartition, OffsetSpec)> = partitions
+    let queries: Vec<(TopicPartition, OffsetSpec)> = partitions
         .into_iter()
         .map(|partition| (partition, spec))
         .collect();
     let found = client
-        .list_offsets(&asked, Isolation::ReadUncommitted)
+        .list_offsets(&queries, Isolation::ReadUncommitted)
         .await;
-    let found =
-        found.map_err(|error| Failure::plain(format!("Error occurred: {}", describe(&error))))?;
-    // Kafka orders them by their names as text: t-10 stands before t-2.
+    let found = found.map_err(|error| {
+        Failure::on_stderr(format!("cannot list offsets: {}", describe_error(&error)))
+    })?;
+    // Kafka sorts by the partition name as text, so t-10 comes before t-2.
     let mut found: Vec<_> = found.into_iter().collect();
     found.sort_by_cached_key(|(partition, _)| partition.to_string());
     for (partition, found) in found {
         let (topic, id) = (&partition.topic, partition.partition);
         match found {
             Ok(found) if found.offset >= 0 => writeln!(out, "{topic}:{id}:{}", found.offset)?,
-            // Kafka says nothing of a partition without such a record.
+            // Like Kafka, print nothing for a partition that has no matching record.
             Ok(_) => {}
-            Err(error) => eprintln!(
-                "Skip getting offsets for topic-partition {partition} due to error: {error}"
-            ),
+            Err(error) => eprintln!("skipping partition {partition}: {error}"),
         }
     }
     Ok(())
 }
 
 #[derive(Clone, Debug)]
-enum Range {
+enum PartitionRange {
     All,
     One(i32),
-    From { low: i32, below: i32 },
+    Between { start: i32, end: i32 },
 }
 
-impl Range {
+impl PartitionRange {
     fn contains(&self, partition: i32) -> bool {
         match *self {
-            Range::All => true,
-            Range::One(one) => one == partition,
-            Range::From { low, below } => (low..below).contains(&partition),
+            PartitionRange::All => true,
+            PartitionRange::One(id) => id == partition,
+            PartitionRange::Between { start, end } => (start..end).contains(&partition),
         }
     }
 }
 
-/// A topic's pattern (any when `None`) and a range of its partitions.
+/// Selects a range of partitions in the topics that match a pattern (all topics if `None`).
 #[derive(Clone, Debug)]
-struct Wanted {
-    topic: Option<Included>,
-    range: Range,
+struct PartitionFilter {
+    topic: Option<TopicPattern>,
+    range: PartitionRange,
 }
 
-fn wanted(args: &Args) -> Result<Vec<Wanted>, Failure> {
+fn filters_from_args(args: &Args) -> Result<Vec<PartitionFilter>, Failure> {
     if let Some(patterns) = args.value("topic-partitions")? {
-        return patterns.split(',').map(parse_wanted).collect();
+        return patterns.split(',').map(parse_filter).collect();
     }
-    let topic = args.value("topic")?.map(Included::parse).transpose()?;
+    let topic = args.value("topic")?.map(TopicPattern::parse).transpose()?;
     let Some(partitions) = args.value("partitions")? else {
-        return Ok(vec![Wanted {
+        return Ok(vec![PartitionFilter {
             topic,
-            range: Range::All,
+            range: PartitionRange::All,
         }]);
     };
     let ids = partitions.split(',').filter(|id| !id.is_empty());
     ids.map(|id| match id.trim().parse() {
-        Ok(id) => Ok(Wanted { topic: topic.clone(), range: Range::One(id) }),
-        Err(_) => Err(Failure::plain(format!(
-            "Error occurred: --partitions expects a comma separated list of numeric partition ids, but received: {partitions}"
+        Ok(id) => Ok(PartitionFilter {
+            topic: topic.clone(),
+            range: PartitionRange::One(id),
+        }),
+        Err(_) => Err(Failure::on_stderr(format!(
+            "invalid value '{partitions}' for --partitions: expected partition numbers, as in 0,1,2"
         ))),
     })
     .collect()
 }
 
-fn parse_wanted(pattern: &str) -> Result<Wanted, Failure> {
+fn parse_filter(pattern: &str) -> Result<PartitionFilter, Failure> {
     let invalid = || {
-        Failure::plain(format!(
-            "Error occurred: Invalid rule specification: {pattern}"
+        Failure::on_stderr(format!(
+            "invalid pattern '{pattern}' in --topic-partitions: expected topic, topic:1 or topic:0-3"
         ))
     };
     let (topic, partitions) = pattern.split_once(':').unwrap_or((pattern, ""));
     let number = |text: &str| text.parse::<i32>().map_err(|_| invalid());
     let range = match partitions.split_once('-') {
-        None if partitions.is_empty() => Range::All,
-        None => Range::One(number(partitions)?),
-        Some((low, below)) => Range::From {
-            low: if low.is_empty() { 0 } else { number(low)? },
-            below: if below.is_empty() {
+        None if partitions.is_empty() => PartitionRange::All,
+        None => PartitionRange::One(number(partitions)?),
+        Some((start, end)) => PartitionRange::Between {
+            start: if start.is_empty() { 0 } else { number(start)? },
+            end: if end.is_empty() {
                 i32::MAX
             } else {
-                number(below)?
+                number(end)?
             },
         },
     };
     let topic = (!topic.is_empty())
-        .then(|| Included::parse(topic))
+        .then(|| TopicPattern::parse(topic))
         .transpose()?;
-    Ok(Wanted { topic, range })
+    Ok(PartitionFilter { topic, range })
 }
 
 fn parse_time(text: &str) -> Result<OffsetSpec, Failure> {
@@ -183,16 +186,16 @@ fn parse_time(text: &str) -> Result<OffsetSpec, Failure> {
         "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
         "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
         number => OffsetSpec::Timestamp(number.parse().map_err(|_| {
-            Failure::plain(format!(
-                "Error occurred: Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp"
+            Failure::on_stderr(format!(
+                "invalid value '{text}' for --time: expected a Unix time in milliseconds, or latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload"
             ))
         })?),
     })
 }
 
-async fn matching(
+async fn matching_partitions(
     client: &Client,
-    wanted: &[Wanted],
+    filters: &[PartitionFilter],
     excludes_internal: bool,
 ) -> Result<Vec<TopicPartition>, Failure> {
     let mut partitions = Vec::new();
@@ -201,14 +204,14 @@ async fn matching(
             continue;
         }
         for partition in &topic.partitions {
-            let is_wanted = wanted.iter().any(|wanted| {
-                wanted.range.contains(partition.id)
-                    && wanted
+            let is_selected = filters.iter().any(|filter| {
+                filter.range.contains(partition.id)
+                    && filter
                         .topic
                         .as_ref()
                         .is_none_or(|pattern| pattern.matches(&topic.name))
             });
-            if is_wanted {
+            if is_selected {
                 partitions.push(TopicPartition::new(topic.name.as_str(), partition.id));
             }
         }
@@ -221,14 +224,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_names_a_topic_and_a_range() {
+    fn pattern_selects_topic_and_partition_range() {
         let check = |pattern: &str, topic: &str, partitions: &[i32]| {
-            let wanted = parse_wanted(pattern).expect("a pattern");
+            let filter = parse_filter(pattern).expect("a pattern");
             assert!(
-                wanted.topic.is_none_or(|included| included.matches(topic)),
+                filter.topic.is_none_or(|included| included.matches(topic)),
                 "{pattern}"
             );
-            let found: Vec<i32> = (0..10).filter(|&id| wanted.range.contains(id)).collect();
+            let found: Vec<i32> = (0..10).filter(|&id| filter.range.contains(id)).collect();
             assert_eq!(found, partitions, "{pattern}");
         };
         check("t", "t", &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
@@ -236,11 +239,11 @@ mod tests {
         check("t:0-3", "t", &[0, 1, 2]);
         check("t:8-", "t", &[8, 9]);
         check(":-2", "any", &[0, 1]);
-        assert!(parse_wanted("t:x").is_err());
+        assert!(parse_filter("t:x").is_err());
     }
 
     #[test]
-    fn times_are_names_or_numbers() {
+    fn time_is_a_keyword_or_timestamp() {
         assert_eq!(parse_time("-2").expect("a time"), OffsetSpec::Earliest);
         assert_eq!(
             parse_time("1700000000000").expect("a time"),

@@ -1,49 +1,49 @@
-//! `kafka-groups`: groups of all kinds.
+//! `kafka-groups`: lists groups of every type.
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::Failure;
 use crate::{Output, connect};
 use millrace_client::admin::{GroupFilter, ListedGroup};
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to list groups of all types.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "List the cluster's groups with their type and protocol.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The Kafka server to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "command-config",
-            "String: command config property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag("list", "List the groups."),
+        flag("list", "Print one row for each group. Required."),
         value(
             "group-type",
-            "String: type",
-            "Filter the groups based on group type. Valid types are: 'classic', 'consumer', 'share' and 'streams'.",
+            "type",
+            "Only groups of this type: classic, consumer, share or streams.",
         ),
         value(
             "protocol",
-            "String: protocol",
-            "Filter the groups based on protocol type.",
+            "protocol",
+            "Only groups with this protocol type, such as consumer or connect.",
         ),
         flag(
             "consumer",
-            "Filter the groups to show all kinds of consumer groups, including classic and simple consumer groups. This matches group type 'consumer', and group type 'classic' where the protocol type is 'consumer' or empty.",
+            "Only groups of consumers: those of type consumer, and classic groups whose protocol is consumer or empty.",
         ),
-        flag("share", "Filter the groups to show share groups."),
-        flag("streams", "Filter the groups to show streams groups."),
+        flag("share", "Short for --group-type share."),
+        flag("streams", "Short for --group-type streams."),
     ],
 };
 
-const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
+const GROUP_TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    let wanted = Wanted::of(&args)?;
-    let properties = connect::file(&args, "command-config")?;
+    let filter = ListFilter::from_args(&args)?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
@@ -52,7 +52,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let groups = client.list_groups(&GroupFilter::default()).await?;
     let groups: Vec<&ListedGroup> = groups
         .iter()
-        .filter(|group| wanted.matches(group))
+        .filter(|group| filter.matches(group))
         .collect();
     let width = groups.iter().map(|group| group.name.len()).max();
     let width = width.unwrap_or(0).max(20);
@@ -62,60 +62,66 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     writeln!(out, "{}", row("GROUP", "TYPE", "PROTOCOL"))?;
     for group in groups {
         let kind = group.kind.as_deref().unwrap_or_default();
-        // The blank at the end is Kafka's.
+        // Kafka prints a trailing space here.
         writeln!(
             out,
             "{} ",
-            row(&group.name, &title(kind), &group.protocol_type)
+            row(&group.name, &capitalize(kind), &group.protocol_type)
         )?;
     }
     Ok(())
 }
 
-/// `Classic`, whatever a broker's letters.
-fn title(kind: &str) -> String {
+/// Capitalizes a group type (`Classic`), whichever case the broker used.
+fn capitalize(kind: &str) -> String {
     let lower = kind.to_ascii_lowercase();
-    let mut letters = lower.chars();
-    let first = letters.next().map(|first| first.to_ascii_uppercase());
-    first.into_iter().chain(letters).collect()
+    let mut chars = lower.chars();
+    let first = chars.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(chars).collect()
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Wanted {
+struct ListFilter {
     kind: Option<String>,
     protocol: Option<String>,
-    of_consumers: bool,
+    consumers_only: bool,
 }
 
-impl Wanted {
-    fn of(args: &Args) -> Result<Wanted, Failure> {
+impl ListFilter {
+    fn from_args(args: &Args) -> Result<ListFilter, Failure> {
         args.require(&["bootstrap-server"])?;
         if !args.has("list") {
-            return Err(args.usage("Command must include exactly one action: --list."));
+            return Err(args.usage("missing required option --list"));
         }
         args.forbid("consumer", &["group-type", "protocol", "share", "streams"])?;
         args.forbid("share", &["group-type", "protocol", "streams"])?;
         args.forbid("streams", &["group-type", "protocol"])?;
         let kind = args.value("group-type")?.map(str::to_ascii_lowercase);
-        if kind.as_deref().is_some_and(|kind| !TYPES.contains(&kind)) {
-            return Err(Failure::plain("--group-type must be a valid group type."));
+        if kind
+            .as_deref()
+            .is_some_and(|kind| !GROUP_TYPES.contains(&kind))
+        {
+            return Err(Failure::on_stderr(
+                "invalid value for --group-type: expected classic, consumer, share or streams",
+            ));
         }
-        let short = ["share", "streams"].into_iter().find(|kind| args.has(kind));
-        Ok(Wanted {
-            kind: kind.or(short.map(str::to_owned)),
+        let shorthand = ["share", "streams"].into_iter().find(|kind| args.has(kind));
+        Ok(ListFilter {
+            kind: kind.or(shorthand.map(str::to_owned)),
             protocol: args.value("protocol")?.map(str::to_owned),
-            of_consumers: args.has("consumer"),
+            consumers_only: args.has("consumer"),
         })
     }
 
     fn matches(&self, group: &ListedGroup) -> bool {
         let kind = group.kind.as_deref().unwrap_or("classic");
-        let of = |wanted: &str| kind.eq_ignore_ascii_case(wanted);
+        let has_type = |expected: &str| kind.eq_ignore_ascii_case(expected);
         let protocol = group.protocol_type.as_str();
-        let is_consumers = of("consumer") || of("classic") && matches!(protocol, "consumer" | "");
-        self.kind.as_deref().is_none_or(of)
+        let is_consumer_group =
+            has_type("consumer") || has_type("classic") && matches!(protocol, "consumer" | "");
+        self.kind.as_deref().is_none_or(has_type)
             && self.protocol.as_deref().is_none_or(|p| p == protocol)
-            && (!self.of_consumers || is_consumers)
+            && (!self.consumers_only || is_consumer_group)
     }
 }
 
@@ -123,11 +129,13 @@ impl Wanted {
 mod tests {
     use super::*;
 
-    fn wanted(line: &str) -> Result<Wanted, String> {
+    fn parse_filter(line: &str) -> Result<ListFilter, String> {
         let line = format!("--bootstrap-server h:1 {line}");
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let wanted = SPEC.parse(&args).and_then(|args| Wanted::of(&args));
-        wanted.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
+        let filter = SPEC
+            .parse(&args)
+            .and_then(|args| ListFilter::from_args(&args));
+        filter.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
     }
 
     #[test]
@@ -139,7 +147,7 @@ mod tests {
             state: None,
         };
         let check = |line: &str, kind: &str, protocol: &str| {
-            wanted(line)
+            parse_filter(line)
                 .expect("options")
                 .matches(&group(kind, protocol))
         };
@@ -158,11 +166,12 @@ mod tests {
         ));
         assert!(!check("--list --protocol connect", "Classic", "consumer"));
         assert!(!check("--list --share", "Classic", "consumer"));
-        let refused = |line: &str, words: &str| assert_eq!(wanted(line), Err(words.to_owned()));
-        refused("", "Command must include exactly one action: --list.");
-        refused(
+        let assert_rejected =
+            |line: &str, expected: &str| assert_eq!(parse_filter(line), Err(expected.to_owned()));
+        assert_rejected("", "missing required option --list");
+        assert_rejected(
             "--list --group-type foo",
-            "--group-type must be a valid group type.",
+            "invalid value for --group-type: expected classic, consumer, share or streams",
         );
     }
 }

@@ -1,79 +1,75 @@
-//! `kafka-leader-election`: lets partitions be led by another replica.
+//! `kafka-leader-election`: triggers preferred or unclean leader elections.
 
-use crate::args::{Args, Spec, flag, value};
-use crate::failure::{Failure, describe};
+use crate::args::{Args, ToolSpec, flag, value};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect, json_file};
 use millrace_client::TopicPartition;
 use millrace_client::admin::ElectionType;
 use millrace_client::wire::ErrorCode;
 use std::collections::BTreeSet;
 
-const SPEC: Spec = Spec {
-    about: "This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported are preferred replicas and unclean replicas.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Trigger a leader election for one partition, a list of partitions, or all of them.",
     options: &[
         value(
             "bootstrap-server",
-            "String: host:port",
-            "A hostname and port for the broker to connect to, in the form host:port. Multiple comma separated URLs can be given. REQUIRED.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "command-config",
-            "String: Config file",
-            "Config properties file to pass to the admin client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
         value(
             "admin.config",
-            "String: config file",
-            "(DEPRECATED) Use --command-config instead.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "path-to-json-file",
-            "String: Path to JSON file",
-            "The JSON file with the list of partition for which leader elections should be performed. This is an example format.\n{\"partitions\":\n  [{\"topic\": \"foo\", \"partition\": 1},\n   {\"topic\": \"foobar\", \"partition\": 2}]\n}\nNot allowed if --all-topic-partitions or --topic flags are specified.",
+            "file",
+            "Hold elections for the partitions in this JSON file. Example:\n{\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}",
         ),
         value(
             "topic",
-            "String: topic name",
-            "Name of topic for which to perform an election. Not allowed if --path-to-json-file or --all-topic-partitions is specified.",
+            "name",
+            "Hold an election for one partition of this topic. Needs --partition.",
         ),
-        value(
-            "partition",
-            "Integer: partition id",
-            "Partition id for which to perform an election. REQUIRED if --topic is specified.",
-        ),
+        value("partition", "id", "The partition of --topic."),
         flag(
             "all-topic-partitions",
-            "Perform election on all of the eligible topic partitions based on the type of election (see the --election-type flag). Not allowed if --topic or --path-to-json-file is specified.",
+            "Hold an election wherever one is needed. Use exactly one of this option, --topic and --path-to-json-file.",
         ),
         value(
             "election-type",
-            "[PREFERRED,UNCLEAN]: election type",
-            "Type of election to attempt. Possible values are \"preferred\" for preferred leader election or \"unclean\" for unclean leader election. REQUIRED.",
+            "type",
+            "'preferred' moves leadership to the first replica; 'unclean' asks for a leader for partitions that have none, even if it is out of sync. Required.",
         ),
     ],
 };
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    let (election, partitions) = asked(&args)?;
-    connect::deprecated(&args, "admin.config", "command-config");
-    let mut properties = connect::file(&args, "admin.config")?;
-    properties.extend(connect::file(&args, "command-config")?);
+    let (election, partitions) = request_from_args(&args)?;
+    connect::warn_if_deprecated(&args, "admin.config", "command-config");
+    let mut properties = connect::properties_file(&args, "admin.config")?;
+    properties.extend(connect::properties_file(&args, "command-config")?);
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
         "adminclient-1",
     )?;
     let results = client.elect_leaders(election, partitions.as_deref()).await;
-    let results = results.map_err(|error| Failure::plain(describe(&error)))?;
-    let (mut elected, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-    for (at, result) in results {
+    let results = results.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
+    let (mut elected, mut not_needed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    for (tp, result) in results {
         match result {
-            Ok(()) => elected.push(at.to_string()),
+            Ok(()) => elected.push(tp.to_string()),
             Err(error) if error.code() == Some(ErrorCode::ElectionNotNeeded) => {
-                needless.push(at.to_string());
+                not_needed.push(tp.to_string());
             }
-            Err(error) => failed.push((at, error)),
+            Err(error) => failed.push((tp, error)),
         }
     }
     let name = match election {
@@ -87,69 +83,73 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             elected.join(", ")
         )?;
     }
-    if !needless.is_empty() {
+    if !not_needed.is_empty() {
         writeln!(
             out,
             "Valid replica already elected for partitions {}",
-            needless.join(", ")
+            not_needed.join(", ")
         )?;
     }
-    for (at, error) in &failed {
+    for (tp, error) in &failed {
         writeln!(
             out,
-            "Error completing leader election ({name}) for partition: {at}: {}",
-            describe(error)
+            "Error completing leader election ({name}) for partition: {tp}: {}",
+            describe_error(error)
         )?;
     }
     match failed.len() {
         0 => Ok(()),
-        n => Err(Failure::plain(format!(
-            "{n} replica(s) could not be elected"
+        n => Err(Failure::on_stderr(format!(
+            "the election failed for {n} partition(s)"
         ))),
     }
 }
 
-type Asked = (ElectionType, Option<Vec<TopicPartition>>);
+/// The election type and its partitions (`None` for all partitions).
+type ElectionRequest = (ElectionType, Option<Vec<TopicPartition>>);
 
-fn asked(args: &Args) -> Result<Asked, Failure> {
+fn request_from_args(args: &Args) -> Result<ElectionRequest, Failure> {
     let required = ["bootstrap-server", "election-type"];
     let missing: Vec<&str> = required.into_iter().filter(|n| !args.has(n)).collect();
     if !missing.is_empty() {
-        let missing = missing.join(", ");
-        return Err(Failure::plain(format!(
-            "Missing required option(s): {missing}"
+        let missing = missing.join(", --");
+        return Err(Failure::on_stderr(format!(
+            "missing required options: --{missing}"
         )));
     }
-    let ways = ["topic", "all-topic-partitions", "path-to-json-file"];
-    if ways.iter().filter(|way| args.has(way)).count() != 1 {
-        let ways = ways.join(", ");
-        return Err(Failure::plain(format!(
-            "One and only one of the following options is required: {ways}"
+    let selectors = ["topic", "all-topic-partitions", "path-to-json-file"];
+    if selectors
+        .iter()
+        .filter(|selector| args.has(selector))
+        .count()
+        != 1
+    {
+        let selectors = selectors.join(", --");
+        return Err(Failure::on_stderr(format!(
+            "expected exactly one of --{selectors}"
         )));
     }
     match (args.has("topic"), args.has("partition")) {
         (true, false) => {
-            return Err(Failure::plain("Missing required option(s): partition"));
+            return Err(Failure::on_stderr("--topic needs --partition"));
         }
         (false, true) => {
-            return Err(Failure::plain(
-                "Option partition is only allowed if topic is used",
-            ));
+            return Err(Failure::on_stderr("--partition needs --topic"));
         }
         _ => {}
     }
-    let word = args.value("election-type")?.unwrap_or_default();
-    let election = match word.to_ascii_lowercase().as_str() {
+    let type_name = args.value("election-type")?.unwrap_or_default();
+    let election = match type_name.to_ascii_lowercase().as_str() {
         "preferred" => ElectionType::Preferred,
         "unclean" => ElectionType::Unclean,
         _ => {
-            return Err(Failure::plain(format!(
-                "Cannot parse argument '{word}' of option election-type"
+            return Err(Failure::on_stderr(format!(
+                "invalid value '{type_name}' for --election-type: expected preferred or unclean"
             )));
         }
     };
     if let Some(path) = args.value("path-to-json-file")? {
-        let partitions = parse(&json_file::read(path)?).map_err(Failure::plain)?;
+        let partitions = parse(&json_file::read(path)?).map_err(Failure::on_stderr)?;
         return Ok((election, Some(partitions)));
     }
     let partition: Option<i32> = args.number("partition")?;
@@ -164,17 +164,17 @@ fn asked(args: &Args) -> Result<Asked, Failure> {
 fn parse(text: &str) -> Result<Vec<TopicPartition>, String> {
     let mut partitions = Vec::new();
     let mut seen = BTreeSet::new();
-    for entry in json_file::versioned(text, "partitions")? {
-        let at = json_file::partition(&entry)?;
-        if !seen.insert(at.clone()) {
+    for entry in json_file::parse_entries(text, "partitions")? {
+        let tp = json_file::partition(&entry)?;
+        if !seen.insert(tp.clone()) {
             return Err(format!(
-                "Replica election data contains duplicate partitions: {at}"
+                "partition {tp} is listed more than once in the election file"
             ));
         }
-        partitions.push(at);
+        partitions.push(tp);
     }
     match partitions.is_empty() {
-        true => Err("Replica election data is empty".to_owned()),
+        true => Err("the election file lists no partitions".to_owned()),
         false => Ok(partitions),
     }
 }
@@ -183,44 +183,45 @@ fn parse(text: &str) -> Result<Vec<TopicPartition>, String> {
 mod tests {
     use super::*;
 
-    fn check(line: &str) -> Result<Asked, String> {
+    fn check(line: &str) -> Result<ElectionRequest, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let asked = SPEC.parse(&args).and_then(|args| asked(&args));
-        asked.map_err(|failure| failure.stderr)
+        let request = SPEC.parse(&args).and_then(|args| request_from_args(&args));
+        request.map_err(|failure| failure.stderr)
     }
 
     #[test]
-    fn partitions_are_named_in_one_of_three_ways() {
+    fn partitions_are_selected_by_exactly_one_option() {
         let all = check("--bootstrap-server h:1 --election-type preferred --all-topic-partitions");
         assert_eq!(all, Ok((ElectionType::Preferred, None)));
         let one = check("--bootstrap-server h:1 --election-type UNCLEAN --topic a --partition 2");
         let expected = vec![TopicPartition::new("a", 2)];
         assert_eq!(one, Ok((ElectionType::Unclean, Some(expected))));
-        let refused = |line: &str, words: &str| assert_eq!(check(line), Err(words.to_owned()));
-        refused(
+        let assert_rejected =
+            |line: &str, message: &str| assert_eq!(check(line), Err(message.to_owned()));
+        assert_rejected(
             "--topic a --partition 0",
-            "Missing required option(s): bootstrap-server, election-type",
+            "missing required options: --bootstrap-server, --election-type",
         );
-        refused(
+        assert_rejected(
             "--bootstrap-server h:1 --election-type preferred",
-            "One and only one of the following options is required: topic, all-topic-partitions, path-to-json-file",
+            "expected exactly one of --topic, --all-topic-partitions, --path-to-json-file",
         );
-        refused(
+        assert_rejected(
             "--bootstrap-server h:1 --election-type foo --all-topic-partitions",
-            "Cannot parse argument 'foo' of option election-type",
+            "invalid value 'foo' for --election-type: expected preferred or unclean",
         );
-        refused(
+        assert_rejected(
             "--bootstrap-server h:1 --election-type preferred --topic a",
-            "Missing required option(s): partition",
+            "--topic needs --partition",
         );
     }
 
     #[test]
-    fn a_file_names_each_partition_once() {
+    fn duplicate_or_empty_partition_list_is_rejected() {
         let text = r#"{"partitions":[{"topic":"a","partition":0},{"topic":"a","partition":0}]}"#;
         assert_eq!(
             parse(text),
-            Err("Replica election data contains duplicate partitions: a-0".to_owned())
+            Err("partition a-0 is listed more than once in the election file".to_owned())
         );
         assert!(parse(r#"{"partitions":[]}"#).is_err());
     }

@@ -1,4 +1,4 @@
-//! Log lines on standard error, in the layout of Kafka's tools: `[time] LEVEL message (source)`.
+//! Logging to standard error in the layout of Kafka's tools: `[time] LEVEL message (source)`.
 
 use std::fmt;
 use tracing::{Event, Subscriber};
@@ -28,8 +28,8 @@ where
     }
 }
 
-/// Warnings and worse, or what `MILLRACE_LOG` asks for.
-pub fn start() {
+/// Installs the logger. It prints warnings and errors unless `MILLRACE_LOG` sets another filter.
+pub fn init() {
     let filter = tracing_subscriber::EnvFilter::try_from_env("MILLRACE_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("warn"));
     tracing_subscriber::fmt()
@@ -45,12 +45,13 @@ fn now() -> String {
         .to_string()
 }
 
-/// As Kafka's tools log what they caught and ended with: its text, the line it comes from on the next.
-pub fn caught(source: &str, message: &str) {
+/// Logs a fatal error as Kafka's tools log a caught exception: the message, then the source on the
+/// next line.
+pub fn fatal(source: &str, message: &str) {
     eprintln!("[{}] ERROR {message}\n ({source})", now());
 }
 
-/// As Kafka's tools log an error beside the exception that caused it.
+/// Logs an error as Kafka's tools do, with its cause on the next line.
 pub fn error(source: &str, message: &str, cause: &str) {
     eprintln!("[{}] ERROR {message} ({source})\n{cause}", now());
 }

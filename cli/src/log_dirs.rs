@@ -1,38 +1,35 @@
-//! `kafka-log-dirs`: what lies in the brokers' directories, as one line of JSON.
+//! `kafka-log-dirs`: prints the replicas in each broker's log directories as one line of JSON.
 
-use crate::args::{Spec, flag, value};
-use crate::failure::{Failure, exception};
+use crate::args::{ToolSpec, flag, value};
+use crate::failure::{Failure, exception_for_code};
 use crate::{Output, connect};
 use millrace_client::admin::LogDir;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to query log directory usage on the specified brokers.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Report the size and lag of the replicas in each log directory, as JSON.",
     options: &[
         value(
             "bootstrap-server",
-            "String: The server(s) to use for bootstrapping",
-            "REQUIRED: the server(s) to use for bootstrapping",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "command-config",
-            "String: Admin client property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag(
-            "describe",
-            "Describe the specified log directories on the specified brokers.",
-        ),
+        flag("describe", "Print the report. Required."),
         value(
             "topic-list",
-            "String: Topic list",
-            "The list of topics to be queried in the form \"topic1,topic2,topic3\". All topics will be queried if no topic list is specified (default: )",
+            "topic,...",
+            "Report only on these topics. (default: all topics)",
         ),
         value(
             "broker-list",
-            "String: Broker list",
-            "The list of brokers to be queried in the form \"0,1,2\". All brokers in the cluster will be queried if no broker list is specified (default: )",
+            "id,...",
+            "Report only on these brokers. (default: all brokers)",
         ),
     ],
 };
@@ -46,19 +43,21 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .split(',')
         .filter(|topic| !topic.is_empty())
         .collect();
-    let asked = args
+    let requested = args
         .value("broker-list")?
         .unwrap_or_default()
         .split(',')
         .filter(|id| !id.is_empty());
-    let asked: BTreeSet<i32> = asked
+    let requested: BTreeSet<i32> = requested
         .map(|id| {
-            id.trim()
-                .parse()
-                .map_err(|_| Failure::plain(format!("For input string: \"{id}\"")))
+            id.trim().parse().map_err(|_| {
+                Failure::on_stderr(format!(
+                    "invalid broker ID '{id}' in --broker-list: expected a number"
+                ))
+            })
         })
         .collect::<Result<_, _>>()?;
-    let properties = connect::file(&args, "command-config")?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
@@ -66,16 +65,16 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     )?;
     let cluster = client.describe_cluster(false).await?;
     let known: BTreeSet<i32> = cluster.brokers.iter().map(|broker| broker.id).collect();
-    let brokers = if asked.is_empty() {
+    let brokers = if requested.is_empty() {
         known.clone()
     } else {
-        asked
+        requested
     };
     let list = |ids: &BTreeSet<i32>| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let unknown: BTreeSet<i32> = brokers.difference(&known).copied().collect();
     if !unknown.is_empty() {
-        return Err(Failure::plain(format!(
-            "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",
+        return Err(Failure::on_stderr(format!(
+            "unknown brokers in --broker-list: {}; the cluster has brokers {}",
             list(&unknown),
             list(&known)
         )));
@@ -91,23 +90,23 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         "Received log directory information from brokers {}",
         list(&brokers)
     )?;
-    writeln!(out, "{}", shown(&described, &topics))?;
+    writeln!(out, "{}", format_report(&described, &topics))?;
     Ok(())
 }
 
-fn shown(described: &BTreeMap<i32, Vec<LogDir>>, topics: &BTreeSet<&str>) -> String {
+fn format_report(described: &BTreeMap<i32, Vec<LogDir>>, topics: &BTreeSet<&str>) -> String {
     let brokers: Vec<String> = described
         .iter()
         .map(|(broker, dirs)| {
-            let dirs: Vec<String> = dirs.iter().map(|dir| shown_dir(dir, topics)).collect();
+            let dirs: Vec<String> = dirs.iter().map(|dir| format_dir(dir, topics)).collect();
             format!("{{\"broker\":{broker},\"logDirs\":[{}]}}", dirs.join(","))
         })
         .collect();
     format!("{{\"brokers\":[{}],\"version\":1}}", brokers.join(","))
 }
 
-/// Fields in Kafka's order, which a map of the JSON library would lose.
-fn shown_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> String {
+/// Formats one directory by hand, because a `serde_json` map would not keep Kafka's field order.
+fn format_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> String {
     let replicas = dir
         .replicas
         .iter()
@@ -125,7 +124,12 @@ fn shown_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> String {
         .collect();
     let error = match dir.error.is_none() {
         true => Value::Null,
-        false => json!(exception(dir.error).rsplit('.').next().unwrap_or_default()),
+        false => json!(
+            exception_for_code(dir.error)
+                .rsplit('.')
+                .next()
+                .unwrap_or_default()
+        ),
     };
     format!(
         "{{\"partitions\":[{}],\"error\":{error},\"logDir\":{}}}",
@@ -143,7 +147,7 @@ mod tests {
     use millrace_client::wire::ErrorCode;
 
     #[test]
-    fn directories_are_one_line_of_json() {
+    fn report_is_one_line_of_json() {
         let replica = |topic: &str| LogDirReplica {
             partition: TopicPartition::new(topic, 0),
             size_bytes: 10,
@@ -165,6 +169,6 @@ mod tests {
         };
         let described = BTreeMap::from([(1, vec![dir, failed])]);
         expect![[r#"{"brokers":[{"broker":1,"logDirs":[{"partitions":[{"partition":"a-0","size":10,"offsetLag":0,"isFuture":false}],"error":null,"logDir":"/data"},{"partitions":[],"error":"KafkaStorageException","logDir":"/gone"}]}],"version":1}"#]]
-            .assert_eq(&shown(&described, &BTreeSet::from(["a"])));
+            .assert_eq(&format_report(&described, &BTreeSet::from(["a"])));
     }
 }

@@ -1,8 +1,11 @@
-//! Kafka's command-line tools in one program, with Kafka's options and output.
+//! A multi-call binary that implements Kafka's command-line tools, with the same options and
+//! machine-readable output.
 //!
-//! Which tool it is follows from the name it was called by (`kafka-topics`, `kafka-topics.sh`) or from its first argument. The
-//! table is [`TOOLS`]; each tool is a module. They reach a broker through the protocol only.
+//! The tool is selected by the program name (`kafka-topics`, `kafka-topics.sh`) or else by the
+//! first argument. [`TOOLS`] maps each name to its module. The tools talk to brokers only through
+//! the Kafka protocol.
 
+mod alternatives;
 mod api_versions;
 mod args;
 mod client_metrics;
@@ -13,7 +16,6 @@ mod connect;
 mod console;
 mod consumer_groups;
 mod delete_records;
-mod elsewhere;
 mod failure;
 mod features;
 mod get_offsets;
@@ -46,14 +48,14 @@ use tokio::runtime::{Builder, Runtime};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Standard output, or what a test reads.
+/// Where a tool writes its results: standard output, or a buffer in tests.
 pub type Output = dyn Write + Send;
 
-type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
+type ToolFuture<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
 
 struct Tool {
     name: &'static str,
-    run: for<'a> fn(&'a [String], &'a mut Output) -> Running<'a>,
+    run: for<'a> fn(&'a [String], &'a mut Output) -> ToolFuture<'a>,
 }
 
 macro_rules! tools {
@@ -92,51 +94,51 @@ const TOOLS: &[Tool] = tools! {
     "zookeeper-server-stop" => zookeeper::stop,
 };
 
-fn find(name: &str) -> Option<&'static Tool> {
-    let name = bare(name);
+fn find_tool(name: &str) -> Option<&'static Tool> {
+    let name = tool_name(name);
     TOOLS.iter().find(|tool| tool.name == name)
 }
 
-/// Without its folder and `.sh`.
-fn bare(name: &str) -> &str {
+/// Strips the directory and the `.sh` suffix from a program name.
+fn tool_name(name: &str) -> &str {
     let file = Path::new(name).file_name().and_then(|file| file.to_str());
     let file = file.unwrap_or_default();
     file.strip_suffix(".sh").unwrap_or(file)
 }
 
 fn main() -> ExitCode {
-    log::start();
+    log::init();
     let args: Vec<String> = std::env::args_os()
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
-    let own = args
+    let by_program_name = args
         .first()
-        .and_then(|name| find(name))
+        .and_then(|name| find_tool(name))
         .map(|tool| (tool, 1));
-    let given = args
+    let by_first_arg = args
         .get(1)
-        .and_then(|name| find(name))
+        .and_then(|name| find_tool(name))
         .map(|tool| (tool, 2));
-    let Some((tool, skipped)) = own.or(given) else {
-        let names = args.iter().take(2).map(|name| bare(name));
-        return match names.filter_map(elsewhere::advice).next() {
+    let Some((tool, args_start)) = by_program_name.or(by_first_arg) else {
+        let names = args.iter().take(2).map(|name| tool_name(name));
+        return match names.filter_map(alternatives::advice).next() {
             Some(advice) => {
                 eprintln!("{advice}");
                 ExitCode::FAILURE
             }
-            None => unknown(args.get(1).map(String::as_str)),
+            None => print_tool_list(args.get(1).map(String::as_str)),
         };
     };
     let runtime = match runtime(tool) {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("cannot start: {error}");
+            eprintln!("cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
     let mut out: BufWriter<Stdout> = BufWriter::with_capacity(64 << 10, io::stdout());
-    let result = runtime.block_on((tool.run)(&args[skipped..], &mut out));
-    // A read of standard input may still be waited for by a thread of the runtime.
+    let result = runtime.block_on((tool.run)(&args[args_start..], &mut out));
+    // Do not wait for the runtime's threads: one may still be blocked reading standard input.
     runtime.shutdown_background();
     let failure = match result {
         Ok(()) => Failure::silent(0),
@@ -152,8 +154,9 @@ fn main() -> ExitCode {
     ExitCode::from(failure.exit_code)
 }
 
-/// Tools that measure run on one thread: to hand each record to another costs more than the record. Others may wait for their output, while heartbeats
-/// must go on.
+/// Builds the runtime for a tool. The performance tests run on a single thread, because handing a
+/// record to another thread costs more than processing it. The other tools get worker threads, so
+/// that heartbeats continue while output is blocked.
 fn runtime(tool: &Tool) -> io::Result<Runtime> {
     match tool.name.ends_with("-perf-test") {
         true => Builder::new_current_thread().enable_all().build(),
@@ -164,17 +167,17 @@ fn runtime(tool: &Tool) -> io::Result<Runtime> {
     }
 }
 
-fn unknown(name: Option<&str>) -> ExitCode {
+fn print_tool_list(name: Option<&str>) -> ExitCode {
     if let Some(name) = name.filter(|name| !matches!(*name, "--help" | "-h" | "help")) {
-        eprintln!("\"{name}\" is none of the tools. They are:");
+        eprintln!("unknown tool \"{name}\". Available tools:");
     } else {
-        eprintln!("Write the name of a tool and its options. The tools are:");
+        eprintln!("usage: millrace-tools <tool> [options]\nAvailable tools:");
     }
     for tool in TOOLS {
         eprintln!("  {}", tool.name);
     }
-    eprintln!("And of these, what to use instead:");
-    for name in elsewhere::names() {
+    eprintln!("These Kafka tools are not included (run one to see the alternative):");
+    for name in alternatives::names() {
         eprintln!("  {name}");
     }
     ExitCode::FAILURE
@@ -185,19 +188,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tool_is_found_by_the_name_of_its_link() {
+    fn tool_is_found_by_symlink_name() {
         for name in [
             "kafka-topics",
             "kafka-topics.sh",
             "/opt/bin/kafka-topics.sh",
         ] {
             assert_eq!(
-                find(name).map(|tool| tool.name),
+                find_tool(name).map(|tool| tool.name),
                 Some("kafka-topics"),
                 "{name}"
             );
         }
-        assert!(find("millrace-tools").is_none());
-        assert!(find("").is_none());
+        assert!(find_tool("millrace-tools").is_none());
+        assert!(find_tool("").is_none());
     }
 }

@@ -1,20 +1,24 @@
-//! Java's regular expressions for topics, as Kafka's tools take them: a comma separates alternatives.
+//! Topic patterns as Kafka's tools accept them: regular expressions in which a comma separates
+//! alternatives.
 
 use crate::failure::Failure;
 use regex::Regex;
 
-/// Matches the whole name.
+/// A pattern that must match the whole topic name.
 #[derive(Clone, Debug)]
-pub struct Included(Regex);
+pub struct TopicPattern(Regex);
 
-impl Included {
-    pub fn parse(text: &str) -> Result<Included, Failure> {
+impl TopicPattern {
+    pub fn parse(text: &str) -> Result<TopicPattern, Failure> {
         let trimmed = text.trim().replace(',', "|").replace(' ', "");
-        let bare = trimmed.trim_matches(|c| c == '"' || c == '\'');
-        let anchored = format!("^(?:{bare})$");
-        let regex = Regex::new(&anchored)
-            .map_err(|_| Failure::plain(format!("{bare} is an invalid regex.")))?;
-        Ok(Included(regex))
+        let unquoted = trimmed.trim_matches(|c| c == '"' || c == '\'');
+        let anchored = format!("^(?:{unquoted})$");
+        let regex = Regex::new(&anchored).map_err(|_| {
+            Failure::on_stderr(format!(
+                "invalid topic pattern '{unquoted}': not a regular expression"
+            ))
+        })?;
+        Ok(TopicPattern(regex))
     }
 
     pub fn matches(&self, topic: &str) -> bool {
@@ -22,7 +26,7 @@ impl Included {
     }
 }
 
-/// Kafka's internal topics, for brokers that do not say.
+/// Recognizes Kafka's internal topics by name, for brokers that do not flag them in metadata.
 pub fn is_internal(topic: &str) -> bool {
     matches!(
         topic,
@@ -35,16 +39,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_whole_name_must_match_one_of_the_alternatives() {
+    fn whole_name_must_match_an_alternative() {
         let check = |pattern: &str, topic: &str, expected: bool| {
-            let included = Included::parse(pattern).expect("a pattern");
-            assert_eq!(included.matches(topic), expected, "{pattern} on {topic}");
+            let parsed = TopicPattern::parse(pattern).expect("a pattern");
+            assert_eq!(parsed.matches(topic), expected, "{pattern} on {topic}");
         };
         check("a", "a", true);
         check("a", "ab", false);
         check("a, b", "b", true);
         check("'t.*'", "topic", true);
         check("a|b", "ab", false);
-        assert!(Included::parse("(").is_err());
+        assert!(TopicPattern::parse("(").is_err());
     }
 }

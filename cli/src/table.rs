@@ -1,6 +1,6 @@
-//! Columns as Kafka's newer tools print them.
+//! Table layout as in Kafka's newer tools.
 
-/// Each column is as wide as its widest cell, and each cell ends with a tab.
+/// Formats rows so that each column is as wide as its widest cell and each cell ends with a tab.
 pub fn padded<const N: usize>(rows: &[[String; N]]) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: [usize; N] = std::array::from_fn(width);

@@ -1,9 +1,10 @@
-//! Files that a tool reads whole.
+//! Size-limited reading of text files.
 
 use std::fs::File;
 use std::io::{self, Read};
 
-/// Counted while it is read: a pipe does not tell its length.
+/// Reads a whole UTF-8 file of at most `max_bytes`. The limit is enforced while reading, because a
+/// pipe has no known length.
 pub fn read(path: &str, max_bytes: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     let count = File::open(path)?
@@ -11,7 +12,7 @@ pub fn read(path: &str, max_bytes: u64) -> io::Result<String> {
         .read_to_end(&mut bytes)?;
     if count as u64 > max_bytes {
         return Err(io::Error::other(format!(
-            "it has more than {max_bytes} bytes"
+            "the file is larger than {max_bytes} bytes"
         )));
     }
     String::from_utf8(bytes).map_err(io::Error::other)
@@ -20,8 +21,8 @@ pub fn read(path: &str, max_bytes: u64) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_file_without_an_end_is_refused() {
-        let error = super::read("/dev/zero", 10).expect_err("it is too long");
-        assert_eq!(error.to_string(), "it has more than 10 bytes");
+    fn endless_file_is_rejected() {
+        let error = super::read("/dev/zero", 10).expect_err("over the limit");
+        assert_eq!(error.to_string(), "the file is larger than 10 bytes");
     }
 }

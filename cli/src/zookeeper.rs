@@ -1,24 +1,26 @@
-//! `zookeeper-server-start`, for tutorials of the days when Kafka needed ZooKeeper.
+//! Stand-ins for `zookeeper-server-start` and `zookeeper-server-stop`, so that ZooKeeper-era
+//! tutorials still work.
 
 use crate::Output;
 use crate::failure::Failure;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Says that none is needed and waits, so that the terminal that a tutorial gives it looks as it should.
+/// Explains that ZooKeeper is not needed, then blocks like a real server would, unless `-daemon` is
+/// given.
 pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
     if args.is_empty() {
-        return Err(Failure::plain(
-            "USAGE: zookeeper-server-start.sh [-daemon] zookeeper.properties",
+        return Err(Failure::on_stderr(
+            "usage: zookeeper-server-start.sh [-daemon] <properties file>",
         ));
     }
     writeln!(
         out,
-        "No ZooKeeper is needed: go on to bin/kafka-server-start.sh config/server.properties in another terminal."
+        "Millrace does not need ZooKeeper. Run bin/kafka-server-start.sh config/server.properties in another terminal."
     )?;
     if args.first().is_some_and(|arg| arg == "-daemon") {
         return Ok(());
     }
-    writeln!(out, "This waits until Ctrl-C.")?;
+    writeln!(out, "Press Ctrl-C to exit.")?;
     out.flush()?;
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
@@ -29,5 +31,7 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
 }
 
 pub async fn stop(_args: &[String], _out: &mut Output) -> Result<(), Failure> {
-    Err(Failure::plain("No zookeeper server to stop"))
+    Err(Failure::on_stderr(
+        "nothing to stop: Millrace does not use ZooKeeper",
+    ))
 }

@@ -1,24 +1,24 @@
-"""What the driver asks and tells a cluster as an administrator."""
+"""The admin operations that the driver performs on a cluster."""
 
 import time
-from concurrent.futures import TimeoutError as NotInTime
+from concurrent.futures import TimeoutError as FutureTimeout
 
 import raw
 from confluent_kafka import KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, NewTopic
 
-REQUEST_S = 10
+REQUEST_TIMEOUT_S = 10
 
 
-class Unanswered(OSError):
-    """The cluster did not say, or would not."""
+class AdminError(OSError):
+    """An admin request timed out or was rejected."""
 
 
-def answer(future):
+def result_of(future):
     try:
-        return future.result(REQUEST_S + 5)
-    except (KafkaException, NotInTime) as refusal:
-        raise Unanswered(str(refusal) or "not in time") from refusal
+        return future.result(REQUEST_TIMEOUT_S + 5)
+    except (KafkaException, FutureTimeout) as error:
+        raise AdminError(str(error) or "timed out") from error
 
 
 class Admin:
@@ -28,13 +28,13 @@ class Admin:
             {
                 "bootstrap.servers": cluster.bootstrap,
                 "log_level": 0,
-                "socket.timeout.ms": REQUEST_S * 1000,
+                "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
                 "topic.metadata.refresh.interval.ms": 5000,
             }
         )
 
     def create(self, topics, replication, min_insync, retention_bytes=-1):
-        """topics: partitions by name."""
+        """Creates topics. `topics` maps each name to its number of partitions."""
         config = {
             "min.insync.replicas": str(min_insync),
             "retention.ms": "-1",
@@ -44,28 +44,31 @@ class Admin:
             config["segment.bytes"] = str(max(1 << 20, retention_bytes // 4))
         futures = self.client.create_topics(
             [NewTopic(t, n, replication, config=config) for t, n in topics.items()],
-            request_timeout=REQUEST_S,
+            request_timeout=REQUEST_TIMEOUT_S,
         )
         for future in futures.values():
-            answer(future)
+            result_of(future)
 
     def topics(self, names):
-        """By (topic, partition): leader, replicas and in-sync replicas, all of them node numbers."""
+        """Maps (topic, partition) to (leader, replicas, in-sync replicas), all as node IDs."""
         if not names:
             return {}
         described = self.client.describe_topics(
-            TopicCollection(list(names)), request_timeout=REQUEST_S
+            TopicCollection(list(names)), request_timeout=REQUEST_TIMEOUT_S
         )
         state = {}
         for topic, future in described.items():
-            for p in answer(future).partitions:
+            for p in result_of(future).partitions:
                 leader = p.leader.id if p.leader is not None else -1
                 state[topic, p.id] = leader, [n.id for n in p.replicas], sorted(n.id for n in p.isr)
         return state
 
     def brokers(self):
         return sorted(
-            n.id for n in answer(self.client.describe_cluster(request_timeout=REQUEST_S)).nodes
+            n.id
+            for n in result_of(
+                self.client.describe_cluster(request_timeout=REQUEST_TIMEOUT_S)
+            ).nodes
         )
 
     def metadata_leader(self):
@@ -74,29 +77,30 @@ class Admin:
     def coordinator(self, group):
         return raw.coordinator(self.addresses(), group)
 
-    def in_sync(self, names):
-        """Nothing when all nodes are there and every replica is in sync; otherwise what is not."""
+    def sync_problem(self, names):
+        """Returns None if all nodes are up and all replicas are in sync, otherwise the reason."""
         try:
-            # A node that was killed and is back before it was missed is in every list, and does not take part yet.
+            # A node that restarts within the session timeout stays in the metadata even while it is
+            # not serving yet, so probe each node directly.
             for node in self.cluster.nodes:
-                if not raw.answers(self.cluster.network.address(node)):
-                    return f"node {node} does not answer"
-            there = self.brokers()
-            if there != sorted(self.cluster.nodes):
-                return f"only nodes {there} are there"
+                if not raw.is_serving(self.cluster.network.address(node)):
+                    return f"node {node} does not respond"
+            registered = self.brokers()
+            if registered != sorted(self.cluster.nodes):
+                return f"only nodes {registered} are registered"
             for (topic, partition), (leader, replicas, isr) in self.topics(names).items():
                 if leader < 0 or sorted(replicas) != isr:
                     return f"{topic}-{partition} has leader {leader}, replicas {replicas}, in sync {isr}"
-        except Unanswered as refusal:
-            return str(refusal)
+        except AdminError as error:
+            return str(error)
         return None
 
-    def await_in_sync(self, names, patience_s):
-        """Says what is still amiss when the time is over."""
-        deadline = time.monotonic() + patience_s
-        while (amiss := self.in_sync(names)) and time.monotonic() < deadline:
+    def await_in_sync(self, names, timeout_s):
+        """Waits until `sync_problem` returns None. On a timeout, returns the remaining problem."""
+        deadline = time.monotonic() + timeout_s
+        while (problem := self.sync_problem(names)) and time.monotonic() < deadline:
             time.sleep(0.5)
-        return amiss
+        return problem
 
     def elect_preferred(self):
         return raw.elect_preferred(self.addresses())

@@ -1,7 +1,9 @@
-"""chaos.py kafka|millrace --results FOLDER [OPTIONS]: see --help
+"""Usage: chaos.py kafka|millrace --results DIR [OPTION...]. See --help for the options.
 
-A cluster, clients that work with it, and a nemesis that hurts it; then what all of them saw is judged. run.sh calls this, in namespaces of its
-own. Exit code: 0 when all holds, 1 when something does not, 2 when it could not be run.
+Starts a cluster, runs clients against it while a nemesis injects faults, and then checks the
+history that the clients recorded. run.sh starts this script in separate Linux namespaces.
+
+Exit code: 0 if all checks pass, 1 if a check fails, 2 if the test could not run.
 """
 
 import argparse
@@ -14,9 +16,9 @@ import time
 
 import availability
 from admin import Admin
-from checker import EXAMPLES, check
+from checker import MAX_EXAMPLES, check
+from client_pool import HERE, ClientPool
 from cluster import Cluster
-from crew import HERE, Crew
 from faults import FAULTS
 from history import History
 from nemesis import Nemesis
@@ -24,10 +26,11 @@ from network import Loopback, Namespaces
 from systems import SYSTEMS
 
 sys.path.append(os.path.join(HERE, "clients"))
-from role import Journal
+from worker import Journal
 
 TOPICS = {"ledger": 8, "other": 4}
-# Nobody judges what is in it: it fills the nodes' logs, so that what the others hold is moved on, and is deleted in time.
+# The records of this topic are not checked. It fills the brokers' logs, which forces them to move
+# the records of the other topics out of the log. Retention keeps its size bounded.
 LOAD, LOAD_PARTITIONS, LOAD_RETENTION_BYTES = "load", 3, 32 << 20
 REPLICATION, MIN_INSYNC = 3, 2
 GROUPS = {
@@ -36,17 +39,18 @@ GROUPS = {
     "chaos-newer": "consumer",
 }
 MEMBERS = 2
-# A member of some group is killed, leaves, or is started this often.
+# Range of the interval at which a consumer group member is killed, stopped or started.
 MEMBERS_CHANGE_S = (4, 12)
-# Records a second of each producer: enough that a gap of a partition shows, little enough for two cores.
+# Records per second per producer: enough to reveal an outage of one partition, and few enough for a
+# machine with two cores.
 RATE = 50
-# Everybody works, and nobody is hurt, before the first fault and after the last.
-CALM_S = 8
-SETTLE_S = 120
-FINAL_S = 120
+# How long the clients run without faults before the first fault and after the last one.
+FAULT_FREE_S = 8
+SYNC_TIMEOUT_S = 120
+FINAL_READ_TIMEOUT_S = 120
 
 
-def arguments():
+def parse_arguments():
     parser = argparse.ArgumentParser()
     parser.add_argument("system", choices=sorted(SYSTEMS))
     parser.add_argument("--results", required=True)
@@ -56,36 +60,35 @@ def arguments():
     parser.add_argument(
         "--faults",
         default="",
-        help="how often each is chosen beside the others, NAME=WEIGHT,...: " + ", ".join(FAULTS),
+        help="relative frequency of each fault, as NAME=WEIGHT,...; the faults are: "
+        + ", ".join(FAULTS),
     )
-    parser.add_argument("--only", default="", help="no fault but these, NAME,...")
+    parser.add_argument("--only", default="", help="inject only these faults, as NAME,...")
     parser.add_argument(
         "--majority",
         type=float,
         default=0.0,
-        help="the share of faults that kill a majority at once",
+        help="the fraction of faults that kill a majority of the nodes",
     )
     parser.add_argument(
-        "--crowd",
+        "--target-count",
         type=int,
         default=None,
-        help="how many nodes are hurt at once, instead of a minority at most",
+        help="how many nodes each fault affects (default: at most a minority)",
     )
     parser.add_argument(
         "--override",
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="a setting of every node",
+        help="a setting to apply to every node",
     )
-    parser.add_argument(
-        "--rate", type=float, default=RATE, help="records a second of each producer"
-    )
+    parser.add_argument("--rate", type=float, default=RATE, help="records per second per producer")
     parser.add_argument(
         "--load",
         type=float,
         default=0.0,
-        help="MB a second that are written beside them, so that nodes move, ship and delete more",
+        help="background writes in MB/s, to cause more sealing, snapshot transfer and deletion",
     )
     options = parser.parse_args()
     if options.seed is None:
@@ -99,24 +102,27 @@ def arguments():
         for name, weight in (part.split("=") for part in options.faults.split(",") if part)
     }
     if unknown := options.weights.keys() - FAULTS.keys():
-        parser.error(f"no such fault: {', '.join(sorted(unknown))}; there are {', '.join(FAULTS)}")
+        parser.error(
+            f"unknown fault: {', '.join(sorted(unknown))}; the faults are {', '.join(FAULTS)}"
+        )
     if options.nodes < REPLICATION:
         parser.error(
-            f"--nodes is {options.nodes}; topics have {REPLICATION} replicas, so it is at least that"
+            f"--nodes is {options.nodes}, but the replication factor requires at least "
+            f"{REPLICATION}"
         )
     return options
 
 
-def say(text):
+def log(text):
     print("#", time.strftime("%H:%M:%S"), text, flush=True)
 
 
 class Clients:
-    """Who works with the cluster all the time."""
+    """The producers, consumers and group members that run throughout the test."""
 
-    def __init__(self, crew, cluster, seed, rate, load=0.0):
-        self.crew, self.cluster, self.rate, self.load = crew, cluster, rate, load
-        # Their own, so that what the nemesis draws does not depend on how long it waits.
+    def __init__(self, pool, cluster, seed, rate, load=0.0):
+        self.pool, self.cluster, self.rate, self.load = pool, cluster, rate, load
+        # A separate generator keeps the nemesis's random sequence independent of timing.
         self.random = random.Random(seed + 1)
         self.topics = ",".join(f"{topic}:{count}" for topic, count in TOPICS.items())
         self.members, self.started, self.change_at = {group: [] for group in GROUPS}, 0, None
@@ -131,13 +137,13 @@ class Clients:
     def start(self):
         for library in ("LIBRDKAFKA", "KAFKA_PYTHON", "AIOKAFKA"):
             name = library.lower().replace("_", "-")
-            self.crew.start(
+            self.pool.start(
                 f"producer-{name}",
                 self.program(library, f"produce_{library.lower()}.py"),
                 self.topics,
                 self.rate,
             )
-        self.crew.start(
+        self.pool.start(
             "producer-java",
             [
                 "java",
@@ -154,7 +160,7 @@ class Clients:
             self.rate,
         )
         if self.load:
-            self.crew.start(
+            self.pool.start(
                 "load",
                 self.program("LIBRDKAFKA", "load.py"),
                 LOAD,
@@ -167,13 +173,13 @@ class Clients:
             ("reader-committed", "committed", "-"),
             ("reader-rack", "committed", "rack-2"),
         ):
-            self.crew.start(
+            self.pool.start(
                 name, self.program("LIBRDKAFKA", "read.py"), self.topics, isolation, rack
             )
         for group in GROUPS:
             for _ in range(MEMBERS):
                 self.join(group)
-        self.crew.start(
+        self.pool.start(
             "watcher", self.program("LIBRDKAFKA", "watch_commits.py"), self.topics, ",".join(GROUPS)
         )
         self.change_at = time.monotonic() + self.random.uniform(*MEMBERS_CHANGE_S)
@@ -182,14 +188,14 @@ class Clients:
         self.started += 1
         name = f"member-{self.started}"
         self.members[group].append(name)
-        self.crew.start(
+        self.pool.start(
             name, self.program("LIBRDKAFKA", "member.py"), self.topics, group, GROUPS[group]
         )
 
-    def look(self):
-        """Members come and go; whoever has ended is told of."""
-        for name in self.crew.look():
-            say(f"{name} ended by itself")
+    def poll(self):
+        """Reports clients that exited unexpectedly, and periodically changes group membership."""
+        for name in self.pool.poll():
+            log(f"{name} exited unexpectedly")
             for members in self.members.values():
                 if name in members:
                     members.remove(name)
@@ -203,45 +209,45 @@ class Clients:
         elif members:
             name = members.pop(0)
             if self.random.random() < 0.5:
-                self.crew.kill(name)
+                self.pool.kill(name)
             else:
-                self.crew.leave(name)
+                self.pool.request_stop(name)
 
-    def dismiss(self, *prefixes):
-        self.crew.dismiss([name for name in self.crew.workers if name.startswith(prefixes)])
+    def stop_and_wait(self, *prefixes):
+        self.pool.stop_and_wait([name for name in self.pool.workers if name.startswith(prefixes)])
 
     def read_to_the_end(self):
-        """Twice, by readers that know nothing of what was before; both must see the same."""
+        """Reads all partitions with a new consumer for each isolation level. Both must agree."""
         for isolation in ("uncommitted", "committed"):
-            self.crew.start(
+            self.pool.start(
                 f"last-{isolation}",
                 self.program("LIBRDKAFKA", "read_final.py"),
                 self.topics,
                 isolation,
-                FINAL_S,
+                FINAL_READ_TIMEOUT_S,
             )
-        self.dismiss("last-")
+        self.stop_and_wait("last-")
 
     def finish(self):
-        self.dismiss("producer", "load")
+        self.stop_and_wait("producer", "load")
         self.read_to_the_end()
-        self.dismiss("reader", "member", "watcher")
+        self.stop_and_wait("reader", "member", "watcher")
 
 
-def work(options, cluster, crew, journal):
-    """Everything up to the last reading. What the cluster did that it must not do, in words."""
+def run_workload(options, cluster, pool, journal):
+    """Runs the test through the final reads. Returns the problems that the nemesis observed."""
     admin = Admin(cluster)
     cluster.start_all()
-    say(f"{options.nodes} nodes of {options.system} answer at {cluster.bootstrap}")
+    log(f"{options.nodes} {options.system} nodes are serving at {cluster.bootstrap}")
     for topics in ({}, TOPICS):
         if topics:
             admin.create(topics, REPLICATION, MIN_INSYNC)
-        if amiss := admin.await_in_sync(list(topics), SETTLE_S):
-            raise OSError(f"the cluster did not come up: {amiss}")
+        if problem := admin.await_in_sync(list(topics), SYNC_TIMEOUT_S):
+            raise OSError(f"the cluster did not come up: {problem}")
     topics = [*TOPICS, LOAD] if options.load else list(TOPICS)
     if options.load:
         admin.create({LOAD: LOAD_PARTITIONS}, REPLICATION, MIN_INSYNC, LOAD_RETENTION_BYTES)
-    clients = Clients(crew, cluster, options.seed, options.rate, options.load)
+    clients = Clients(pool, cluster, options.seed, options.rate, options.load)
     clients.start()
     nemesis = Nemesis(
         cluster,
@@ -253,49 +259,54 @@ def work(options, cluster, crew, journal):
         options.seed,
         options.weights,
         options.majority,
-        options.crowd,
+        options.target_count,
     )
-    say(
+    log(
         "faults: "
         + ", ".join(f"{name} {weight:g}" for name, weight in nemesis.weights.items() if weight)
     )
-    nemesis.run_calm(CALM_S, clients.look)
+    nemesis.run_without_faults(FAULT_FREE_S, clients.poll)
     count = (
-        nemesis.run(options.seconds, clients.look)
+        nemesis.run(options.seconds, clients.poll)
         if any(nemesis.weights.values()) or options.majority
-        else nemesis.run_calm(options.seconds, clients.look)
+        else nemesis.run_without_faults(options.seconds, clients.poll)
     )
-    say(f"{count} faults; now all is well, and clients come to their end")
+    log(f"injected {count} faults; healing the cluster and stopping the clients")
     cluster.network.heal()
-    if amiss := admin.await_in_sync(topics, SETTLE_S):
-        nemesis.trouble(f"not in sync within {SETTLE_S} s of the last fault: {amiss}")
-    nemesis.run_calm(CALM_S, clients.look)
+    if problem := admin.await_in_sync(topics, SYNC_TIMEOUT_S):
+        nemesis.report_problem(
+            f"not in sync within {SYNC_TIMEOUT_S} s of the last fault: {problem}"
+        )
+    nemesis.run_without_faults(FAULT_FREE_S, clients.poll)
     clients.finish()
-    return nemesis.troubles
+    return nemesis.problems
 
 
-def histories(folder):
+def load_history(directory):
     history = History()
-    for name in sorted(os.listdir(folder)):
-        with open(os.path.join(folder, name), encoding="utf-8") as lines:
+    for name in sorted(os.listdir(directory)):
+        with open(os.path.join(directory, name), encoding="utf-8") as lines:
             history.read(lines)
     return history
 
 
-def judge(options, history, troubles):
+def verify(options, history, problems):
     findings = check(history)
     rows = availability.gaps(history)
     reads = sum(len(r.offsets) for s in history.sessions.values() for r in s.partitions.values())
     acknowledged = sum(len(p.acknowledged) + len(p.written) for p in history.partitions.values())
     if not acknowledged or not reads:
-        troubles = [*troubles, "nothing was acknowledged, or nothing was read: nothing was tried"]
-    holds = not findings.found() and not troubles
+        problems = [
+            *problems,
+            "the test is inconclusive: no record was acknowledged, or none was read",
+        ]
+    passed = not findings.found() and not problems
     report = {
         "system": options.system,
         "nodes": options.nodes,
         "seed": options.seed,
         "seconds": options.seconds,
-        "holds": holds,
+        "holds": passed,
         "acknowledged": acknowledged,
         "unknown": sum(p.unknown for p in history.partitions.values()),
         "failed": sum(len(p.failed) for p in history.partitions.values()),
@@ -306,75 +317,81 @@ def judge(options, history, troubles):
         "commits": sum(map(len, history.commits.values())),
         "commits_asked_for": sum(map(len, history.found.values())),
         "late_commits": findings.late_commits,
-        "doubled_or_reordered_by_producers_that_gave_up": findings.of_those_who_gave_up,
+        "doubled_or_reordered_by_producers_that_gave_up": findings.excused_after_delivery_failure,
         "findings": findings.counts,
         "examples": {kind: found for kind, found in findings.examples.items() if found},
-        "troubles": troubles,
+        "troubles": problems,
         "faults": rows,
     }
     with open(os.path.join(options.results, "report.json"), "w") as out:
         json.dump(report, out, indent=1)
     print_report(report, rows)
-    return holds
+    return passed
 
 
 def print_report(report, rows):
     print(
-        f"{report['acknowledged']} records of {report['producers']} producers acknowledged, {report['unknown']} of unknown fate, "
-        f"{report['failed']} failed; {report['reads']} read in {report['sessions']} sessions; {report['commits']} commits, "
-        f"asked for {report['commits_asked_for']} times"
+        f"{report['acknowledged']} records from {report['producers']} producers acknowledged, "
+        f"{report['unknown']} with unknown outcome, "
+        f"{report['failed']} failed; {report['reads']} read in {report['sessions']} sessions; "
+        f"{report['commits']} commits, "
+        f"fetched {report['commits_asked_for']} times"
     )
-    for what, times in sorted(report["failures"].items()):
-        print(f"    {what}: {times}")
-    if again := report["doubled_or_reordered_by_producers_that_gave_up"]:
+    for description, times in sorted(report["failures"].items()):
+        print(f"    {description}: {times}")
+    if excused := report["doubled_or_reordered_by_producers_that_gave_up"]:
         print(
-            f"    doubled or reordered by producers that had given up a record before, which is theirs: {again}"
+            "    tolerated duplicates or reorderings from producers with a delivery failure: "
+            f"{excused}"
         )
     if late := report["late_commits"]:
-        print(f"    told of a commit that came late, as requests on a cut connection do: {late}")
+        print(f"    tolerated commits that a network partition delayed: {late}")
     for line in availability.table(rows) if rows else ():
         print(line)
     for kind, count in report["findings"].items():
         if count:
             print(f"FAIL {kind}: {count}")
-            for what in report["examples"][kind][:EXAMPLES]:
-                print("    ", what)
-    for trouble in report["troubles"]:
-        print("FAIL", trouble)
+            for description in report["examples"][kind][:MAX_EXAMPLES]:
+                print("    ", description)
+    for error in report["troubles"]:
+        print("FAIL", error)
     print(
-        f"{'ok' if report['holds'] else 'FAIL'}: {report['system']}, {report['nodes']} nodes, {len(rows)} faults, seed {report['seed']}",
+        f"{'ok' if report['holds'] else 'FAIL'}: {report['system']}, {report['nodes']} nodes, "
+        f"{len(rows)} faults, seed {report['seed']}",
         flush=True,
     )
 
 
 def main():
-    options = arguments()
+    options = parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     os.makedirs(options.results, exist_ok=True)
-    say(f"seed {options.seed}, results in {options.results}")
+    log(f"seed {options.seed}, results in {options.results}")
     nodes = range(1, options.nodes + 1)
     try:
         network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
-        system = SYSTEMS[options.system](soon=True)
-        overrides = system.small | dict(setting.split("=", 1) for setting in options.override)
+        system = SYSTEMS[options.system](fast_startup=True)
+        overrides = system.chaos_overrides | dict(
+            setting.split("=", 1) for setting in options.override
+        )
         cluster = Cluster(
             system, network, options.nodes, os.path.join(options.results, "nodes"), overrides
         )
-    except OSError as trouble:
-        print(f"chaos: {trouble}", file=sys.stderr)
+    except OSError as error:
+        print(f"chaos: {error}", file=sys.stderr)
         return 2
-    crew = Crew(options.results)
-    journal = Journal(os.path.join(crew.journals, "driver"))
+    pool = ClientPool(options.results)
+    journal = Journal(os.path.join(pool.journals, "driver"))
     try:
-        troubles = work(options, cluster, crew, journal)
-    except OSError as trouble:
-        print(f"chaos: {trouble}", file=sys.stderr)
+        problems = run_workload(options, cluster, pool, journal)
+    except OSError as error:
+        print(f"chaos: {error}", file=sys.stderr)
         return 2
     finally:
-        crew.end()
-        cluster.end()
+        pool.close()
+        cluster.close()
         journal.flush()
-    return 0 if judge(options, histories(crew.journals), troubles + crew.troubles) else 1
+    return 0 if verify(options, load_history(pool.journals), problems + pool.problems) else 1
 
 
 if __name__ == "__main__":

@@ -1,26 +1,30 @@
-"""Judges a history, in the manner of Jepsen's workload for Kafka. Pure: a history in, what must not be in it out.
+"""Checks a history for violations, in the style of Jepsen's Kafka workload. Does no I/O.
 
-Topics are neither compacted nor cut, and nobody writes transactions, so all that was ever seen must be there at the end, and:
+The topics have no compaction, retention or transactions, so every record that was ever observed
+must still exist at the end. The kinds of violation are:
 
-    lost                 acknowledged, and at its offset there is nothing, or something else
-    duplicated           one record at two offsets
-    inconsistent         two records seen at one offset, by any reader or producer at any time
-    vanished             read at an offset where there is nothing at the end: it was not committed when it was read
-    reordered            of one producer in one partition, a later record lies before an earlier one, or was acknowledged there
-    non_monotonic_read   a reader came to an offset that is not behind the one before
-    skipped              a reader passed over an offset that holds a record
-    phantom              read, though nobody sent it, or though its producer was told that it was not written
-    reset                a reader was told that there is no such offset as the one it came to
-    stale_commit         a group was told an offset below one whose commit was acknowledged before it asked, or committed behind the end
-    unread               a group has committed an offset that is behind a record none of its members was given
-    unfinished           the last readers did not come to the end: nothing can be said of what lies behind
-    broken               a client saw what cannot be: bytes that nobody wrote, a failure it may not have
+    lost                 an acknowledged record is not at its offset at the end
+    duplicated           one record is at two offsets
+    inconsistent         consumers or producers observed different records at the same offset
+    vanished             a record was read at an offset that is empty at the end (a dirty read)
+    reordered            a producer's records in a partition are stored or acknowledged out of order
+    non_monotonic_read   a consumer read an offset that is not greater than the previous one
+    skipped              a consumer skipped an offset that holds a record
+    phantom              a record exists that was never sent, or whose send definitely failed
+    reset                a consumer's position was reported to be out of range
+    stale_commit         OffsetFetch returned less than a commit that was acknowledged earlier, or a
+                         committed offset is beyond the end of the log
+    unread               a group committed past a record that none of its members received
+    unfinished           a final reader did not reach the end, so the check is incomplete
+    broken               a client reported corrupt data or an unexpected fatal error
 
-Idempotence is promised to a producer that does not give up. Clients whose delivery timeout has passed raise their epoch and send what is left
-of their queue anew, written or not; librdkafka does so against Apache Kafka. What such a producer doubles or reorders is counted, but not as found.
+Two anomalies are counted but tolerated, because they also occur with Apache Kafka:
 
-Nor is a commit that comes late: a request whose connection was cut is resent by its machine when the network is back, a minute later perhaps, and
-done a second time, whatever its client has committed meanwhile. Nothing in the request says how old it is; Apache Kafka does it, too.
+- Duplicates and reorderings from a producer that had a delivery failure. After a delivery timeout,
+  clients such as librdkafka bump their epoch and resend their queue, including records that were
+  already written. Idempotence does not cover that case.
+- Late commits. When a network partition heals, TCP may deliver an old OffsetCommit request, which
+  then overwrites newer commits. The broker cannot tell how old the request is.
 """
 
 from bisect import bisect_left
@@ -40,25 +44,25 @@ KINDS = (
     "unfinished",
     "broken",
 )
-EXAMPLES = 10
-# A commit that took longer was sent more than once, or was on its way for as long.
-RESENT_S = 1.0
+MAX_EXAMPLES = 10
+# A commit that took longer than this may have been retried or delayed in the network.
+SLOW_COMMIT_S = 1.0
 
 
 class Findings:
-    """How often each kind was found, and the first of them in words."""
+    """The number of violations of each kind, with descriptions of the first few."""
 
     def __init__(self):
         self.counts, self.examples = dict.fromkeys(KINDS, 0), {kind: [] for kind in KINDS}
-        # Doubled or reordered by producers that had given up before.
-        self.of_those_who_gave_up = 0
-        # How often a commit was found that came late.
+        # Tolerated duplicates and reorderings from producers that had a delivery failure.
+        self.excused_after_delivery_failure = 0
+        # Tolerated stale offsets that a late commit explains.
         self.late_commits = 0
 
-    def add(self, kind, what):
+    def add(self, kind, description):
         self.counts[kind] += 1
-        if len(self.examples[kind]) < EXAMPLES:
-            self.examples[kind].append(what)
+        if len(self.examples[kind]) < MAX_EXAMPLES:
+            self.examples[kind].append(description)
 
     def found(self):
         return {kind: count for kind, count in self.counts.items() if count}
@@ -67,18 +71,18 @@ class Findings:
 def check(history):
     findings = Findings()
     for name in sorted(history.partitions):
-        _Log(history, name, findings).check()
-    for session, partition, offset, _, why in history.resets:
-        findings.add("reset", f"{partition}: {session} came to {offset} and was told: {why}")
-    for what in history.broken:
-        findings.add("broken", what)
-    for key in sorted(history.found.keys() | history.commits.keys()):
-        _commits(history, *key, findings)
+        _PartitionChecker(history, name, findings).check()
+    for session, partition, offset, _, reason in history.resets:
+        findings.add("reset", f"{partition}: {session} got an offset reset at {offset}: {reason}")
+    for description in history.violations:
+        findings.add("broken", description)
+    for key in sorted(history.offset_fetches.keys() | history.commits.keys()):
+        _check_commits(history, *key, findings)
     return findings
 
 
-class _Log:
-    """One partition."""
+class _PartitionChecker:
+    """Checks the history of one partition."""
 
     def __init__(self, history, name, findings):
         self.history, self.name, self.findings = history, name, findings
@@ -88,24 +92,24 @@ class _Log:
             for session in history.sessions.values()
             if name in session.partitions
         ]
-        # What was seen first at an offset, by whomever; and what is there at the end.
+        # By offset: the first record that any client observed, and the record in the final read.
         self.seen, self.final = {}, {}
 
-    def add(self, kind, what):
-        self.findings.add(kind, f"{self.name}: {what}")
+    def add(self, kind, description):
+        self.findings.add(kind, f"{self.name}: {description}")
 
     def check(self):
-        self.read_to_the_end()
-        self.observe()
-        self.what_was_acknowledged()
-        self.what_lies_where()
-        self.order()
+        self.load_final_reads()
+        self.check_consistency()
+        self.check_durability()
+        self.check_duplicates_and_phantoms()
+        self.check_order()
         for session, reads in self.reads:
-            self.session(session, reads)
+            self.check_session(session, reads)
         for group in sorted({session.group for session, _ in self.reads if session.group}):
-            self.read_by_group(group)
+            self.check_group_reads(group)
 
-    def read_to_the_end(self):
+    def load_final_reads(self):
         for session, reads in self.reads:
             if session.kind == "final":
                 self.final.update(zip(reads.offsets, reads.records))
@@ -114,170 +118,189 @@ class _Log:
         if not finals or None in ends:
             self.add(
                 "unfinished",
-                f"{ends.count(None)} of {len(finals)} last readers did not come to the end",
+                f"{ends.count(None)} of {len(finals)} final readers did not reach the end",
             )
         self.end = max((end for end in ends if end is not None), default=None)
 
-    def observe(self):
-        told = set()
-        for who, offset, record in self.observations():
+    def check_consistency(self):
+        reported = set()
+        for client, offset, record in self.observations():
             first = self.seen.setdefault(offset, record)
-            if first != record and (offset, record) not in told:
-                told.add((offset, record))
+            if first != record and (offset, record) not in reported:
+                reported.add((offset, record))
                 self.add(
                     "inconsistent",
-                    f"at {offset} {who} saw {self.shown(record)} where {self.shown(first)} was seen",
+                    f"at offset {offset}, {client} saw {self.format_record(record)} but "
+                    f"{self.format_record(first)} was also seen",
                 )
 
     def observations(self):
-        """The final readers go first: what others saw is compared with theirs."""
-        for session, reads in sorted(self.reads, key=lambda of: of[0].kind != "final"):
+        """Yields (client, offset, record). Final readers come first, as the reference."""
+        for session, reads in sorted(self.reads, key=lambda entry: entry[0].kind != "final"):
             for offset, record in zip(reads.offsets, reads.records):
                 yield session.name, offset, record
         for record, offset in self.partition.acknowledged.items():
             yield "its producer", offset, record
 
-    def what_was_acknowledged(self):
+    def check_durability(self):
         if self.end is None:
             return
         for record, offset in self.partition.acknowledged.items():
-            there = self.final.get(offset)
-            if there != record:
+            stored = self.final.get(offset)
+            if stored != record:
                 found = (
-                    self.shown(there)
-                    if there is not None
+                    self.format_record(stored)
+                    if stored is not None
                     else "nothing"
                     if offset < self.end
-                    else f"the end, {self.end}"
+                    else f"the end of the log ({self.end})"
                 )
                 self.add(
                     "lost",
-                    f"{self.shown(record)} was acknowledged at {offset}, and {found} is there",
+                    f"{self.format_record(record)} was acknowledged at {offset}, but the final "
+                    f"read found {found}",
                 )
-        there = set(self.final.values()) if self.partition.written else ()
+        stored = set(self.final.values()) if self.partition.written else ()
         for record in self.partition.written:
-            if record not in there:
+            if record not in stored:
                 self.add(
                     "lost",
-                    f"{self.shown(record)} was acknowledged as written before, and is nowhere",
+                    f"{self.format_record(record)} was acknowledged as a duplicate, but is not in "
+                    "the log",
                 )
-        told = set()
+        reported = set()
         for session, reads in self.reads:
             for offset, record in zip(reads.offsets, reads.records):
-                if offset not in self.final and offset not in told:
-                    told.add(offset)
+                if offset not in self.final and offset not in reported:
+                    reported.add(offset)
                     self.add(
                         "vanished",
-                        f"{session.name} read {self.shown(record)} at {offset}, and nothing is there",
+                        f"{session.name} read {self.format_record(record)} at {offset}, but the "
+                        "final read found nothing there",
                     )
 
-    def what_lies_where(self):
-        places = {}
+    def check_duplicates_and_phantoms(self):
+        offsets_by_record = {}
         for _, offset, record in self.observations():
-            places.setdefault(record, set()).add(offset)
-        for record, offsets in places.items():
+            offsets_by_record.setdefault(record, set()).add(offset)
+        for record, offsets in offsets_by_record.items():
             if len(offsets) > 1:
-                self.of_a_producer(
-                    record, "duplicated", f"{self.shown(record)} at {sorted(offsets)}"
+                self.add_unless_excused(
+                    record, "duplicated", f"{self.format_record(record)} at {sorted(offsets)}"
                 )
             if record & 0xFFFFFFFF >= self.partition.sent.get(record >> 32, 0):
-                self.add("phantom", f"nobody sent {self.shown(record)}, which is at {min(offsets)}")
+                self.add(
+                    "phantom",
+                    f"{self.format_record(record)} is at {min(offsets)} but was never sent",
+                )
             elif record in self.partition.failed:
                 self.add(
                     "phantom",
-                    f"{self.shown(record)} is at {min(offsets)}, though its producer was told that it was not written",
+                    f"{self.format_record(record)} is at {min(offsets)} although its send "
+                    "definitely failed",
                 )
 
-    def order(self):
-        """By offset, each producer's sequences grow: in what is there at the end, and in what it was told."""
+    def check_order(self):
+        """A producer's sequences must increase with the offset, as stored and acknowledged."""
         last = {}
         for offset in sorted(self.final):
-            self.next_in_order(last, self.final[offset], offset, "lies")
+            self.check_next_in_order(last, self.final[offset], offset, "is stored")
         last = {}
         for record, offset in sorted(self.partition.acknowledged.items(), key=lambda item: item[1]):
-            self.next_in_order(last, record, offset, "was acknowledged")
+            self.check_next_in_order(last, record, offset, "was acknowledged")
 
-    def next_in_order(self, last, record, offset, how):
-        before, at = last.get(record >> 32, (-1, None))
+    def check_next_in_order(self, last, record, offset, verb):
+        before, before_offset = last.get(record >> 32, (-1, None))
         if record < before:
-            self.of_a_producer(
+            self.add_unless_excused(
                 record,
                 "reordered",
-                f"{self.shown(record)} {how} at {offset}, behind {self.shown(before)} at {at}",
+                f"{self.format_record(record)} {verb} at {offset}, after "
+                f"{self.format_record(before)} at {before_offset}",
             )
         if record > before:
             last[record >> 32] = record, offset
 
-    def session(self, session, reads):
-        # From its start on: a reader without one is judged from its first record on.
+    def check_session(self, session, reads):
+        # A session without a known start offset is checked from its first record on.
         previous = None if reads.start is None or reads.start < 0 else reads.start - 1
         for offset in reads.offsets:
             if previous is not None:
                 if offset <= previous:
                     self.add(
-                        "non_monotonic_read", f"{session.name} came to {offset} after {previous}"
+                        "non_monotonic_read",
+                        f"{session.name} read offset {offset} after {previous}",
                     )
                 else:
-                    self.passed_over(session.name, range(previous + 1, offset))
+                    self.check_skipped(session.name, range(previous + 1, offset))
             previous = offset
         if session.kind == "final" and self.partition.ends.get(session.name) is not None:
-            self.passed_over(
+            self.check_skipped(
                 session.name,
                 range(
                     (-1 if previous is None else previous) + 1, self.partition.ends[session.name]
                 ),
             )
 
-    def passed_over(self, who, offsets):
+    def check_skipped(self, client, offsets):
         missed = [offset for offset in offsets if offset in self.seen]
         if missed:
             self.add(
                 "skipped",
-                f"{who} passed over {len(missed)} records from {missed[0]}, {self.shown(self.seen[missed[0]])}",
+                f"{client} skipped {len(missed)} records starting at {missed[0]}, "
+                f"{self.format_record(self.seen[missed[0]])}",
             )
 
-    def read_by_group(self, group):
+    def check_group_reads(self, group):
         committed = max(
             (commit.offset for commit in self.history.commits.get((group, self.name), ())),
             default=0,
         )
-        given = set()
+        delivered = set()
         for session, reads in self.reads:
             if session.group == group:
-                given.update(reads.offsets)
+                delivered.update(reads.offsets)
         missed = sorted(
-            offset for offset in self.seen if offset < committed and offset not in given
+            offset for offset in self.seen if offset < committed and offset not in delivered
         )
         if missed:
             self.add(
                 "unread",
-                f"{group} has committed {committed}, and {len(missed)} records from {missed[0]} were given to nobody",
+                f"{group} committed {committed}, but no member received {len(missed)} records "
+                f"starting at {missed[0]}",
             )
 
-    def of_a_producer(self, record, kind, what):
-        if record >> 32 in self.history.gave_up:
-            self.findings.of_those_who_gave_up += 1
+    def add_unless_excused(self, record, kind, description):
+        if record >> 32 in self.history.had_delivery_failure:
+            self.findings.excused_after_delivery_failure += 1
         else:
-            self.add(kind, what)
+            self.add(kind, description)
 
-    def shown(self, record):
-        return self.history.shown(record)
+    def format_record(self, record):
+        return self.history.format_record(record)
 
 
-def _commits(history, group, partition, findings):
-    """Who asks after a commit was acknowledged is told that offset or one behind it; and nobody commits what is not there."""
+def _check_commits(history, group, partition, findings):
+    """Checks a group's commits for one partition.
+
+    An OffsetFetch that starts after a commit was acknowledged must return at least that offset, and
+    no committed offset may be beyond the end of the log.
+    """
     commits = sorted(history.commits.get((group, partition), ()), key=lambda commit: commit.ended)
     ended = [commit.ended for commit in commits]
     highest, furthest = [], None
     for commit in commits:
         furthest = commit if furthest is None or commit.offset > furthest.offset else furthest
         highest.append(furthest)
-    doubtful = [commit for commit in commits if commit.ended - commit.began > RESENT_S]
-    doubtful += history.doubtful.get((group, partition), ())
-    # Who begins where a late commit has put the group commits less than was committed before; what was counts no more.
+    possibly_late = [commit for commit in commits if commit.ended - commit.began > SLOW_COMMIT_S]
+    possibly_late += history.unacknowledged_commits.get((group, partition), ())
+    # A late commit rewinds the group, and members then commit lower offsets than before. Commits
+    # before index `since` precede such a rewind and are ignored.
     since = 0
-    for found in sorted(history.found.get((group, partition), ()), key=lambda found: found.began):
-        before = bisect_left(ended, found.began)
+    for fetch in sorted(
+        history.offset_fetches.get((group, partition), ()), key=lambda fetch: fetch.began
+    ):
+        before = bisect_left(ended, fetch.began)
         if before <= since:
             continue
         stale = (
@@ -285,21 +308,24 @@ def _commits(history, group, partition, findings):
             if not since
             else max(commits[since:before], key=lambda commit: commit.offset)
         )
-        if found.offset < stale.offset:
+        if fetch.offset < stale.offset:
             if any(
-                commit.offset == found.offset and commit.began < found.ended for commit in doubtful
+                commit.offset == fetch.offset and commit.began < fetch.ended
+                for commit in possibly_late
             ):
                 findings.late_commits += 1
                 since = before
                 continue
             findings.add(
                 "stale_commit",
-                f"{group}, {partition}: {found.who} was told {found.offset} "
-                f"{found.ended - stale.ended:.3f} s after {stale.who}'s commit of {stale.offset} was acknowledged",
+                f"{group}, {partition}: {fetch.client} fetched offset {fetch.offset} "
+                f"{fetch.ended - stale.ended:.3f} s after {stale.client}'s commit of "
+                f"{stale.offset} was acknowledged",
             )
     ends = history.partitions[partition].ends.values() if partition in history.partitions else ()
     if furthest is not None and ends and furthest.offset > max(ends):
         findings.add(
             "stale_commit",
-            f"{group}, {partition}: {furthest.offset} is committed, and the log ends at {max(ends)}",
+            f"{group}, {partition}: {furthest.offset} is committed, but the log ends at "
+            f"{max(ends)}",
         )

@@ -1,4 +1,7 @@
-"""A cluster of several nodes of either system, each in its network namespace and, where it may be mounted, on a small file system of its own."""
+"""A multi-node Kafka or Millrace cluster.
+
+Where permissions allow, each node has its own network namespace and its own small file system.
+"""
 
 import base64
 import os
@@ -9,22 +12,22 @@ import sys
 import time
 import uuid
 
-from systems import PEERS, formatted, properties
+from systems import PEERS, format_storage, properties
 
-START_S = 120
-STOP_S = 60
-# Room for what a run writes, with both systems' preallocated files; sparse, so only what is written takes space.
+START_TIMEOUT_S = 120
+STOP_TIMEOUT_S = 60
+# Enough for one run, including preallocated files. The image is sparse, so unused space is free.
 DISK_MIB = 2048
 
 
 class Node:
-    def __init__(self, number, folder):
-        self.number, self.folder = number, folder
+    def __init__(self, number, directory):
+        self.number, self.directory = number, directory
         self.file, self.log = (
-            os.path.join(folder, "server.properties"),
-            os.path.join(folder, "server.log"),
+            os.path.join(directory, "server.properties"),
+            os.path.join(directory, "server.log"),
         )
-        self.volume = os.path.join(folder, "volume")
+        self.volume = os.path.join(directory, "volume")
         self.process, self.paused, self.frozen = None, False, False
 
     @property
@@ -40,16 +43,16 @@ class Node:
 
 
 class Cluster:
-    def __init__(self, system, network, count, folder, overrides=None, disks=True):
-        self.system, self.network, self.folder, self.overrides = (
+    def __init__(self, system, network, count, directory, overrides=None, disks=True):
+        self.system, self.network, self.directory, self.overrides = (
             system,
             network,
-            folder,
+            directory,
             overrides or {},
         )
-        # Neither a "-" at its beginning nor a reserved one: what Kafka's random-uuid gives.
+        # Like the IDs from Kafka's random-uuid, this is not reserved and does not start with "-".
         self.id = "C" + base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")[1:]
-        self.nodes = {n: Node(n, os.path.join(folder, f"node-{n}")) for n in range(1, count + 1)}
+        self.nodes = {n: Node(n, os.path.join(directory, f"node-{n}")) for n in range(1, count + 1)}
         for node in self.nodes.values():
             os.makedirs(node.volume)
         self.disks = disks and self._mount()
@@ -59,21 +62,25 @@ class Cluster:
         return ",".join(self.network.address(n) for n in self.nodes)
 
     def _mount(self):
-        """Loop devices, so that a disk can be full without filling the machine's. They go with run.sh's mount namespace."""
+        """Mounts a loop device for each node, so that its disk can fill up without affecting the
+        host.
+
+        The mounts disappear with the mount namespace of run.sh. Returns whether mounting succeeded.
+        """
         if os.geteuid() or not shutil.which("mkfs.ext4"):
             return False
         for node in self.nodes.values():
-            image = os.path.join(node.folder, "volume.img")
+            image = os.path.join(node.directory, "volume.img")
             with open(image, "wb") as file:
                 file.truncate(DISK_MIB << 20)
             for command in (
                 ["mkfs.ext4", "-q", "-m", "0", image],
                 ["mount", "-o", "loop", image, node.volume],
             ):
-                done = subprocess.run(command, capture_output=True, text=True)
-                if done.returncode:
+                result = subprocess.run(command, capture_output=True, text=True)
+                if result.returncode:
                     print(
-                        f"# no disks of their own: {' '.join(command)}: {done.stderr.strip()}",
+                        f"# disk faults are disabled: {' '.join(command)}: {result.stderr.strip()}",
                         flush=True,
                     )
                     return False
@@ -86,14 +93,14 @@ class Cluster:
             file.write(
                 properties(self.system, number, self.nodes, self.network, node.data, self.overrides)
             )
-        formatted(self.system, self.id, node.file, os.path.join(node.folder, "format.log"))
+        format_storage(self.system, self.id, node.file, os.path.join(node.directory, "format.log"))
 
     def start(self, number):
         node = self.nodes[number]
         with open(node.log, "ab") as log:
             node.process = subprocess.Popen(
                 self.network.command(number, self.system.server(node.file)),
-                cwd=node.folder,
+                cwd=node.directory,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -103,28 +110,26 @@ class Cluster:
         for number in self.nodes:
             self.format(number)
             self.start(number)
-        deadline = time.monotonic() + START_S
+        deadline = time.monotonic() + START_TIMEOUT_S
         for number in self.nodes:
-            self.await_answer(number, deadline)
+            self.wait_until_serving(number, deadline)
 
-    def await_answer(self, number, deadline):
-        while not self.answers(number):
+    def wait_until_serving(self, number, deadline):
+        while not self.is_serving(number):
             if not self.nodes[number].running():
-                raise OSError(
-                    f"node {number} ended before it answered, see {self.nodes[number].log}"
-                )
+                raise OSError(f"node {number} exited during startup, see {self.nodes[number].log}")
             if time.monotonic() > deadline:
-                raise OSError(f"node {number} did not answer in time, see {self.nodes[number].log}")
+                raise OSError(f"node {number} did not start in time, see {self.nodes[number].log}")
             time.sleep(0.3)
 
-    def answers(self, number):
+    def is_serving(self, number):
         return not subprocess.run(
-            [sys.executable, os.path.join(PEERS, "answers.py"), self.network.address(number)]
+            [sys.executable, os.path.join(PEERS, "is_serving.py"), self.network.address(number)]
         ).returncode
 
     def kill(self, number):
         node = self.nodes[number]
-        # Who waits for a disk that is frozen cannot be killed.
+        # A process that is blocked on a frozen file system cannot be killed.
         self.thaw(number)
         if node.running():
             node.process.kill()
@@ -132,13 +137,13 @@ class Cluster:
         node.paused = False
 
     def stop(self, number):
-        """The polite way; says whether it was enough."""
+        """Shuts a node down with SIGTERM. Returns false if it timed out and had to be killed."""
         node = self.nodes[number]
         if not node.running():
             return True
         node.process.terminate()
         try:
-            node.process.wait(STOP_S)
+            node.process.wait(STOP_TIMEOUT_S)
             return True
         except subprocess.TimeoutExpired:
             self.kill(number)
@@ -155,11 +160,13 @@ class Cluster:
             self.nodes[number].paused = False
 
     def freeze(self, number):
-        """Whoever writes to its file system waits. Says why that is not possible."""
+        """Blocks all writes to a node's file system. Returns the error message, if any."""
         node = self.nodes[number]
-        done = subprocess.run(["fsfreeze", "--freeze", node.volume], capture_output=True, text=True)
-        node.frozen = not done.returncode
-        return done.stderr.strip()
+        result = subprocess.run(
+            ["fsfreeze", "--freeze", node.volume], capture_output=True, text=True
+        )
+        node.frozen = not result.returncode
+        return result.stderr.strip()
 
     def thaw(self, number):
         node = self.nodes[number]
@@ -168,14 +175,14 @@ class Cluster:
             node.frozen = False
 
     def fill(self, number):
-        """Not a byte is free any more."""
+        """Fills a node's file system completely."""
         node = self.nodes[number]
         with open(node.ballast, "wb", buffering=0) as file:
             free = os.statvfs(node.volume)
             try:
                 os.posix_fallocate(file.fileno(), 0, free.f_bavail * free.f_frsize)
             except OSError:
-                pass  # it was taken meanwhile
+                pass  # The broker used some of the space in the meantime.
             end, block = file.seek(0, os.SEEK_END), 1 << 16
             while block >= 512:
                 try:
@@ -189,12 +196,12 @@ class Cluster:
             os.remove(self.nodes[number].ballast)
 
     def wipe(self, number):
-        """Everything it ever wrote is gone, as when a disk is replaced; it is formatted for the same cluster under the same number."""
+        """Simulates a disk replacement: deletes all data and formats with the same IDs."""
         self.kill(number)
         shutil.rmtree(self.nodes[number].data)
         self.format(number)
 
-    def end(self):
+    def close(self):
         for number, node in self.nodes.items():
             self.thaw(number)
             if node.running():

@@ -1,10 +1,10 @@
-"""What the nemesis can do to a cluster. Each fault names its targets, hurts them, and takes all of it back when it is told to."""
+"""The faults that the nemesis can inject. `inject` starts a fault and `heal` reverts it."""
 
 import random
 import time
 
-# How long a fault lasts, seconds: both shorter and longer than Kafka takes to miss a broker (9).
-LASTS = {
+# Range of each fault's duration. Most span Kafka's broker session timeout of 9 seconds.
+DURATIONS_S = {
     "kill": (1, 15),
     "pause": (2, 20),
     "cut": (4, 25),
@@ -22,18 +22,18 @@ LASTS = {
     "transfer": (0, 2),
     "reassign": (0, 2),
 }
-# A move that takes longer is cancelled.
-MOVE_S = 40
+# A reassignment that takes longer than this is canceled.
+REASSIGNMENT_TIMEOUT_S = 40
 MOVED_PARTITIONS = 4
-# So long a replica misses what the others take.
-BEHIND_S = 4
+# How long LastCopy keeps one replica from receiving writes.
+REPLICA_LAG_S = 4
 
 
 class Fault:
-    # How often it is chosen beside the others, and whether a minority may be chosen from.
-    weight, wants_cuts, wants_disks, wants_slow = 1.0, False, False, False
-    # Whether the nemesis says whom it hurts, or it finds out by itself.
-    is_aimed = True
+    # The relative frequency of the fault, and what it needs from the environment.
+    weight, needs_partitions, needs_loop_devices, needs_traffic_control = 1.0, False, False, False
+    # True if the nemesis chooses the target nodes, false if the fault chooses them itself.
+    takes_targets = True
 
     def __init__(self, nemesis, targets):
         self.cluster, self.network, self.admin, self.nemesis, self.targets = (
@@ -43,10 +43,10 @@ class Fault:
             nemesis,
             targets,
         )
-        # Its own, so that how much it draws changes nothing for the next fault.
+        # A separate generator, so that this fault's random draws do not affect later faults.
         self.random = random.Random(nemesis.random.getrandbits(64))
 
-    def hurt(self):
+    def inject(self):
         raise NotImplementedError
 
     def heal(self):
@@ -58,12 +58,12 @@ class Fault:
 
 
 class Kill(Fault):
-    """kill -9, and started again."""
+    """Kills the targets with SIGKILL and later restarts them."""
 
     name = "kill"
     weight = 3.0
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.cluster.kill(node)
 
@@ -74,16 +74,16 @@ class Kill(Fault):
 
 class Majority(Kill):
     name = "majority"
-    weight = 0.0  # by --majority
+    weight = 0.0  # Selected with --majority.
 
 
 class Pause(Fault):
-    """SIGSTOP and SIGCONT: it does not know that time has passed."""
+    """Suspends the targets with SIGSTOP and later resumes them with SIGCONT."""
 
     name = "pause"
     weight = 2.0
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.cluster.pause(node)
 
@@ -93,12 +93,12 @@ class Pause(Fault):
 
 
 class Cut(Fault):
-    """The cable is pulled."""
+    """Takes the targets' network links down, disconnecting them from brokers and clients."""
 
     name = "cut"
-    weight, wants_cuts = 1.5, True
+    weight, needs_partitions = 1.5, True
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.network.unplug(node)
 
@@ -108,12 +108,12 @@ class Cut(Fault):
 
 
 class Isolate(Fault):
-    """No node hears it and it hears none, but clients still reach it: what it serves now may be stale."""
+    """Partitions the targets from the other nodes. Clients can still reach the targets."""
 
     name = "isolate"
-    weight, wants_cuts = 1.5, True
+    weight, needs_partitions = 1.5, True
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             for other in self.others:
                 self.network.cut(node, other)
@@ -124,35 +124,35 @@ class Isolate(Fault):
 
 
 class Deaf(Isolate):
-    """It speaks to the other nodes and does not hear them."""
+    """Drops packets from the other nodes to the targets, but not in the opposite direction."""
 
     name = "deaf"
     weight = 0.75
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             for other in self.others:
                 self.network.cut(other, node)
 
 
 class Mute(Isolate):
-    """It hears the other nodes, and none hears it."""
+    """Drops packets from the targets to the other nodes, but not in the opposite direction."""
 
     name = "mute"
     weight = 0.75
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             for other in self.others:
                 self.network.cut(node, other)
 
 
 class Pair(Isolate):
-    """Two nodes lose one another, and everybody else sees both."""
+    """Partitions two nodes from each other. All other nodes still reach both."""
 
     name = "pair"
 
-    def hurt(self):
+    def inject(self):
         node, other = self.targets[0], self.random.choice(self.others)
         self.network.cut(node, other)
         self.network.cut(other, node)
@@ -160,27 +160,29 @@ class Pair(Isolate):
 
 class Slow(Fault):
     name = "slow"
-    weight, wants_slow = 1.0, True
+    weight, needs_traffic_control = 1.0, True
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.network.slow(node)
 
     def heal(self):
         for node in self.targets:
-            self.network.quick(node)
+            self.network.remove_slowdown(node)
 
 
 class Restart(Fault):
-    """SIGTERM, and started again: the planned way."""
+    """Shuts the targets down gracefully with SIGTERM and later restarts them."""
 
     name = "restart"
     weight = 1.5
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             if not self.cluster.stop(node):
-                self.nemesis.trouble(f"node {node} did not end after SIGTERM and was killed")
+                self.nemesis.report_problem(
+                    f"node {node} did not exit after SIGTERM and was killed"
+                )
 
     def heal(self):
         for node in self.targets:
@@ -189,9 +191,9 @@ class Restart(Fault):
 
 class FullDisk(Fault):
     name = "full-disk"
-    weight, wants_disks = 1.0, True
+    weight, needs_loop_devices = 1.0, True
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.cluster.fill(node)
 
@@ -201,15 +203,15 @@ class FullDisk(Fault):
 
 
 class Hang(Fault):
-    """Its disk takes nothing any more, and says nothing either: whoever syncs waits."""
+    """Freezes the targets' file systems, so that writes and syncs block without an error."""
 
     name = "hang"
-    weight, wants_disks = 1.0, True
+    weight, needs_loop_devices = 1.0, True
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
-            if why := self.cluster.freeze(node):
-                self.nemesis.say(f"the disk of node {node} cannot be frozen: {why}")
+            if reason := self.cluster.freeze(node):
+                self.nemesis.log(f"the disk of node {node} cannot be frozen: {reason}")
 
     def heal(self):
         for node in self.targets:
@@ -217,12 +219,12 @@ class Hang(Fault):
 
 
 class Wipe(Fault):
-    """Its volume is gone: it comes back under its number with an empty one."""
+    """Kills the targets and restarts them with the same node IDs and empty volumes."""
 
     name = "wipe"
     weight = 1.0
 
-    def hurt(self):
+    def inject(self):
         for node in self.targets:
             self.cluster.kill(node)
 
@@ -233,29 +235,30 @@ class Wipe(Fault):
 
 
 class LastCopy(Fault):
-    """Of a partition's three replicas one misses what the others take. Those die together, and one of them comes back with an empty volume: it and
-    the one that is behind are a majority, and neither has what was acknowledged last. Who has it comes back when the fault is over."""
+    """Leaves the latest acknowledged records of a partition on a single replica, which is down.
+
+    One of the three replicas is partitioned so that it lags. The other two are then killed, and one
+    of them restarts with an empty volume. The empty and the lagging replica form a majority, but
+    neither has the latest records. The replica that has them restarts when the fault heals.
+    """
 
     name = "last-copy"
-    weight, wants_cuts, is_aimed = (
-        0.0,
-        True,
-        False,
-    )  # by --only, and with five nodes: three must be left to decide
+    # Selected with --only. Needs five nodes, so that three remain for the metadata quorum.
+    weight, needs_partitions, takes_targets = 0.0, True, False
 
-    def hurt(self):
+    def inject(self):
         _, replicas, _ = self.random.choice(sorted(self.admin.topics(self.nemesis.topics).items()))[
             1
         ]
-        behind, wiped, self.last = self.random.sample(replicas, 3)
-        self.targets = [behind, wiped, self.last]
+        lagging, wiped, self.last = self.random.sample(replicas, 3)
+        self.targets = [lagging, wiped, self.last]
         for other in self.cluster.nodes:
-            if other != behind:
-                self.network.cut(behind, other)
-                self.network.cut(other, behind)
-        self.nemesis.wait(BEHIND_S)
-        self.nemesis.say(
-            f"node {behind} is behind, {wiped} loses its volume, and {self.last} has the last copy"
+            if other != lagging:
+                self.network.cut(lagging, other)
+                self.network.cut(other, lagging)
+        self.nemesis.wait(REPLICA_LAG_S)
+        self.nemesis.log(
+            f"node {lagging} lags, {wiped} loses its volume, and {self.last} has the last copy"
         )
         for node in (wiped, self.last):
             self.cluster.kill(node)
@@ -270,29 +273,29 @@ class LastCopy(Fault):
 
 
 class Transfer(Fault):
-    """Another replica is preferred and elected, for some partitions. Nobody is hurt."""
+    """Changes the preferred leader of some partitions and elects it. No node fails."""
 
     name = "transfer"
-    weight, is_aimed = 1.0, False
+    weight, takes_targets = 1.0, False
 
-    def hurt(self):
+    def inject(self):
         state = self.admin.topics(self.nemesis.topics)
         moves = {}
         for partition in self.random.sample(sorted(state), min(MOVED_PARTITIONS, len(state))):
             _, replicas, _ = state[partition]
-            turn = self.random.randrange(1, len(replicas)) if len(replicas) > 1 else 0
-            moves[partition] = replicas[turn:] + replicas[:turn]
-        if self.nemesis.granted("a reassignment", self.admin.reassign(moves)):
-            self.nemesis.granted("an election", self.admin.elect_preferred())
+            rotation = self.random.randrange(1, len(replicas)) if len(replicas) > 1 else 0
+            moves[partition] = replicas[rotation:] + replicas[:rotation]
+        if self.nemesis.accepted("a reassignment", self.admin.reassign(moves)):
+            self.nemesis.accepted("an election", self.admin.elect_preferred())
 
 
 class Reassign(Fault):
-    """Replicas move to other nodes; where there are none to move to, one is taken away and comes back."""
+    """Moves replicas to other nodes. Without spare nodes, removes a replica and adds it back."""
 
     name = "reassign"
-    weight, is_aimed = 1.0, False
+    weight, takes_targets = 1.0, False
 
-    def hurt(self):
+    def inject(self):
         self.chosen, self.factor = [], self.nemesis.replication
         state = self.admin.topics(self.nemesis.topics)
         chosen = self.random.sample(sorted(state), min(MOVED_PARTITIONS, len(state)))
@@ -305,21 +308,21 @@ class Reassign(Fault):
         )
 
     def move(self, moves):
-        if not self.nemesis.granted("a reassignment", self.admin.reassign(moves)):
+        if not self.nemesis.accepted("a reassignment", self.admin.reassign(moves)):
             return
-        deadline = time.monotonic() + MOVE_S
+        deadline = time.monotonic() + REASSIGNMENT_TIMEOUT_S
         while time.monotonic() < deadline:
-            state = self.nemesis.asked(lambda: self.admin.topics(self.nemesis.topics))
+            state = self.nemesis.try_admin_call(lambda: self.admin.topics(self.nemesis.topics))
             if state and all(
                 sorted(state[partition][1]) == sorted(replicas)
                 for partition, replicas in moves.items()
             ):
                 return
             time.sleep(0.5)
-        self.nemesis.say(
-            f"a reassignment did not come to its end within {MOVE_S} s and is cancelled"
+        self.nemesis.log(
+            f"a reassignment did not finish within {REASSIGNMENT_TIMEOUT_S} s; canceling it"
         )
-        self.nemesis.granted("cancelling a reassignment", self.admin.reassign(dict.fromkeys(moves)))
+        self.nemesis.accepted("canceling a reassignment", self.admin.reassign(dict.fromkeys(moves)))
 
     def heal(self):
         nodes = sorted(self.cluster.nodes)

@@ -1,23 +1,27 @@
-"""What happened, one event a line, as clients and the driver write it down. Times are seconds of the machine's monotonic clock, which all
-processes share; a partition is written TOPIC-NUMBER. A record is who produced it and the number it has among that producer's of its partition.
+"""Parses the history that the clients and the driver record, with one event per line.
 
-    s PARTITION PRODUCER SEQUENCE                       handed to the client, to be sent
-    a PARTITION PRODUCER SEQUENCE OFFSET TIME           acknowledged there
-    w PARTITION PRODUCER SEQUENCE TIME                  acknowledged as a duplicate, so that where it lies is not told
-    f PARTITION PRODUCER SEQUENCE TIME WHY              failed: it was certainly not written
-    u PARTITION PRODUCER SEQUENCE TIME WHY              nobody knows whether it was written
-    o SESSION KIND                                      a reader opens: committed, uncommitted, final, or group:NAME
-    p SESSION PARTITION OFFSET                          from where that reader reads a partition
-    r SESSION PARTITION OFFSET PRODUCER SEQUENCE        it read this
-    x SESSION PARTITION OFFSET TIME WHY                 it was told that there is no such offset
-    e SESSION PARTITION OFFSET TIME                     it has read all below this, which is the final high watermark
-    c GROUP PARTITION OFFSET BEGAN ENDED WHO            a commit that was acknowledged
-    d GROUP PARTITION OFFSET BEGAN ENDED WHO            a commit that was not acknowledged: it may be done yet
-    g GROUP PARTITION OFFSET BEGAN ENDED WHO            what WHO was told is committed (-1: nothing)
-    n FAULT begin|end|healed TIME TARGETS               what the nemesis did
-    v TIME WHAT                                         a client saw what must not be
+Times are seconds on the machine's monotonic clock, which all processes share. A partition is
+written as TOPIC-NUMBER. A record is identified by its producer and its sequence number, which each
+producer counts per partition.
 
-A process that was killed leaves half a line, the last of its file; that is left out.
+    s PARTITION PRODUCER SEQUENCE                  the record was passed to the client library
+    a PARTITION PRODUCER SEQUENCE OFFSET TIME      it was acknowledged at OFFSET
+    w PARTITION PRODUCER SEQUENCE TIME             it was acknowledged as a duplicate, no offset
+    f PARTITION PRODUCER SEQUENCE TIME REASON      the send failed and definitely wrote nothing
+    u PARTITION PRODUCER SEQUENCE TIME REASON      the outcome of the send is unknown
+    o SESSION KIND                                 a consumer session opened; KIND is committed,
+                                                   uncommitted, final or group:NAME
+    p SESSION PARTITION OFFSET                     the session's start offset in the partition
+    r SESSION PARTITION OFFSET PRODUCER SEQUENCE   the session read this record
+    x SESSION PARTITION OFFSET TIME REASON         the session's position was out of range
+    e SESSION PARTITION OFFSET TIME                the session reached the final high watermark
+    c GROUP PARTITION OFFSET BEGAN ENDED CLIENT    an acknowledged commit
+    d GROUP PARTITION OFFSET BEGAN ENDED CLIENT    an unacknowledged commit, which may still apply
+    g GROUP PARTITION OFFSET BEGAN ENDED CLIENT    an OffsetFetch result (-1: no committed offset)
+    n FAULT begin|end|healed TIME TARGETS          an action of the nemesis
+    v TIME DESCRIPTION                             a violation that a client detected itself
+
+A killed process may leave an incomplete last line in its file. That line is ignored.
 """
 
 from array import array
@@ -26,7 +30,7 @@ UNKNOWN_FAILURES_SHOWN = 20
 
 
 class Reads:
-    """What one session read of one partition, in its order."""
+    """The records that one session read from one partition, in the order it read them."""
 
     def __init__(self):
         self.start, self.offsets, self.records = None, array("q"), array("q")
@@ -36,7 +40,7 @@ class Session:
     def __init__(self, name, kind):
         self.name, self.kind, self.partitions = name, kind, {}
 
-    def of(self, partition):
+    def reads(self, partition):
         if partition not in self.partitions:
             self.partitions[partition] = Reads()
         return self.partitions[partition]
@@ -48,19 +52,26 @@ class Session:
 
 class Partition:
     def __init__(self):
-        # By producer: how many were sent. By record: where it was acknowledged; that it was, without a place; and that it failed.
+        # `sent` maps each producer to its number of records, and `acknowledged` maps records to
+        # offsets. `written` has the records acknowledged without an offset, `failed` those not
+        # written.
         self.sent, self.acknowledged, self.written, self.failed = {}, {}, set(), set()
         self.acknowledged_at = array("d")
         self.unknown = 0
-        # By final reader: the high watermark it reached.
+        # The high watermark that each final reader reached.
         self.ends = {}
 
 
 class Commit:
-    __slots__ = ("offset", "began", "ended", "who")
+    __slots__ = ("offset", "began", "ended", "client")
 
-    def __init__(self, offset, began, ended, who):
-        self.offset, self.began, self.ended, self.who = int(offset), float(began), float(ended), who
+    def __init__(self, offset, began, ended, client):
+        self.offset, self.began, self.ended, self.client = (
+            int(offset),
+            float(began),
+            float(ended),
+            client,
+        )
 
 
 class Fault:
@@ -78,15 +89,17 @@ class History:
     def __init__(self):
         self.producers, self._numbers = [], {}
         self.partitions, self.sessions = {}, {}
-        # By group and partition.
-        self.commits, self.doubtful, self.found = {}, {}, {}
-        self.faults, self.resets, self.broken = [], [], []
-        # Producers that gave up a record: one that has done so may send again, under a new epoch, what was already written (checker.py).
-        self.gave_up = set()
+        # Keyed by (group, partition).
+        self.commits, self.unacknowledged_commits, self.offset_fetches = {}, {}, {}
+        self.faults, self.resets, self.violations = [], [], []
+        # Producers that had a delivery failure. They may resend written records under a new epoch;
+        # see checker.py.
+        self.had_delivery_failure = set()
         self.failures = {}
         self.lines = 0
 
-    # A record as one number: 2**32 records of one producer in one partition are more than any run sends.
+    # Packs a record's identity into one integer. No run sends 2**32 records from one producer to
+    # one partition.
     def record(self, producer, sequence):
         number = self._numbers.get(producer)
         if number is None:
@@ -94,7 +107,7 @@ class History:
             self.producers.append(producer)
         return number << 32 | int(sequence)
 
-    def shown(self, record):
+    def format_record(self, record):
         return f"{self.producers[record >> 32]}/{record & 0xFFFFFFFF}"
 
     def partition(self, name):
@@ -111,8 +124,8 @@ class History:
         return self
 
     def add(self, event):
-        kind, *facts = event
-        getattr(self, "_" + kind)(*facts)
+        kind, *fields = event
+        getattr(self, "_" + kind)(*fields)
 
     def _s(self, partition, producer, sequence):
         sent = self.partition(partition).sent
@@ -120,26 +133,26 @@ class History:
         sent[number] = max(sent.get(number, 0), int(sequence) + 1)
 
     def _a(self, partition, producer, sequence, offset, time):
-        of = self.partition(partition)
-        of.acknowledged[self.record(producer, sequence)] = int(offset)
-        of.acknowledged_at.append(float(time))
+        state = self.partition(partition)
+        state.acknowledged[self.record(producer, sequence)] = int(offset)
+        state.acknowledged_at.append(float(time))
 
     def _w(self, partition, producer, sequence, time):
-        of = self.partition(partition)
-        of.written.add(self.record(producer, sequence))
-        of.acknowledged_at.append(float(time))
+        state = self.partition(partition)
+        state.written.add(self.record(producer, sequence))
+        state.acknowledged_at.append(float(time))
 
-    def _f(self, partition, producer, sequence, _time, *why):
+    def _f(self, partition, producer, sequence, _time, *reason):
         self.partition(partition).failed.add(self.record(producer, sequence))
-        self._failure("failed", why)
+        self._failure("failed", reason)
 
-    def _u(self, partition, producer, sequence, _time, *why):
+    def _u(self, partition, producer, sequence, _time, *reason):
         self.partition(partition).unknown += 1
-        self.gave_up.add(self.record(producer, sequence) >> 32)
-        self._failure("unknown", why)
+        self.had_delivery_failure.add(self.record(producer, sequence) >> 32)
+        self._failure("unknown", reason)
 
-    def _failure(self, fate, why):
-        key = f"{fate}: {' '.join(why)[:120]}"
+    def _failure(self, outcome, reason):
+        key = f"{outcome}: {' '.join(reason)[:120]}"
         if key in self.failures or len(self.failures) < UNKNOWN_FAILURES_SHOWN:
             self.failures[key] = self.failures.get(key, 0) + 1
 
@@ -148,28 +161,28 @@ class History:
 
     def _p(self, session, partition, offset):
         self.partition(partition)
-        self.sessions[session].of(partition).start = int(offset)
+        self.sessions[session].reads(partition).start = int(offset)
 
     def _r(self, session, partition, offset, producer, sequence):
         self.partition(partition)
-        reads = self.sessions[session].of(partition)
+        reads = self.sessions[session].reads(partition)
         reads.offsets.append(int(offset))
         reads.records.append(self.record(producer, sequence))
 
-    def _x(self, session, partition, offset, time, *why):
-        self.resets.append((session, partition, int(offset), float(time), " ".join(why)))
+    def _x(self, session, partition, offset, time, *reason):
+        self.resets.append((session, partition, int(offset), float(time), " ".join(reason)))
 
     def _e(self, session, partition, offset, _time):
         self.partition(partition).ends[session] = int(offset)
 
-    def _c(self, group, partition, *facts):
-        self.commits.setdefault((group, partition), []).append(Commit(*facts))
+    def _c(self, group, partition, *fields):
+        self.commits.setdefault((group, partition), []).append(Commit(*fields))
 
-    def _d(self, group, partition, *facts):
-        self.doubtful.setdefault((group, partition), []).append(Commit(*facts))
+    def _d(self, group, partition, *fields):
+        self.unacknowledged_commits.setdefault((group, partition), []).append(Commit(*fields))
 
-    def _g(self, group, partition, *facts):
-        self.found.setdefault((group, partition), []).append(Commit(*facts))
+    def _g(self, group, partition, *fields):
+        self.offset_fetches.setdefault((group, partition), []).append(Commit(*fields))
 
     def _n(self, name, phase, time, *targets):
         if phase == "begin":
@@ -179,5 +192,5 @@ class History:
         else:
             self.faults[-1].healed = float(time)
 
-    def _v(self, _time, *what):
-        self.broken.append(" ".join(what))
+    def _v(self, _time, *description):
+        self.violations.append(" ".join(description))

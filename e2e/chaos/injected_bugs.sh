@@ -1,28 +1,37 @@
 #!/usr/bin/env bash
-# planted.sh [BUG...]: would the chaos find a broker that loses what it has acknowledged? Each bug, all of them when none is named, is planted in a
-# broker that is built for this alone, by feature `proving`; the chaos must find it. The same faults without it must show nothing.
+# Usage: injected_bugs.sh [BUG...]
 #
-# To that broker a kill is a power cut: what it wrote and did not sync is gone (broker/src/storage/disk/forgetful.rs). It has a target folder of its
-# own. The tools are those of make build, or what TOOLS names. FAULT_SECONDS (20) is how long the nodes are hurt in each run.
+# Verifies that the chaos suite can detect data loss. Each bug (by default, all of them) is enabled
+# in a broker built with the cargo feature `fault-injection`, and the suite must report a violation.
+# The same faults must then cause no violation with the bug disabled.
+#
+# That broker treats a kill as a power failure: it loses all writes that were not synced. It is
+# built in a separate target directory. TOOLS selects the millrace-tools binary. FAULT_SECONDS
+# (default 20) is how long each run injects faults.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# What must happen for a bug to show.
+# The faults that expose each bug.
 declare -A faults_for=(
-    [AckBeforeSync]="--only kill --crowd 3"
+    [AckBeforeSync]="--only kill --target-count 3"
     [ReadAboveCommit]="--only isolate"
     [EmptyVoter]="--only last-copy --nodes 5"
 )
 for bug in "$@"; do
-    [[ -n ${faults_for[$bug]-} ]] || { echo "planted.sh: there is no bug $bug; there are ${!faults_for[*]}" >&2 && exit 2; }
+    if [[ -z ${faults_for[$bug]-} ]]; then
+        echo "injected_bugs.sh: unknown bug $bug; the bugs are ${!faults_for[*]}" >&2
+        exit 2
+    fi
 done
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-cargo build ${CI:+--locked} --target-dir "$target/fault-injection" -p millrace-server --features fault-injection --bin millrace
-export MILLRACE=$target/fault-injection/debug/millrace TOOLS=${TOOLS:-${PROGRAMS:-$target/release}/millrace-tools}
+cargo build ${CI:+--locked} --target-dir "$target/fault-injection" -p millrace-server \
+    --features fault-injection --bin millrace
+export MILLRACE=$target/fault-injection/debug/millrace
+export TOOLS=${TOOLS:-${PROGRAMS:-$target/release}/millrace-tools}
 
-results=$(mktemp -d "${TMPDIR:-/tmp}/millrace-planted.XXXXXX")
-running= runs=0
+results=$(mktemp -d "${TMPDIR:-/tmp}/millrace-injected.XXXXXX")
+running='' runs=0
 cleanup() {
     if [[ -n $running ]]; then
         kill "$running" 2>/dev/null || true
@@ -34,11 +43,13 @@ trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
-# Ends as run.sh does; sets `found` to what the checker found. What else went wrong is no proof.
+# Returns the exit code of run.sh and sets `found` to the checker's findings. Other failures do not
+# count as detecting a bug.
 chaos() {
     local code=0
     runs=$((runs + 1))
-    RESULTS=$results/$runs e2e/chaos/run.sh millrace --seconds "${FAULT_SECONDS:-20}" "$@" >"$results/log" 2>&1 &
+    RESULTS=$results/$runs e2e/chaos/run.sh millrace --seconds "${FAULT_SECONDS:-20}" "$@" \
+        >"$results/log" 2>&1 &
     running=$!
     wait "$running" || code=$?
     running=
@@ -46,18 +57,18 @@ chaos() {
     return "$code"
 }
 
-# Not every run hurts who matters.
-is_found() { # bug
+# Tries several seeds, because the faults of one run may miss the nodes that expose the bug.
+is_detected() { # bug
     local seed
     for seed in 1 2 3; do
-        MILLRACE_PLANTED=$1 chaos --seed "$seed" ${faults_for[$1]} || true
+        MILLRACE_INJECTED_BUG=$1 chaos --seed "$seed" ${faults_for[$1]} || true
         [[ -z $found ]] || return 0
     done
     return 1
 }
 
-# A run may end before it can be judged, when a library crashes.
-is_sound() { # bug
+# Retries runs that exit without a verdict, which happens when a client library crashes.
+passes_without_bug() { # bug
     local seed code
     for seed in 1 2 3; do
         code=0
@@ -68,17 +79,25 @@ is_sound() { # bug
 }
 
 failed=0
-say() {
-    echo "$1 (after $((SECONDS - began)) s)"
+report() {
+    echo "$1 (after $((SECONDS - started)) s)"
     if [[ $1 == FAIL* ]]; then
         failed=1
         cat "$results/log"
     fi
 }
 for bug in "${@:-${!faults_for[@]}}"; do
-    began=$SECONDS
-    if is_found "$bug"; then say "ok   $bug is found: $found"; else say "FAIL $bug is not found"; fi
-    began=$SECONDS
-    if is_sound "$bug"; then say "ok   the same without it: nothing is found"; else say "FAIL the same without it"; fi
+    started=$SECONDS
+    if is_detected "$bug"; then
+        report "ok   $bug is detected: $found"
+    else
+        report "FAIL $bug is not detected"
+    fi
+    started=$SECONDS
+    if passes_without_bug "$bug"; then
+        report "ok   the same faults pass without $bug"
+    else
+        report "FAIL the same faults do not pass without $bug"
+    fi
 done
 exit "$failed"

@@ -1,9 +1,9 @@
-# Sourced by run.sh and bench/failover/run.sh, after peers.sh and install.sh.
+# Helpers for run.sh and the benchmarks. Source this file after peers.sh and install.sh.
 #
-#   export_system kafka|millrace   KAFKA_JARS, and MILLRACE and TOOLS where they are needed
-#   export_clients                 the Python of each client library, and the Java clients' classes
-#   in_namespaces COMMAND...       runs it in network, mount and process namespaces of its own, where that is allowed
-#   end_running                    ends what in_namespaces has started, as process $running, and everything in it
+#   export_system kafka|millrace   exports KAFKA_JARS, and for Millrace also MILLRACE and TOOLS
+#   export_clients                 exports each client library's Python and the Java class path
+#   in_namespaces COMMAND...       runs COMMAND in new network, mount and PID namespaces if possible
+#   end_running                    stops the in_namespaces process $running and all its descendants
 
 export_system() {
     kafka_jars
@@ -12,7 +12,8 @@ export_system() {
     local release=${CARGO_TARGET_DIR:-$REPOSITORY/target}/release
     export MILLRACE=${MILLRACE:-$release/millrace}
     export TOOLS=${TOOLS:-$(dirname "$MILLRACE")/millrace-tools}
-    [[ -x $MILLRACE && -x $TOOLS ]] || die "$MILLRACE or $TOOLS is missing: run make build, or name the programs in MILLRACE and TOOLS"
+    [[ -x $MILLRACE && -x $TOOLS ]] ||
+        die "$MILLRACE or $TOOLS is missing: run make build, or set MILLRACE and TOOLS"
     MILLRACE=$(realpath "$MILLRACE") TOOLS=$(realpath "$TOOLS")
 }
 
@@ -29,25 +30,30 @@ chaos_classes() {
     local sources=$CHAOS_HOME/clients/java classes staged
     classes=$E2E_CACHE/chaos-classes-$KAFKA_VERSION-$(cat "$sources"/*.java | sha256sum | cut -c 1-12)
     if [[ ! -d $classes ]]; then
-        command -v javac >/dev/null || die "javac (17 or newer) is needed: apt-get install default-jdk-headless"
+        command -v javac >/dev/null ||
+            die "javac (17 or newer) is needed: apt-get install default-jdk-headless"
         staged=$(mktemp -d "$E2E_CACHE/.classes.XXXXXX")
-        javac -d "$staged" -cp "$KAFKA_JARS/kafka-clients-$KAFKA_VERSION.jar" "$sources"/*.java >&2 || die "the Java producer does not compile"
-        mv -T "$staged" "$classes" 2>/dev/null || rm -rf "$staged" # another run was faster
+        javac -d "$staged" -cp "$KAFKA_JARS/kafka-clients-$KAFKA_VERSION.jar" "$sources"/*.java >&2 ||
+            die "the Java producer does not compile"
+        mv -T "$staged" "$classes" 2>/dev/null || rm -rf "$staged" # A concurrent run was first.
     fi
     echo "$classes"
 }
 
-# Their end is the end of everything in them: processes are killed, mounts and networks are gone, whatever ended the command. Nice, for the
-# machine may have other work (NICE=0: it has not); all in it alike.
+# However the command exits, the kernel then removes all processes, mounts and network devices in
+# its namespaces. Everything runs at the same low priority; use NICE=0 on an otherwise idle machine.
 in_namespaces() {
-    if [[ -z ${LOOPBACK-} ]] && (($(id -u) == 0)) && unshare --net --mount --pid --fork ip link set lo up 2>/dev/null; then
-        CHAOS_NAMESPACES=1 exec nice -n "${NICE:-10}" unshare --net --mount --propagation private --pid --mount-proc --fork --kill-child "$@"
+    if [[ -z ${LOOPBACK-} ]] && (($(id -u) == 0)) &&
+        unshare --net --mount --pid --fork ip link set lo up 2>/dev/null; then
+        CHAOS_NAMESPACES=1 exec nice -n "${NICE:-10}" unshare --net --mount \
+            --propagation private --pid --mount-proc --fork --kill-child "$@"
     fi
-    echo "no network namespaces (they need root, and no LOOPBACK=1): the nodes share the loopback, and nothing can be cut off" >&2
+    echo "network namespaces need root and LOOPBACK unset:" \
+        "the nodes will share the loopback interface, and network faults are disabled" >&2
     exec nice -n "${NICE:-10}" "$@"
 }
 
-# The command first, so that it can say how far it came; then its namespaces.
+# Sends SIGTERM to the command first, so that it can clean up, and then kills its namespaces.
 end_running() {
     [[ -n $running ]] || return 0
     local command=$running

@@ -1,44 +1,46 @@
-"""The network between the nodes: a namespace for each, in which every packet that leaves it can be sent astray.
+"""The network between the nodes, with support for partitions and slow links.
 
-The driver itself runs in a network namespace of its own (run.sh), so names and addresses meet nobody's, and the clients run beside it. Each
-node has a cable into one bridge. Neighbours are entered by hand on all sides; a cut from one to another gives the one a wrong hardware
-address for the other: what it sends is lost in silence, as on a broken cable, and nothing else changes. So a cut has a direction.
+Each node has a network namespace that a veth pair connects to one bridge. The driver and the
+clients run in the namespace that run.sh creates, so nothing conflicts with the host's network.
+
+All ARP entries are static. To cut the path from A to B, A's entry for B is set to a wrong MAC
+address. Packets from A to B are then dropped silently, and the opposite direction still works.
 """
 
 import os
 import shutil
 import subprocess
 
-# The clients' end: they and the driver are one more machine on the bridge.
+# The node number of the driver and the clients, which share one address on the bridge.
 CLIENTS = 0
 BROKER_PORT, CONTROLLER_PORT = 9092, 9093
-# What a slow network lets through of each direction of a cable, and how long a packet may wait for it.
+# Without netem, a slow link is limited to this rate and queueing delay in each direction.
 SLOW_RATE, SLOW_QUEUE = "512kbit", "400ms"
 NETEM_DELAY = ("delay", "80ms", "40ms", "loss", "2%")
 
 
 def run(*command):
-    done = subprocess.run(command, capture_output=True, text=True)
-    if done.returncode:
-        raise OSError(f"{' '.join(command)}: {done.stderr.strip()}")
+    result = subprocess.run(command, capture_output=True, text=True)
+    if result.returncode:
+        raise OSError(f"{' '.join(command)}: {result.stderr.strip()}")
 
 
-def hardware(node):
+def mac_address(node):
     return f"02:00:00:00:01:{node:02x}"
 
 
 class Namespaces:
-    """Needs to be root, and run.sh's namespace."""
+    """A network of namespaces. Requires root, and must run in the namespaces of run.sh."""
 
-    cuts = True
+    can_partition = True
 
     def __init__(self, nodes):
         self.nodes = list(nodes)
         run("ip", "link", "set", "lo", "up")
-        # The names of namespaces lie in a folder that all of them would share.
+        # Mount a private /run/netns, so that namespace names do not conflict with other runs.
         os.makedirs("/run/netns", exist_ok=True)
         run("mount", "-t", "tmpfs", "none", "/run/netns")
-        run("ip", "link", "add", "bridge", "address", hardware(CLIENTS), "type", "bridge")
+        run("ip", "link", "add", "bridge", "address", mac_address(CLIENTS), "type", "bridge")
         run("ip", "address", "add", f"{self.host(CLIENTS)}/24", "dev", "bridge")
         run("ip", "link", "set", "bridge", "up")
         for node in self.nodes:
@@ -57,16 +59,16 @@ class Namespaces:
                 f"node{node}",
             )
             run("ip", "link", "set", f"cable{node}", "master", "bridge", "up")
-            for what in (
+            for arguments in (
                 ("link", "set", "lo", "up"),
-                ("link", "set", "eth0", "address", hardware(node)),
+                ("link", "set", "eth0", "address", mac_address(node)),
                 ("address", "add", f"{self.host(node)}/24", "dev", "eth0"),
                 ("link", "set", "eth0", "up"),
             ):
-                run("ip", "-n", f"node{node}", *what)
-        self.ends = [CLIENTS, *self.nodes]
+                run("ip", "-n", f"node{node}", *arguments)
+        self.endpoints = [CLIENTS, *self.nodes]
         self.heal()
-        self.netem = self._knows_netem()
+        self.netem = self._supports_netem()
 
     def host(self, node):
         return f"10.99.0.{node or 254}"
@@ -80,15 +82,15 @@ class Namespaces:
     def command(self, node, command):
         return ["nsenter", f"--net=/run/netns/node{node}", *command]
 
-    def _neighbour(self, at, of, address):
-        where = ("-n", f"node{at}") if at else ()
-        device = "eth0" if at else "bridge"
+    def _set_neighbor(self, node, peer, address):
+        where = ("-n", f"node{node}") if node else ()
+        device = "eth0" if node else "bridge"
         run(
             "ip",
             *where,
             "neighbour",
             "replace",
-            self.host(of),
+            self.host(peer),
             "lladdr",
             address,
             "nud",
@@ -98,14 +100,14 @@ class Namespaces:
         )
 
     def cut(self, sender, receiver):
-        """What `sender` sends to `receiver` is lost."""
-        self._neighbour(sender, receiver, "02:ff:00:00:00:00")
+        """Drops all packets from `sender` to `receiver`."""
+        self._set_neighbor(sender, receiver, "02:ff:00:00:00:00")
 
     def heal(self):
-        for sender in self.ends:
-            for receiver in self.ends:
+        for sender in self.endpoints:
+            for receiver in self.endpoints:
                 if sender != receiver:
-                    self._neighbour(sender, receiver, hardware(receiver))
+                    self._set_neighbor(sender, receiver, mac_address(receiver))
 
     def unplug(self, node):
         run("ip", "link", "set", f"cable{node}", "down")
@@ -113,17 +115,17 @@ class Namespaces:
     def plug(self, node):
         run("ip", "link", "set", f"cable{node}", "up")
 
-    def _knows_netem(self):
+    def _supports_netem(self):
         try:
             self._shape(self.nodes[0], "netem", *NETEM_DELAY)
-            self.quick(self.nodes[0])
+            self.remove_slowdown(self.nodes[0])
             return True
         except OSError:
             return False
 
-    def _shape(self, node, *how):
-        run("tc", "qdisc", "replace", "dev", f"cable{node}", "root", *how)
-        run("tc", "-n", f"node{node}", "qdisc", "replace", "dev", "eth0", "root", *how)
+    def _shape(self, node, *qdisc):
+        run("tc", "qdisc", "replace", "dev", f"cable{node}", "root", *qdisc)
+        run("tc", "-n", f"node{node}", "qdisc", "replace", "dev", "eth0", "root", *qdisc)
 
     def slow(self, node):
         if self.netem:
@@ -131,7 +133,7 @@ class Namespaces:
         else:
             self._shape(node, "tbf", "rate", SLOW_RATE, "burst", "16kb", "latency", SLOW_QUEUE)
 
-    def quick(self, node):
+    def remove_slowdown(self, node):
         for where in (("dev", f"cable{node}"), ("-n", f"node{node}")):
             if where[0] == "-n":
                 subprocess.run(
@@ -145,17 +147,17 @@ class Namespaces:
 
 
 class Loopback:
-    """Where there may be no namespaces: ports on one address, and a network that cannot be hurt."""
+    """The fallback without namespaces: all nodes use loopback ports, and there are no faults."""
 
-    cuts = False
+    can_partition = False
 
     def __init__(self, nodes):
         import socket
 
-        held = [socket.create_server(("127.0.0.1", 0)) for _ in nodes for _ in range(2)]
-        ports = [s.getsockname()[1] for s in held]
+        sockets = [socket.create_server(("127.0.0.1", 0)) for _ in nodes for _ in range(2)]
+        ports = [s.getsockname()[1] for s in sockets]
         self.ports = {node: ports[2 * i : 2 * i + 2] for i, node in enumerate(nodes)}
-        for s in held:
+        for s in sockets:
             s.close()
 
     def address(self, node):

@@ -1,5 +1,8 @@
-"""Requests that librdkafka's admin client for Python does not know, or cannot send, as raw bytes: Kafka's own tools know them, and take ten
-seconds to start where compilers run beside. Each in its first flexible version (KIP-482)."""
+"""Hand-encoded admin requests that librdkafka's Python client cannot send.
+
+Kafka's command-line tools support them, but can take ten seconds to start on a busy machine. Each
+request uses its first flexible version (KIP-482).
+"""
 
 import socket
 import struct
@@ -13,12 +16,12 @@ API_VERSIONS, FIND_COORDINATOR, DESCRIBE_QUORUM, ALTER_PARTITION_REASSIGNMENTS, 
 )
 GROUP = 0
 PREFERRED, ELECTION_NOT_NEEDED = 0, 84
-PATIENCE_S = 10
-TAGS = b"\x00"
+TIMEOUT_S = 10
+NO_TAGS = b"\x00"
 
 
-class Refused(OSError):
-    """An answer, and not the one that was asked for."""
+class MalformedResponse(OSError):
+    """The broker sent a response that could not be decoded."""
 
 
 def varint(number):
@@ -38,21 +41,21 @@ def array(items):
     return varint(len(items) + 1) + b"".join(items)
 
 
-class Answer:
-    """Read from its beginning to its end."""
+class ResponseReader:
+    """Decodes the fields of a response in order."""
 
     def __init__(self, data):
-        self.data, self.at = data, 0
+        self.data, self.position = data, 0
 
-    def take(self, form):
-        (value,) = struct.unpack_from(">" + form, self.data, self.at)
-        self.at += struct.calcsize(">" + form)
+    def unpack(self, code):
+        (value,) = struct.unpack_from(">" + code, self.data, self.position)
+        self.position += struct.calcsize(">" + code)
         return value
 
     def varint(self):
         shift = value = 0
         while True:
-            byte = self.take("B")
+            byte = self.unpack("B")
             value |= (byte & 0x7F) << shift
             shift += 7
             if byte < 0x80:
@@ -62,30 +65,33 @@ class Answer:
         length = self.varint() - 1
         if length < 0:
             return None
-        self.at += length
-        return self.data[self.at - length : self.at].decode()
+        self.position += length
+        return self.data[self.position - length : self.position].decode()
 
     def tags(self):
         for _ in range(self.varint()):
             self.varint()
-            self.at += self.varint()
+            size = self.varint()
+            self.position += size
 
 
-def ask(address, api, body):
+def send_request(address, api, body):
     host, port = address.rsplit(":", 1)
-    head = struct.pack(">hhih", *api, 1, 5) + b"chaos" + TAGS
+    header = struct.pack(">hhih", *api, 1, 5) + b"chaos" + NO_TAGS
     try:
-        with socket.create_connection((host, int(port)), timeout=PATIENCE_S) as sock:
-            sock.sendall(struct.pack(">i", len(head + body)) + head + body)
-            answer = Answer(exactly(sock, struct.unpack(">i", exactly(sock, 4))[0]))
-        answer.take("i")
-        answer.tags()
-        return answer
-    except struct.error as short:
-        raise Refused(f"{address} answered too little: {short}") from short
+        with socket.create_connection((host, int(port)), timeout=TIMEOUT_S) as sock:
+            sock.sendall(struct.pack(">i", len(header + body)) + header + body)
+            response = ResponseReader(
+                read_exactly(sock, struct.unpack(">i", read_exactly(sock, 4))[0])
+            )
+        response.unpack("i")
+        response.tags()
+        return response
+    except struct.error as error:
+        raise MalformedResponse(f"{address} sent a truncated response: {error}") from error
 
 
-def exactly(sock, count):
+def read_exactly(sock, count):
     data = b""
     while len(data) < count:
         part = sock.recv(count - len(data))
@@ -95,27 +101,28 @@ def exactly(sock, count):
     return data
 
 
-def answers(address):
-    """Whether a broker there takes requests."""
+def is_serving(address):
+    """Returns whether the broker at `address` responds to ApiVersions."""
     try:
-        ask(address, API_VERSIONS, compact("chaos") + compact("1") + TAGS)
+        send_request(address, API_VERSIONS, compact("chaos") + compact("1") + NO_TAGS)
         return True
     except (OSError, struct.error):
         return False
 
 
 def metadata_leader(addresses):
-    """The node that the first one to answer says leads the metadata; nothing when none knows."""
+    """Returns the active controller according to the first broker that knows it, or None."""
     body = (
-        array([compact("__cluster_metadata") + array([struct.pack(">i", 0) + TAGS]) + TAGS]) + TAGS
+        array([compact("__cluster_metadata") + array([struct.pack(">i", 0) + NO_TAGS]) + NO_TAGS])
+        + NO_TAGS
     )
     for address in addresses:
         try:
-            answer = ask(address, DESCRIBE_QUORUM, body)
-            if answer.take("h"):
+            response = send_request(address, DESCRIBE_QUORUM, body)
+            if response.unpack("h"):
                 continue
-            answer.varint(), answer.text(), answer.varint(), answer.take("i")
-            error, leader = answer.take("h"), answer.take("i")
+            response.varint(), response.text(), response.varint(), response.unpack("i")
+            error, leader = response.unpack("h"), response.unpack("i")
         except (OSError, struct.error):
             continue
         if not error and leader >= 0:
@@ -124,14 +131,14 @@ def metadata_leader(addresses):
 
 
 def coordinator(addresses, group):
-    """The node that the first one to answer says coordinates a group; nothing when none knows."""
+    """Returns a group's coordinator according to the first broker that knows it, or None."""
     for address in addresses:
         try:
-            answer = ask(
-                address, FIND_COORDINATOR, compact(group) + struct.pack(">b", GROUP) + TAGS
+            response = send_request(
+                address, FIND_COORDINATOR, compact(group) + struct.pack(">b", GROUP) + NO_TAGS
             )
-            answer.take("i")
-            error, _, node = answer.take("h"), answer.text(), answer.take("i")
+            response.unpack("i")
+            error, _, node = response.unpack("h"), response.text(), response.unpack("i")
         except (OSError, struct.error):
             continue
         if not error and node >= 0:
@@ -140,56 +147,66 @@ def coordinator(addresses, group):
 
 
 def reassign(addresses, moves):
-    """moves: replicas, the preferred leader first, by (topic, partition); None cancels. Asks one after the other until one answers; returns what
-    was refused, in words. It does not wait for replicas to arrive."""
+    """Starts reassignments without waiting for them, and returns a list of error messages.
+
+    `moves` maps (topic, partition) to the new replicas, preferred leader first. A value of None
+    cancels the partition's reassignment.
+    """
     topics = {}
     for (topic, partition), replicas in moves.items():
-        places = (
+        encoded_replicas = (
             b"\x00"
             if replicas is None
             else array([struct.pack(">i", replica) for replica in replicas])
         )
-        topics.setdefault(topic, []).append(struct.pack(">i", partition) + places + TAGS)
+        topics.setdefault(topic, []).append(
+            struct.pack(">i", partition) + encoded_replicas + NO_TAGS
+        )
     body = (
-        struct.pack(">i", PATIENCE_S * 1000)
-        + array([compact(topic) + array(of) + TAGS for topic, of in topics.items()])
-        + TAGS
+        struct.pack(">i", TIMEOUT_S * 1000)
+        + array(
+            [compact(topic) + array(partitions) + NO_TAGS for topic, partitions in topics.items()]
+        )
+        + NO_TAGS
     )
-    return changed(addresses, ALTER_PARTITION_REASSIGNMENTS, body, overall_text=True)
+    return send_to_any(addresses, ALTER_PARTITION_REASSIGNMENTS, body, has_error_message=True)
 
 
 def elect_preferred(addresses):
-    """Of all partitions. Returns what was refused, in words; that the preferred leader leads already is no refusal."""
-    return changed(
+    """Elects the preferred leader of every partition, and returns a list of error messages.
+
+    ELECTION_NOT_NEEDED does not count as an error.
+    """
+    return send_to_any(
         addresses,
         ELECT_LEADERS,
-        struct.pack(">bBi", PREFERRED, 0, PATIENCE_S * 1000) + TAGS,
-        overall_text=False,
+        struct.pack(">bBi", PREFERRED, 0, TIMEOUT_S * 1000) + NO_TAGS,
+        has_error_message=False,
     )
 
 
-def changed(addresses, api, body, overall_text):
-    """Asks one after the other until one does not refuse the whole."""
-    refusal = "nobody answers"
+def send_to_any(addresses, api, body, has_error_message):
+    """Tries each broker until one responds without a top-level error. Returns error messages."""
+    last_error = "no broker responded"
     for address in addresses:
         try:
-            answer = ask(address, api, body)
-            answer.take("i")
-            error, why = answer.take("h"), answer.text() if overall_text else ""
+            response = send_request(address, api, body)
+            response.unpack("i")
+            error, reason = response.unpack("h"), response.text() if has_error_message else ""
             if not error:
-                return list(refusals(answer))
-            refusal = f"{address}: error {error} {why or ''}"
-        except (OSError, struct.error) as trouble:
-            refusal = f"{address}: {trouble}"
-    return [refusal]
+                return list(partition_errors(response))
+            last_error = f"{address}: error {error} {reason or ''}"
+        except (OSError, struct.error) as failure:
+            last_error = f"{address}: {failure}"
+    return [last_error]
 
 
-def refusals(answer):
-    for _ in range(answer.varint() - 1):
-        topic = answer.text()
-        for _ in range(answer.varint() - 1):
-            partition, error, why = answer.take("i"), answer.take("h"), answer.text()
-            answer.tags()
+def partition_errors(response):
+    for _ in range(response.varint() - 1):
+        topic = response.text()
+        for _ in range(response.varint() - 1):
+            partition, error, reason = response.unpack("i"), response.unpack("h"), response.text()
+            response.tags()
             if error not in (0, ELECTION_NOT_NEEDED):
-                yield f"{topic}-{partition}: error {error} {why or ''}"
-        answer.tags()
+                yield f"{topic}-{partition}: error {error} {reason or ''}"
+        response.tags()

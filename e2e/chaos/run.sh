@@ -1,14 +1,21 @@
 #!/usr/bin/env bash
-# run.sh kafka|millrace [--seconds N] [--nodes N] [--seed S] [--faults NAME=WEIGHT,...] [--only NAME,...] [--majority P] [--crowd N]
-#        [--load MB] [--override NAME=VALUE]
+# Usage: run.sh kafka|millrace [--seconds N] [--nodes N] [--seed S] [--faults NAME=WEIGHT,...]
+#               [--only NAME,...] [--majority P] [--target-count N] [--load MB]
+#               [--override NAME=VALUE]
 #
-# Chaos: three or more nodes on this machine, clients of several libraries that work with them, and a nemesis that kills, stops, cuts off, fills,
-# wipes and moves, for N seconds (300). What the clients saw is judged at the end: was anything lost, doubled, reordered, skipped, or read that
-# was not committed? The seed says which faults come in which order. Ends with 0 when all holds, 1 when something does not, 2 when it could not run.
+# Runs a local cluster of three or more nodes with clients from several libraries. For N seconds
+# (default 300) a nemesis kills and pauses nodes, partitions the network, fills and wipes disks, and
+# moves replicas. The seed determines the sequence of faults. The clients' history is then checked
+# for lost, duplicated, reordered and skipped records, and for reads of uncommitted records.
 #
-# millrace is target/release/millrace and millrace-tools (make build), or what MILLRACE and TOOLS name. RESULTS names a folder for the report,
-# the history and all logs, otherwise it is a new one, which is removed when all holds; KEEP=1 keeps the nodes' data in it.
-# MEMBERS_DEBUG=cgrp has the members of groups say in clients.log what librdkafka does.
+# Exit code: 0 if all checks pass, 1 if a check fails, 2 if the test could not run.
+#
+# Environment:
+#   MILLRACE, TOOLS  the binaries to test (default: millrace and millrace-tools in target/release)
+#   RESULTS          directory for the report, the history and the logs (default: a temporary
+#                    directory, which is removed if the test passes)
+#   KEEP=1           keeps the nodes' data in the results directory
+#   MEMBERS_DEBUG    librdkafka debug contexts for group members, such as cgrp; see clients.log
 set -euo pipefail
 
 CHAOS_HOME=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,16 +23,17 @@ CHAOS_HOME=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$CHAOS_HOME/../clients/install.sh"
 . "$CHAOS_HOME/namespaces.sh"
 system=${1-}
-[[ $system == kafka || $system == millrace ]] || die "usage: run.sh kafka|millrace [--seconds N] [--nodes N] [--seed S] ..."
+[[ $system == kafka || $system == millrace ]] ||
+    die "usage: run.sh kafka|millrace [--seconds N] [--nodes N] [--seed S] ..."
 export_system "$system"
 
 kept=${RESULTS-}
 results=$(realpath -m "${RESULTS:-$(mktemp -d "${TMPDIR:-/tmp}/millrace-chaos.XXXXXX")}")
-[[ ! -e $results/history ]] || die "$results holds another run's results: name a new folder in RESULTS"
-running= holds=
+[[ ! -e $results/history ]] || die "$results is from an earlier run: set RESULTS to a new directory"
+running='' passed=''
 cleanup() {
     end_running
-    if [[ -n $holds && -z $kept ]]; then
+    if [[ -n $passed && -z $kept ]]; then
         rm -rf "$results"
     else
         [[ -n ${KEEP-} ]] || rm -rf "$results"/nodes/*/volume "$results"/nodes/*/volume.img
@@ -37,12 +45,13 @@ trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
 export_clients
-# A judge that finds nothing would find nothing.
-tried=$(cd "$CHAOS_HOME" && python3 -m unittest -q test_checker test_availability 2>&1) || die "what judges the history is broken: $tried"
+# Test the checker first: a broken checker could accept any history.
+output=$(cd "$CHAOS_HOME" && python3 -m unittest -q test_checker test_availability 2>&1) ||
+    die "the unit tests of the history checker failed: $output"
 in_namespaces "$PYTHON_LIBRDKAFKA" "$CHAOS_HOME/chaos.py" "$@" --results "$results" &
 running=$!
 code=0
 wait "$running" || code=$?
 running=
-((code)) || holds=1
+((code)) || passed=1
 exit "$code"

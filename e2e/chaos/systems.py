@@ -1,15 +1,18 @@
-"""The two systems that can be hurt: how each is formatted and started. Both are given the same properties file."""
+"""Commands to format and start Kafka and Millrace. Both use the same properties file."""
 
 import os
 import subprocess
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PEERS = os.path.join(HERE, "..", "peers")
-FORMAT_S = 60
+FORMAT_TIMEOUT_S = 60
 
 
 def properties(system, node, nodes, network, data, overrides):
-    """One of several nodes, each a broker and a controller. What is not named here has Kafka's defaults, failure detection among it."""
+    """Returns the properties file of a node that is both a broker and a controller.
+
+    Settings that are not listed, including those for failure detection, keep Kafka's defaults.
+    """
     voters = ",".join(f"{n}@{network.controller(n)}" for n in nodes)
     settings = {
         "process.roles": "broker,controller",
@@ -39,19 +42,22 @@ def properties(system, node, nodes, network, data, overrides):
 
 class Kafka:
     name = "kafka"
-    # A consumer that says its rack reads from the follower there.
+    # Lets a consumer that sets client.rack fetch from the follower in that rack.
     settings = {
         "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"
     }
-    # Where little is written and all of what becomes of it is to be tried.
-    small = {"log.retention.check.interval.ms": 10_000}
+    # Makes retention run often enough to be exercised in a short test with little data.
+    chaos_overrides = {"log.retention.check.interval.ms": 10_000}
 
-    def __init__(self, soon=False):
-        """`soon`: it starts in half the time, and is slower afterwards. Where its speed is measured it is as Kafka's own scripts have it."""
-        self.jars, self.heap, self.soon = (
+    def __init__(self, fast_startup=False):
+        """`fast_startup` selects JVM options that halve the startup time but lower throughput.
+
+        Benchmarks leave it off, and get JVM options like those of Kafka's own scripts.
+        """
+        self.jars, self.heap, self.fast_startup = (
             os.environ["KAFKA_JARS"],
             os.environ.get("KAFKA_HEAP", "512M"),
-            soon,
+            fast_startup,
         )
 
     def _java(self, heap, *arguments, log="log4j2-tools.yaml"):
@@ -71,7 +77,7 @@ class Kafka:
         return self._java("128M", "kafka.tools.StorageTool", "format", "-t", cluster, "-c", file)
 
     def server(self, file):
-        if self.soon:
+        if self.fast_startup:
             return self._java(self.heap, "kafka.Kafka", file, log="log4j2-server.yaml")
         return [
             "java",
@@ -89,14 +95,14 @@ class Kafka:
 
 class Millrace(Kafka):
     name = "millrace"
-    # As small as its shared log can be: the least that is written for it to move records into column families.
-    small = Kafka.small | {
+    # The smallest possible shared log, so that few writes force records into column families.
+    chaos_overrides = Kafka.chaos_overrides | {
         "millrace.log.budget.bytes": 128 << 20,
         "millrace.log.limit.bytes": 192 << 20,
     }
 
-    def __init__(self, soon=False):
-        super().__init__(soon)
+    def __init__(self, fast_startup=False):
+        super().__init__(fast_startup)
         self.program, self.tools = os.environ["MILLRACE"], os.environ["TOOLS"]
 
     def format(self, cluster, file):
@@ -117,14 +123,14 @@ class Millrace(Kafka):
 SYSTEMS = {system.name: system for system in (Kafka, Millrace)}
 
 
-def formatted(system, cluster, file, log):
+def format_storage(system, cluster, file, log):
     with open(log, "ab") as out:
-        done = subprocess.run(
+        result = subprocess.run(
             system.format(cluster, file),
             stdin=subprocess.DEVNULL,
             stdout=out,
             stderr=out,
-            timeout=FORMAT_S,
+            timeout=FORMAT_TIMEOUT_S,
         )
-    if done.returncode:
-        raise OSError(f"formatting by {file} failed, see {log}")
+    if result.returncode:
+        raise OSError(f"formatting with {file} failed, see {log}")

@@ -1,4 +1,4 @@
-"""Gaps between acknowledgements are those that a fault has a part in."""
+"""Unit tests for attributing gaps between acknowledgments to faults."""
 
 import unittest
 
@@ -23,7 +23,7 @@ n kill healed 8.0
 
 
 class Gaps(unittest.TestCase):
-    def test_a_gap_counts_from_the_fault_on(self):
+    def test_gap_is_measured_from_the_start_of_the_fault(self):
         self.assertEqual(6.0, longest([1.0, 2.0, 9.0], 3.0, 9.5))
 
     def test_a_gap_that_ended_before_the_fault_does_not_count(self):
@@ -38,7 +38,7 @@ class Gaps(unittest.TestCase):
     def test_a_partition_that_is_never_acknowledged_again_has_a_gap_to_the_end(self):
         self.assertEqual(7.0, longest([1.0, 2.0], 3.0, 10.0))
 
-    def test_a_fault_has_the_longest_gap_anywhere_and_in_a_partition(self):
+    def test_row_has_the_longest_cluster_gap_and_partition_gap(self):
         (row,) = gaps(History().read(HISTORY.splitlines(keepends=True)))
         self.assertEqual(
             ("kill", "1,2", 3.0, 2.0),

@@ -1,8 +1,13 @@
-"""matrix.py RESULTS PAGE: writes what run.sh told of each client into the table of a page.
+"""Writes the results of run.sh into the compatibility table of a Markdown page.
 
-RESULTS has a line for each client and broker: client, broker, what it calls itself, statements that hold, known gaps, exit code, with
-tabs between; of several the last counts. The table stands between two marks in the page. Fails when a client failed, or was run against
-one broker only; who was not run at all is said to be so.
+Usage: matrix.py RESULTS PAGE
+
+RESULTS has one line per client and broker, with these tab-separated fields: client, broker, client
+name and version, checks passed, known gaps and exit code. A later line overrides an earlier one.
+The table replaces the text between the BEGIN and END markers in PAGE.
+
+Exits with an error if a client failed or ran against only one broker. A client with no results is
+shown as "not run".
 """
 
 import os
@@ -13,40 +18,40 @@ BEGIN, END = (
     "<!-- written by e2e/clients/matrix.sh: begin -->",
     "<!-- written by e2e/clients/matrix.sh: end -->",
 )
-# Client: language, what it shows. In the order of the table.
+# Maps each client to its language and a note, in table order.
 CLIENTS = {
-    "java": ("Java", "producer, consumer, administrator"),
+    "java": ("Java", "producer, consumer, admin client"),
     "newer-java": ("Java", "the consumer protocol (KIP-848)"),
     "streams": ("Java", "word count, at least once"),
     "connect": ("Java", "standalone, file source and sink"),
     "tools": ("shell", "Kafka's command line tools"),
-    "groups": ("shell", "those of the tools that read in a group"),
-    "cluster-tools": ("shell", "quorum, features, leaders, replicas, quotas, clients' metrics"),
-    "newer-tools": ("shell", "the same, by the consumer protocol"),
-    "librdkafka": ("Python", "librdkafka by confluent-kafka"),
-    "newer-librdkafka": ("Python", "the same, by the consumer protocol"),
+    "groups": ("shell", "the tools that use a consumer group"),
+    "cluster-tools": ("shell", "quorum, features, elections, reassignment, quotas, client metrics"),
+    "newer-tools": ("shell", "the tools with the consumer protocol"),
+    "librdkafka": ("Python", "librdkafka through confluent-kafka"),
+    "newer-librdkafka": ("Python", "librdkafka with the consumer protocol"),
     "kafka-python": ("Python", "pure Python"),
     "aiokafka": ("Python", "asyncio"),
-    "kafkajs": ("JavaScript", "old versions of the protocol only"),
+    "kafkajs": ("JavaScript", "old protocol versions only"),
     "platformatic": ("JavaScript", "both group protocols"),
     "franz-go": ("Go", "both group protocols"),
-    "sarama": ("Go", "also as a client of Kafka 2.1, 2.8 and 3.6"),
-    "kafka-go": ("Go", "of segmentio"),
-    "rdkafka": ("Rust", "librdkafka by crate rdkafka, both group protocols"),
-    "c": ("C", "librdkafka as Debian has it"),
-    "kcat": ("C", "librdkafka as Debian has it"),
+    "sarama": ("Go", "also configured for Kafka 2.1, 2.8 and 3.6"),
+    "kafka-go": ("Go", "segmentio/kafka-go"),
+    "rdkafka": ("Rust", "librdkafka through the rdkafka crate, both group protocols"),
+    "c": ("C", "Debian's librdkafka"),
+    "kcat": ("C", "Debian's librdkafka"),
 }
 
 
-def results(path):
-    told = {}
+def read_results(path):
+    results = {}
     with open(path, encoding="utf-8") as file:
         for line in file:
-            client, broker, title, held, gaps, code = line.rstrip("\n").split("\t")
-            # kcat goes on with what it was built with.
+            client, broker, title, passed, gaps, code = line.rstrip("\n").split("\t")
+            # Drop the build details that kcat appends to its version.
             title = title.split(" (")[0].rstrip(",").replace("Version", "kcat")
-            told[client, broker] = (title, int(held), int(gaps), int(code))
-    return told
+            results[client, broker] = (title, int(passed), int(gaps), int(code))
+    return results
 
 
 def known_gaps():
@@ -54,65 +59,68 @@ def known_gaps():
     with open(os.path.join(HERE, "gaps.txt"), encoding="utf-8") as file:
         for line in file:
             if line.strip() and not line.startswith("#"):
-                client, statement, reason = (part.strip() for part in line.split("|"))
-                gaps.setdefault(client, []).append((statement, reason))
+                client, description, reason = (part.strip() for part in line.split("|"))
+                gaps.setdefault(client, []).append((description, reason))
     return gaps
 
 
-def table(told):
+def table(results):
     gaps = known_gaps()
     rows = [
-        "| client | language | what | Apache Kafka | Millrace | not served yet |",
+        "| client | language | notes | Apache Kafka | Millrace | not supported yet |",
         "|---|---|---|--:|--:|---|",
     ]
     total = {"kafka": 0, "millrace": 0}
-    for client, (language, what) in CLIENTS.items():
-        runs = {(client, "kafka"), (client, "millrace")} & told.keys()
+    for client, (language, notes) in CLIENTS.items():
+        runs = {(client, "kafka"), (client, "millrace")} & results.keys()
         if not runs:
-            rows.append(f"| `{client}` | {language} | {what} | not run | not run | |")
+            rows.append(f"| `{client}` | {language} | {notes} | not run | not run | |")
             continue
         if len(runs) == 1:
             sys.exit(f"matrix.py: {client} was not run against both brokers")
-        of = {broker: told[client, broker] for broker in total}
-        for broker, (_, held, _, code) in of.items():
+        by_broker = {broker: results[client, broker] for broker in total}
+        for broker, (_, passed, _, code) in by_broker.items():
             if code:
                 sys.exit(f"matrix.py: {client} failed against {broker}")
-            total[broker] += held
+            total[broker] += passed
         reasons = sorted(
             {
-                reason.removesuffix(" is not served yet").removesuffix(" are not served yet")
+                reason.removesuffix(" is not supported yet").removesuffix(" are not supported yet")
                 for _, reason in gaps.get(client, [])
             }
         )
+        title, millrace_passed, _, _ = by_broker["millrace"]
+        kafka_passed = by_broker["kafka"][1]
         rows.append(
-            f"| `{client}`: {of['millrace'][0] or client} | {language} | {what} | {of['kafka'][1]} | {of['millrace'][1]} | {', '.join(reasons)} |"
+            f"| `{client}`: {title or client} | {language} | {notes} "
+            f"| {kafka_passed} | {millrace_passed} | {', '.join(reasons)} |"
         )
-    rows.append(f"| | | statements that hold | {total['kafka']} | {total['millrace']} | |")
+    rows.append(f"| | | checks passed | {total['kafka']} | {total['millrace']} | |")
     return rows
 
 
 def gap_list():
     rows = [
         "",
-        "What is stated of Kafka and does not hold for Millrace yet, each a known gap in `e2e/clients/gaps.txt`:",
+        "These checks pass against Kafka but not yet against Millrace (`e2e/clients/gaps.txt`):",
         "",
-        "| client | statement | why |",
+        "| client | check | reason |",
         "|---|---|---|",
     ]
     for client, gaps in known_gaps().items():
-        rows += [f"| `{client}` | {statement} | {reason} |" for statement, reason in gaps]
+        rows += [f"| `{client}` | {description} | {reason} |" for description, reason in gaps]
     return rows
 
 
 def main():
-    told = results(sys.argv[1])
+    results = read_results(sys.argv[1])
     with open(sys.argv[2], encoding="utf-8") as file:
         page = file.read()
     before, rest = page.split(BEGIN)
     _, after = rest.split(END)
-    written = "\n".join([BEGIN, *table(told), *gap_list(), END])
+    generated = "\n".join([BEGIN, *table(results), *gap_list(), END])
     with open(sys.argv[2], "w", encoding="utf-8") as file:
-        file.write(before + written + after)
+        file.write(before + generated + after)
 
 
 main()

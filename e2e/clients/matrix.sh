@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# matrix.sh: every client (`--only all`) against Apache Kafka and against Millrace in one run, and the table of docs/clients.md.
+# Runs every client against Apache Kafka and Millrace, then updates the table in docs/clients.md.
+# This takes about 40 minutes on two cores. See run.sh for how the Millrace binary is chosen.
 #
-# Takes about 40 minutes on two cores. RESULTS names the file with what was told of each client; it is begun anew, but where ONLY names
-# clients: then only these are run, and the rest of the table is as the file has it. For the program of Millrace see run.sh.
+# RESULTS is the file that collects each client's result. It is cleared first, unless ONLY is set to
+# a list of clients. In that case only those clients run, and the other rows of the table come from
+# the results already in the file.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 export RESULTS=${RESULTS:-$(mktemp "${TMPDIR:-/tmp}/millrace-matrix.XXXXXX")}
@@ -11,6 +13,9 @@ code=0
 for peer in kafka millrace; do
     ./run.sh "$peer" --only "${ONLY:-all}" || code=1
 done
-((code == 0)) || { echo "matrix: a client failed; docs/clients.md is as it was (results: $RESULTS)" >&2 && exit 1; }
+if ((code != 0)); then
+    echo "matrix: a client failed; docs/clients.md was not updated (results: $RESULTS)" >&2
+    exit 1
+fi
 python3 matrix.py "$RESULTS" ../../docs/clients.md
-echo "docs/clients.md is written (results: $RESULTS)"
+echo "updated docs/clients.md (results: $RESULTS)"

@@ -1,4 +1,8 @@
-"""Requests about versions, the cluster, topics and settings. A case is (name, answer, the error codes expected of Kafka or None)."""
+"""Cases for API versions, metadata, topics, configs and quotas.
+
+Each case is a tuple (name, response, expected), where `expected` lists the error codes that Kafka
+must return, or is None if they are not checked.
+"""
 
 import time
 
@@ -12,61 +16,65 @@ CLIENT = {"ClientSoftwareName": "differential", "ClientSoftwareVersion": "1"}
 
 def versions(side):
     for v in side.versions("ApiVersions"):
-        yield f"ApiVersions v{v}", side.ask("ApiVersions", v, CLIENT), codes("NONE")
+        yield f"ApiVersions v{v}", side.request("ApiVersions", v, CLIENT), codes("NONE")
     yield (
         "ApiVersions v3: a client name with a space",
-        side.ask("ApiVersions", 3, {**CLIENT, "ClientSoftwareName": "a b"}),
+        side.request("ApiVersions", 3, {**CLIENT, "ClientSoftwareName": "a b"}),
         codes("INVALID_REQUEST"),
     )
-    yield "ApiVersions v3: no client name", side.ask("ApiVersions", 3, {}), codes("INVALID_REQUEST")
-    # A client that is newer than the broker: the answer is of version 0, whatever was asked.
+    yield (
+        "ApiVersions v3: no client name",
+        side.request("ApiVersions", 3, {}),
+        codes("INVALID_REQUEST"),
+    )
+    # A client that is newer than the broker gets a version 0 response.
     frame = side.protocol.header(18, 99, flexible=True) + side.protocol.encode(
         "ApiVersionsRequest", 3, CLIENT
     )
-    yield "ApiVersions v99", side.frame(frame, "ApiVersions", 0), codes("UNSUPPORTED_VERSION")
+    yield "ApiVersions v99", side.send_frame(frame, "ApiVersions", 0), codes("UNSUPPORTED_VERSION")
 
 
 def metadata(side):
     side.create("metadata", 3)
     for v in side.versions("Metadata"):
 
-        def case(name, expected, topics, own=False, v=v, **fields):
-            answer = side.ask(
+        def case(name, expected, topics, only_own=False, v=v, **fields):
+            response = side.request(
                 "Metadata", v, {"Topics": topics, "AllowAutoTopicCreation": False, **fields}
             )
-            if isinstance(answer, dict):
-                for topic in answer["Topics"]:
+            if isinstance(response, dict):
+                for topic in response["Topics"]:
                     topic["Partitions"].sort(key=lambda p: p["PartitionIndex"])
-                if own:  # there may be topics of others
-                    answer["Topics"] = sorted(
-                        (t for t in answer["Topics"] if t["Name"] == side.name("metadata")),
+                if only_own:  # Ignore unrelated topics.
+                    response["Topics"] = sorted(
+                        (t for t in response["Topics"] if t["Name"] == side.name("metadata")),
                         key=lambda t: t["Name"],
                     )
             return (
                 f"Metadata v{v}: {name}",
-                answer,
+                response,
                 expected if expected is None else codes(*expected),
             )
 
-        yield case("all topics", None, [] if v == 0 else None, own=True)
+        yield case("all topics", None, [] if v == 0 else None, only_own=True)
         if v >= 1:
             yield case("no topics", None, [])
         yield case("a topic", ["NONE"], [{"Name": side.name("metadata")}])
-        if v >= 4:  # before, asking creates
+        if v >= 4:  # Earlier versions auto-create the topic.
             yield case(
-                "an unknown topic", ["UNKNOWN_TOPIC_OR_PARTITION"], [{"Name": side.name("nowhere")}]
+                "an unknown topic", ["UNKNOWN_TOPIC_OR_PARTITION"], [{"Name": side.name("missing")}]
             )
             yield case(
                 "a known and an unknown topic",
                 None,
-                [{"Name": side.name("metadata")}, {"Name": side.name("nowhere")}],
+                [{"Name": side.name("metadata")}, {"Name": side.name("missing")}],
             )
             yield case("a topic twice", None, [{"Name": side.name("metadata")}] * 2)
         yield case("an invalid name", ["INVALID_TOPIC_EXCEPTION"], [{"Name": "bad name"}])
         yield case("an empty name", None, [{"Name": ""}])
         if v >= 8:
             yield case(
-                "allowed operations",
+                "authorized operations",
                 None,
                 [{"Name": side.name("metadata")}],
                 IncludeTopicAuthorizedOperations=True,
@@ -79,7 +87,7 @@ def metadata(side):
             yield case(
                 "one by name, one by id",
                 None,
-                [{"Name": side.name("nowhere")}, {"TopicId": side.ids["metadata"], "Name": None}],
+                [{"Name": side.name("missing")}, {"TopicId": side.ids["metadata"], "Name": None}],
             )
             yield case("by an unknown id", None, [{"TopicId": UNKNOWN_ID, "Name": None}])
             yield case("by neither name nor id", None, [{"Name": None}])
@@ -92,12 +100,12 @@ def metadata(side):
         for endpoint in (1, 2, 9) if v >= 1 else (1,):
             yield (
                 f"DescribeCluster v{v}: endpoint type {endpoint}",
-                side.ask("DescribeCluster", v, {"EndpointType": endpoint}),
+                side.request("DescribeCluster", v, {"EndpointType": endpoint}),
                 None,
             )
         yield (
-            f"DescribeCluster v{v}: allowed operations",
-            side.ask(
+            f"DescribeCluster v{v}: authorized operations",
+            side.request(
                 "DescribeCluster",
                 v,
                 {"IncludeClusterAuthorizedOperations": True, "EndpointType": 1},
@@ -106,17 +114,17 @@ def metadata(side):
         )
     for name, topics, limit, cursor in (
         ("a topic", ["metadata"], 2_000, None),
-        ("in pages", ["metadata"], 2, None),
+        ("the first page", ["metadata"], 2, None),
         ("the second page", ["metadata"], 2, ("metadata", 2)),
-        ("an unknown topic", ["nowhere"], 2_000, None),
-        ("both", ["metadata", "nowhere"], 2_000, None),
+        ("an unknown topic", ["missing"], 2_000, None),
+        ("a known and an unknown topic", ["metadata", "missing"], 2_000, None),
         ("a limit of 0", ["metadata"], 0, None),
-        ("a cursor beyond the last", ["metadata"], 2_000, ("metadata", 9)),
+        ("a cursor past the last partition", ["metadata"], 2_000, ("metadata", 9)),
         ("a negative cursor", ["metadata"], 2_000, ("metadata", -1)),
     ):
         yield (
             f"DescribeTopicPartitions: {name}",
-            side.ask(
+            side.request(
                 "DescribeTopicPartitions",
                 0,
                 {
@@ -129,26 +137,28 @@ def metadata(side):
             None,
         )
     for v in side.versions("DescribeLogDirs"):
-        for hint in ("metadata", "nowhere"):
-            answer = side.ask(
-                "DescribeLogDirs", v, {"Topics": [{"Topic": side.name(hint), "Partitions": [0, 2]}]}
+        for label in ("metadata", "missing"):
+            response = side.request(
+                "DescribeLogDirs",
+                v,
+                {"Topics": [{"Topic": side.name(label), "Partitions": [0, 2]}]},
             )
-            if isinstance(answer, dict):
-                for topic in (t for result in answer["Results"] for t in result["Topics"]):
+            if isinstance(response, dict):
+                for topic in (t for result in response["Results"] for t in result["Topics"]):
                     topic["Partitions"].sort(key=lambda p: p["PartitionIndex"])
-            yield f"DescribeLogDirs v{v}: {hint}", answer, None
+            yield f"DescribeLogDirs v{v}: {label}", response, None
     for v in side.versions("FindCoordinator"):
         key = {"Key": "k", "CoordinatorKeys": ["k"]}
         if v >= 1:
             yield (
-                f"FindCoordinator v{v}: a bad type",
-                side.ask("FindCoordinator", v, {**key, "KeyType": 9}),
+                f"FindCoordinator v{v}: an invalid key type",
+                side.request("FindCoordinator", v, {**key, "KeyType": 9}),
                 codes("INVALID_REQUEST"),
             )
         if v >= 4:
             yield (
                 f"FindCoordinator v{v}: no keys",
-                side.ask("FindCoordinator", v, {"KeyType": 0}),
+                side.request("FindCoordinator", v, {"KeyType": 0}),
                 None,
             )
 
@@ -157,73 +167,75 @@ def topics(side):
     side.create("exists", 2)
     name = side.name
 
-    def topic(hint, partitions=1, replicas=1, **fields):
+    def topic(label, partitions=1, replicas=1, **fields):
         return {
-            "Name": name(hint),
+            "Name": name(label),
             "NumPartitions": partitions,
             "ReplicationFactor": replicas,
             **fields,
         }
 
-    def setting(key, value):
+    def config(key, value):
         return {"Configs": [{"Name": key, "Value": value}]}
 
-    by_hand = {"NumPartitions": -1, "ReplicationFactor": -1}
+    manual = {"NumPartitions": -1, "ReplicationFactor": -1}
     requests = (
         ("validate only", [topic("new")]),
-        ("exists", [topic("exists")]),
+        ("an existing topic", [topic("exists")]),
         ("an invalid name", [{**topic("new"), "Name": "bad name"}]),
         ("an empty name", [{**topic("new"), "Name": ""}]),
         ("too many replicas", [topic("new", 1, 9)]),
         ("0 replicas", [topic("new", 1, 0)]),
         ("0 partitions", [topic("new", 0)]),
         ("-2 partitions", [topic("new", -2)]),
-        ("a setting", [topic("new", **setting("retention.ms", "5"))]),
-        ("an unknown setting", [topic("new", **setting("no.such", "5"))]),
-        ("a bad value", [topic("new", **setting("retention.ms", "x"))]),
-        ("a null value", [topic("new", **setting("retention.ms", None))]),
-        ("the same twice", [topic("new"), topic("new")]),
-        ("none", []),
+        ("a config", [topic("new", **config("retention.ms", "5"))]),
+        ("an unknown config", [topic("new", **config("no.such", "5"))]),
+        ("an invalid value", [topic("new", **config("retention.ms", "x"))]),
+        ("a null value", [topic("new", **config("retention.ms", None))]),
+        ("a duplicate entry", [topic("new"), topic("new")]),
+        ("no topics", []),
         (
-            "by hand",
-            [{**topic("new"), **by_hand, "Assignments": [{"PartitionIndex": 0, "BrokerIds": [1]}]}],
+            "manual assignment",
+            [{**topic("new"), **manual, "Assignments": [{"PartitionIndex": 0, "BrokerIds": [1]}]}],
         ),
         (
-            "by hand and by number",
+            "manual assignment together with counts",
             [topic("new", Assignments=[{"PartitionIndex": 0, "BrokerIds": [1]}])],
         ),
         (
-            "by hand, an unknown broker",
+            "manual assignment to an unknown broker",
             [
                 {
                     **topic("new"),
-                    **by_hand,
+                    **manual,
                     "Assignments": [{"PartitionIndex": 0, "BrokerIds": [99]}],
                 }
             ],
         ),
         (
-            "by hand, from 1",
-            [{**topic("new"), **by_hand, "Assignments": [{"PartitionIndex": 1, "BrokerIds": [1]}]}],
+            "manual assignment starting at partition 1",
+            [{**topic("new"), **manual, "Assignments": [{"PartitionIndex": 1, "BrokerIds": [1]}]}],
         ),
         (
-            "by hand, no brokers",
-            [{**topic("new"), **by_hand, "Assignments": [{"PartitionIndex": 0, "BrokerIds": []}]}],
+            "manual assignment with no brokers",
+            [{**topic("new"), **manual, "Assignments": [{"PartitionIndex": 0, "BrokerIds": []}]}],
         ),
     )
     for v in side.versions("CreateTopics"):
-        for what, asked in requests:
+        for description, requested in requests:
             yield (
-                f"CreateTopics v{v}: {what}",
-                side.ask(
-                    "CreateTopics", v, {"Topics": asked, "timeoutMs": 10_000, "validateOnly": True}
+                f"CreateTopics v{v}: {description}",
+                side.request(
+                    "CreateTopics",
+                    v,
+                    {"Topics": requested, "timeoutMs": 10_000, "validateOnly": True},
                 ),
                 None,
             )
         if v >= 4:
             yield (
-                f"CreateTopics v{v}: counts left to the broker",
-                side.ask(
+                f"CreateTopics v{v}: default partition count and replication factor",
+                side.request(
                     "CreateTopics",
                     v,
                     {"Topics": [topic("new", -1, -1)], "timeoutMs": 10_000, "validateOnly": True},
@@ -231,67 +243,69 @@ def topics(side):
                 None,
             )
     for v in side.versions("CreatePartitions"):
-        for what, hint, count, hand in (
+        for description, label, count, assignment in (
             ("validate only", "exists", 5, None),
-            ("fewer", "exists", 1, None),
-            ("as many", "exists", 2, None),
-            ("an unknown topic", "nowhere", 3, None),
+            ("fewer partitions", "exists", 1, None),
+            ("the same partition count", "exists", 2, None),
+            ("an unknown topic", "missing", 3, None),
             ("0", "exists", 0, None),
-            ("by hand", "exists", 3, [[1]]),
-            ("by hand, too few", "exists", 4, [[1]]),
-            ("by hand, an unknown broker", "exists", 3, [[99]]),
-            ("by hand, no brokers", "exists", 3, [[]]),
+            ("manual assignment", "exists", 3, [[1]]),
+            ("manual assignment with too few partitions", "exists", 4, [[1]]),
+            ("manual assignment to an unknown broker", "exists", 3, [[99]]),
+            ("manual assignment with no brokers", "exists", 3, [[]]),
         ):
-            one = {
-                "Name": name(hint),
+            item = {
+                "Name": name(label),
                 "Count": count,
-                "Assignments": hand and [{"BrokerIds": b} for b in hand],
+                "Assignments": assignment and [{"BrokerIds": b} for b in assignment],
             }
             yield (
-                f"CreatePartitions v{v}: {what}",
-                side.ask(
+                f"CreatePartitions v{v}: {description}",
+                side.request(
                     "CreatePartitions",
                     v,
-                    {"Topics": [one], "TimeoutMs": 10_000, "ValidateOnly": True},
+                    {"Topics": [item], "TimeoutMs": 10_000, "ValidateOnly": True},
                 ),
                 None,
             )
-        twice = [{"Name": name("exists"), "Count": c, "Assignments": None} for c in (5, 6)]
+        duplicated = [{"Name": name("exists"), "Count": c, "Assignments": None} for c in (5, 6)]
         yield (
-            f"CreatePartitions v{v}: the same twice",
-            side.ask(
-                "CreatePartitions", v, {"Topics": twice, "TimeoutMs": 10_000, "ValidateOnly": True}
+            f"CreatePartitions v{v}: a topic twice",
+            side.request(
+                "CreatePartitions",
+                v,
+                {"Topics": duplicated, "TimeoutMs": 10_000, "ValidateOnly": True},
             ),
             None,
         )
     for v in side.versions("DeleteTopics"):
         if v < 6:
-            for what, names in (
-                ("unknown", [name("nowhere")]),
-                ("the same unknown twice", [name("nowhere")] * 2),
-                ("none", []),
+            for description, names in (
+                ("an unknown topic", [name("missing")]),
+                ("an unknown topic twice", [name("missing")] * 2),
+                ("no topics", []),
             ):
                 yield (
-                    f"DeleteTopics v{v}: {what}",
-                    side.ask("DeleteTopics", v, {"TopicNames": names, "TimeoutMs": 10_000}),
+                    f"DeleteTopics v{v}: {description}",
+                    side.request("DeleteTopics", v, {"TopicNames": names, "TimeoutMs": 10_000}),
                     None,
                 )
         else:
-            for what, asked in (
-                ("unknown", [{"Name": name("nowhere")}]),
-                ("unknown by id", [{"Name": None, "TopicId": UNKNOWN_ID}]),
+            for description, requested in (
+                ("an unknown topic", [{"Name": name("missing")}]),
+                ("an unknown topic id", [{"Name": None, "TopicId": UNKNOWN_ID}]),
                 ("by name and id", [{"Name": name("exists"), "TopicId": side.ids["exists"]}]),
-                ("by neither", [{"Name": None}]),
-                ("none", []),
+                ("by neither name nor id", [{"Name": None}]),
+                ("no topics", []),
             ):
                 yield (
-                    f"DeleteTopics v{v}: {what}",
-                    side.ask("DeleteTopics", v, {"Topics": asked, "TimeoutMs": 10_000}),
+                    f"DeleteTopics v{v}: {description}",
+                    side.request("DeleteTopics", v, {"Topics": requested, "TimeoutMs": 10_000}),
                     None,
                 )
             yield (
                 f"DeleteTopics v{v}: a topic by id",
-                side.ask(
+                side.request(
                     "DeleteTopics",
                     v,
                     {
@@ -310,26 +324,31 @@ def configs(side):
     topic = side.name("configs")
     side.create("configs", retention_ms=4711)
     resources = (
-        ("some of a topic", TOPIC, topic, ["retention.ms", "cleanup.policy", "compression.type"]),
-        ("an unknown setting", TOPIC, topic, ["no.such"]),
-        ("no settings", TOPIC, topic, []),
-        ("an unknown topic", TOPIC, side.name("nowhere"), None),
+        (
+            "selected topic configs",
+            TOPIC,
+            topic,
+            ["retention.ms", "cleanup.policy", "compression.type"],
+        ),
+        ("an unknown config", TOPIC, topic, ["no.such"]),
+        ("an empty key list", TOPIC, topic, []),
+        ("an unknown topic", TOPIC, side.name("missing"), None),
         ("an invalid topic", TOPIC, "bad name", None),
         (
-            "some of the broker",
+            "selected broker configs",
             BROKER,
             "1",
             ["message.max.bytes", "num.partitions", "auto.create.topics.enable"],
         ),
         ("an unknown broker", BROKER, "99", ["num.partitions"]),
-        ("a broker that is no number", BROKER, "x", ["num.partitions"]),
-        ("the default of all brokers", BROKER, "", None),
+        ("a non-numeric broker id", BROKER, "x", ["num.partitions"]),
+        ("cluster-wide broker defaults", BROKER, "", None),
         ("an unknown type", 99, "x", None),
-        ("an empty topic", TOPIC, "", None),
+        ("an empty topic name", TOPIC, "", None),
     )
     for v in side.versions("DescribeConfigs"):
-        for what, kind, name, keys in resources:
-            answer = side.ask(
+        for description, kind, name, keys in resources:
+            response = side.request(
                 "DescribeConfigs",
                 v,
                 {
@@ -340,11 +359,11 @@ def configs(side):
                     "IncludeDocumentation": v >= 3,
                 },
             )
-            yield f"DescribeConfigs v{v}: {what}", by_name(answer), None
+            yield f"DescribeConfigs v{v}: {description}", sort_configs(response), None
     yield (
-        "DescribeConfigs v4: all of a topic",
-        by_name(
-            side.ask(
+        "DescribeConfigs v4: all topic configs",
+        sort_configs(
+            side.request(
                 "DescribeConfigs",
                 4,
                 {
@@ -363,75 +382,81 @@ def configs(side):
         ("append", [("cleanup.policy", APPEND, "compact")]),
         ("subtract", [("cleanup.policy", SUBTRACT, "compact")]),
         ("append to a number", [("retention.ms", APPEND, "5")]),
-        ("a bad value", [("retention.ms", SET, "x")]),
-        ("an unknown setting", [("no.such", SET, "x")]),
-        ("delete an unknown setting", [("no.such", DELETE, None)]),
+        ("an invalid value", [("retention.ms", SET, "x")]),
+        ("an unknown config", [("no.such", SET, "x")]),
+        ("delete an unknown config", [("no.such", DELETE, None)]),
         ("set to null", [("retention.ms", SET, None)]),
         ("an unknown operation", [("retention.ms", 9, "5")]),
-        ("the same twice", [("retention.ms", SET, "5"), ("retention.ms", SET, "6")]),
-        ("nothing", []),
+        ("a duplicate entry", [("retention.ms", SET, "5"), ("retention.ms", SET, "6")]),
+        ("an empty list", []),
     )
     for v in side.versions("IncrementalAlterConfigs"):
-        for what, ops in changes:
-            one = {
+        for description, ops in changes:
+            item = {
                 "ResourceType": TOPIC,
                 "ResourceName": topic,
                 "Configs": [{"Name": n, "ConfigOperation": o, "Value": x} for n, o, x in ops],
             }
             yield (
-                f"IncrementalAlterConfigs v{v}: {what}",
-                side.ask("IncrementalAlterConfigs", v, {"Resources": [one], "ValidateOnly": True}),
+                f"IncrementalAlterConfigs v{v}: {description}",
+                side.request(
+                    "IncrementalAlterConfigs", v, {"Resources": [item], "ValidateOnly": True}
+                ),
                 None,
             )
-        for what, kind, name in (
-            ("an unknown topic", TOPIC, side.name("nowhere")),
+        for description, kind, name in (
+            ("an unknown topic", TOPIC, side.name("missing")),
             ("an unknown type", 99, "x"),
             ("an unknown broker", BROKER, "99"),
-            ("a broker that is no number", BROKER, "x"),
+            ("a non-numeric broker id", BROKER, "x"),
         ):
-            one = {
+            item = {
                 "ResourceType": kind,
                 "ResourceName": name,
                 "Configs": [{"Name": "retention.ms", "ConfigOperation": SET, "Value": "5"}],
             }
             yield (
-                f"IncrementalAlterConfigs v{v}: {what}",
-                side.ask("IncrementalAlterConfigs", v, {"Resources": [one], "ValidateOnly": True}),
+                f"IncrementalAlterConfigs v{v}: {description}",
+                side.request(
+                    "IncrementalAlterConfigs", v, {"Resources": [item], "ValidateOnly": True}
+                ),
                 None,
             )
-        one = {
+        item = {
             "ResourceType": TOPIC,
             "ResourceName": topic,
             "Configs": [{"Name": "retention.ms", "ConfigOperation": SET, "Value": "5"}],
         }
         yield (
             f"IncrementalAlterConfigs v{v}: a topic twice",
-            side.ask("IncrementalAlterConfigs", v, {"Resources": [one, one], "ValidateOnly": True}),
+            side.request(
+                "IncrementalAlterConfigs", v, {"Resources": [item, item], "ValidateOnly": True}
+            ),
             None,
         )
     for v in side.versions("AlterConfigs"):
-        for what, name, entries in (
+        for description, name, entries in (
             ("set", topic, [("retention.ms", "5")]),
-            ("a bad value", topic, [("retention.ms", "x")]),
-            ("an unknown setting", topic, [("no.such", "5")]),
+            ("an invalid value", topic, [("retention.ms", "x")]),
+            ("an unknown config", topic, [("no.such", "5")]),
             ("set to null", topic, [("retention.ms", None)]),
-            ("nothing", topic, []),
-            ("an unknown topic", side.name("nowhere"), [("retention.ms", "5")]),
+            ("an empty list", topic, []),
+            ("an unknown topic", side.name("missing"), [("retention.ms", "5")]),
         ):
-            one = {
+            item = {
                 "ResourceType": TOPIC,
                 "ResourceName": name,
                 "Configs": [{"Name": n, "Value": x} for n, x in entries],
             }
             yield (
-                f"AlterConfigs v{v}: {what}",
-                side.ask("AlterConfigs", v, {"Resources": [one], "ValidateOnly": True}),
+                f"AlterConfigs v{v}: {description}",
+                side.request("AlterConfigs", v, {"Resources": [item], "ValidateOnly": True}),
                 None,
             )
 
 
 def group_configs(side):
-    """Whether there is such a group is no matter: settings are for groups to come, too."""
+    """Group configs can be set before the group exists, so these cases do not create one."""
     group, session, heartbeat = (
         side.name("group"),
         "consumer.session.timeout.ms",
@@ -440,18 +465,18 @@ def group_configs(side):
     SET, DELETE, APPEND, SUBTRACT = range(4)
 
     def alter(v, name, ops, validate_only):
-        one = {
+        item = {
             "ResourceType": GROUP,
             "ResourceName": name,
             "Configs": [{"Name": n, "ConfigOperation": o, "Value": x} for n, o, x in ops],
         }
-        return side.ask(
-            "IncrementalAlterConfigs", v, {"Resources": [one], "ValidateOnly": validate_only}
+        return side.request(
+            "IncrementalAlterConfigs", v, {"Resources": [item], "ValidateOnly": validate_only}
         )
 
     def describe(v, name, keys=None):
-        return by_name(
-            side.ask(
+        return sort_configs(
+            side.request(
                 "DescribeConfigs",
                 v,
                 {
@@ -465,89 +490,100 @@ def group_configs(side):
         )
 
     def await_source(source):
-        """Kafka's broker hears a moment later of what its controller has taken."""
+        """Waits for the config source to change.
+
+        Kafka's broker applies a change shortly after its controller has accepted it.
+        """
         deadline = time.monotonic() + 20
         while describe(4, group, [session])["Results"][0]["Configs"][0]["ConfigSource"] != source:
             assert time.monotonic() < deadline, (
-                f"{side.address} does not change {group} within 20 s"
+                f"{side.address} did not apply the config of {group} within 20 s"
             )
             time.sleep(0.05)
 
     for v in side.versions("DescribeConfigs"):
-        for what, name, keys in (
-            ("one setting", group, [session]),
-            ("an unknown setting", group, ["no.such"]),
+        for description, name, keys in (
+            ("one config", group, [session]),
+            ("an unknown config", group, ["no.such"]),
             ("an empty name", "", None),
         ):
-            yield f"DescribeConfigs v{v}: a group, {what}", describe(v, name, keys), None
-    yield "DescribeConfigs v4: all of a group", describe(4, group), codes("NONE")
+            yield f"DescribeConfigs v{v}: a group, {description}", describe(v, name, keys), None
+    yield "DescribeConfigs v4: all group configs", describe(4, group), codes("NONE")
     changes = (
         ("set", [(session, SET, "50000")], "NONE"),
-        ("too short", [(session, SET, "44999")], "INVALID_CONFIG"),
-        ("too long", [(heartbeat, SET, "15001")], "INVALID_CONFIG"),
+        ("below the minimum", [(session, SET, "44999")], "INVALID_CONFIG"),
+        ("above the maximum", [(heartbeat, SET, "15001")], "INVALID_CONFIG"),
         ("0", [("consumer.assignment.interval.ms", SET, "0")], "NONE"),
-        ("less than 0", [("consumer.assignment.interval.ms", SET, "-1")], "INVALID_CONFIG"),
-        ("with blanks", [(session, SET, " 50000 ")], "NONE"),
-        ("no number", [(session, SET, "x")], "INVALID_CONFIG"),
+        ("a negative value", [("consumer.assignment.interval.ms", SET, "-1")], "INVALID_CONFIG"),
+        ("surrounding spaces", [(session, SET, " 50000 ")], "NONE"),
+        ("a non-numeric value", [(session, SET, "x")], "INVALID_CONFIG"),
         ("empty", [(session, SET, "")], "INVALID_CONFIG"),
         ("null", [(session, SET, None)], "INVALID_REQUEST"),
-        ("a broker's setting", [("group.max.size", SET, "5")], "INVALID_CONFIG"),
-        ("an unknown setting", [("no.such", SET, "5")], "INVALID_CONFIG"),
-        ("delete an unknown setting", [("no.such", DELETE, None)], "NONE"),
+        ("a broker config", [("group.max.size", SET, "5")], "INVALID_CONFIG"),
+        ("an unknown config", [("no.such", SET, "5")], "INVALID_CONFIG"),
+        ("delete an unknown config", [("no.such", DELETE, None)], "NONE"),
         ("append to a number", [(session, APPEND, "5")], "INVALID_CONFIG"),
-        ("subtract from an unknown", [("no.such", SUBTRACT, "5")], "INVALID_CONFIG"),
-        ("the same twice", [(session, SET, "50000"), (session, DELETE, None)], "INVALID_REQUEST"),
-        ("nothing", [], "NONE"),
+        ("subtract from an unknown config", [("no.such", SUBTRACT, "5")], "INVALID_CONFIG"),
         (
-            "one right, one wrong",
+            "a duplicate entry",
+            [(session, SET, "50000"), (session, DELETE, None)],
+            "INVALID_REQUEST",
+        ),
+        ("an empty list", [], "NONE"),
+        (
+            "one valid and one invalid entry",
             [(session, SET, "50000"), (heartbeat, SET, "1")],
             "INVALID_CONFIG",
         ),
-        ("of share groups", [("share.session.timeout.ms", SET, "50000")], "NONE"),
-        ("of share groups, wrong", [("share.isolation.level", SET, "none")], "INVALID_CONFIG"),
+        ("a share group config", [("share.session.timeout.ms", SET, "50000")], "NONE"),
+        (
+            "an invalid share group config",
+            [("share.isolation.level", SET, "none")],
+            "INVALID_CONFIG",
+        ),
     )
     for v in side.versions("IncrementalAlterConfigs"):
-        for what, ops, expected in changes:
+        for description, ops, expected in changes:
             yield (
-                f"IncrementalAlterConfigs v{v}: a group, {what}",
+                f"IncrementalAlterConfigs v{v}: a group, {description}",
                 alter(v, group, ops, True),
                 codes(expected),
             )
         yield (
-            f"IncrementalAlterConfigs v{v}: the default of groups",
+            f"IncrementalAlterConfigs v{v}: a group with an empty name",
             alter(v, "", [(session, SET, "50000")], True),
             codes("INVALID_REQUEST"),
         )
     for v in side.versions("AlterConfigs"):
-        for what, entries in (
+        for description, entries in (
             ("set", [(session, "50000")]),
-            ("too short", [(session, "1")]),
-            ("an unknown setting", [("no.such", "5")]),
-            ("nothing", []),
+            ("below the minimum", [(session, "1")]),
+            ("an unknown config", [("no.such", "5")]),
+            ("an empty list", []),
         ):
-            one = {
+            item = {
                 "ResourceType": GROUP,
                 "ResourceName": group,
                 "Configs": [{"Name": n, "Value": x} for n, x in entries],
             }
             yield (
-                f"AlterConfigs v{v}: a group, {what}",
-                side.ask("AlterConfigs", v, {"Resources": [one], "ValidateOnly": True}),
+                f"AlterConfigs v{v}: a group, {description}",
+                side.request("AlterConfigs", v, {"Resources": [item], "ValidateOnly": True}),
                 None,
             )
     yield (
-        "IncrementalAlterConfigs v1: a group, for good",
+        "IncrementalAlterConfigs v1: a group, applied",
         alter(1, group, [(session, SET, "50000"), (heartbeat, SET, "6000")], False),
         codes("NONE"),
     )
     await_source(8)
     yield (
-        "DescribeConfigs v4: a group's own",
+        "DescribeConfigs v4: a group's overrides",
         describe(4, group, [session, heartbeat]),
         codes("NONE"),
     )
     side.create("listed")
-    asked = (
+    requested = (
         ("everything", []),
         ("groups", [GROUP]),
         ("topics", [TOPIC]),
@@ -558,10 +594,12 @@ def group_configs(side):
         ("no type", [0]),
     )
     for v in side.versions("ListConfigResources"):
-        for what, kinds in asked if v else asked[:1]:
+        for description, kinds in requested if v else requested[:1]:
             yield (
-                f"ListConfigResources v{v}: {what}",
-                own(side, side.ask("ListConfigResources", v, {"ResourceTypes": kinds})),
+                f"ListConfigResources v{v}: {description}",
+                own_resources(
+                    side, side.request("ListConfigResources", v, {"ResourceTypes": kinds})
+                ),
                 None,
             )
     yield (
@@ -571,35 +609,35 @@ def group_configs(side):
     )
     await_source(5)
     yield (
-        "ListConfigResources v1: groups without settings",
-        own(side, side.ask("ListConfigResources", 1, {"ResourceTypes": [GROUP]})),
+        "ListConfigResources v1: groups after their configs are deleted",
+        own_resources(side, side.request("ListConfigResources", 1, {"ResourceTypes": [GROUP]})),
         codes("NONE"),
     )
 
 
-def own(side, answer):
-    """Without what others made; Kafka lists in no order."""
-    if isinstance(answer, dict):
+def own_resources(side, response):
+    """Drops the resources of other runs and sorts the rest, since Kafka's order is arbitrary."""
+    if isinstance(response, dict):
         listed = (
             r
-            for r in answer["ConfigResources"]
-            if r.get("ResourceType") in (BROKER, LOGGER) or side.run in r["ResourceName"]
+            for r in response["ConfigResources"]
+            if r.get("ResourceType") in (BROKER, LOGGER) or side.run_id in r["ResourceName"]
         )
-        answer["ConfigResources"] = sorted(
+        response["ConfigResources"] = sorted(
             listed, key=lambda r: (r.get("ResourceType"), r["ResourceName"])
         )
-    return answer
+    return response
 
 
-def by_name(answer):
-    if isinstance(answer, dict):
-        for result in answer["Results"]:
+def sort_configs(response):
+    if isinstance(response, dict):
+        for result in response["Results"]:
             result["Configs"].sort(key=lambda c: c["Name"])
-    return answer
+    return response
 
 
 def quotas(side):
-    """Entities of names that nobody else has, and taken away again: quotas of everybody would slow the other cases down."""
+    """Uses unique entity names and removes its quotas, so that no other case is throttled."""
     user, client, ip = side.name("user"), side.name("client"), "192.0.2.7"
     produce, percentage, connections = (
         "producer_byte_rate",
@@ -607,18 +645,18 @@ def quotas(side):
         "connection_creation_rate",
     )
 
-    def ordered(answer):
-        """Kafka tells entities, kinds and keys in no order."""
-        if isinstance(answer, dict):
-            for entry in answer["Entries"] or []:
+    def sort_entries(response):
+        """Sorts entities, entity types and keys, since Kafka's order is arbitrary."""
+        if isinstance(response, dict):
+            for entry in response["Entries"] or []:
                 entry["Entity"].sort(key=lambda part: part["EntityType"])
                 entry.get("Values", []).sort(key=lambda value: value["Key"])
-            (answer["Entries"] or []).sort(
+            (response["Entries"] or []).sort(
                 key=lambda entry: [
                     (part["EntityType"], part["EntityName"] or "") for part in entry["Entity"]
                 ]
             )
-        return answer
+        return response
 
     def entry(entity, *ops):
         return {
@@ -630,75 +668,92 @@ def quotas(side):
         }
 
     def alter(v, entries, validate_only=True):
-        return ordered(
-            side.ask("AlterClientQuotas", v, {"Entries": entries, "ValidateOnly": validate_only})
+        return sort_entries(
+            side.request(
+                "AlterClientQuotas", v, {"Entries": entries, "ValidateOnly": validate_only}
+            )
         )
 
     def describe(v, components, strict=True):
         components = [
-            {"EntityType": kind, "MatchType": how, "Match": match}
-            for kind, how, match in components
+            {"EntityType": kind, "MatchType": match_type, "Match": match}
+            for kind, match_type, match in components
         ]
-        return ordered(
-            side.ask("DescribeClientQuotas", v, {"Components": components, "Strict": strict})
+        return sort_entries(
+            side.request("DescribeClientQuotas", v, {"Components": components, "Strict": strict})
         )
 
     def await_entities(count):
-        """Kafka's broker hears a moment later of what its controller has taken."""
+        """Waits until the user has `count` quota entities.
+
+        Kafka's broker applies a change shortly after its controller has accepted it.
+        """
         deadline = time.monotonic() + 20
         while len(describe(1, [("user", EXACT, user)], strict=False)["Entries"]) != count:
             assert time.monotonic() < deadline, (
-                f"{side.address} does not show {count} entities within 20 s"
+                f"{side.address} did not report {count} entities within 20 s"
             )
             time.sleep(0.05)
 
     EXACT, DEFAULT, SPECIFIED = range(3)
-    of_user = [("user", user)]
+    user_entity = [("user", user)]
     alterations = (
-        ("set", [entry(of_user, (produce, 1024.0))], "NONE"),
-        ("nothing", [entry(of_user)], "NONE"),
+        ("set", [entry(user_entity, (produce, 1024.0))], "NONE"),
+        ("an empty list", [entry(user_entity)], "NONE"),
         ("no entities", [], None),
         (
             "a user and a client id",
             [entry([("user", user), ("client-id", None)], (percentage, 12.5))],
             "NONE",
         ),
-        ("a fraction of a byte", [entry(of_user, (produce, 1.5))], "INVALID_REQUEST"),
-        ("0", [entry(of_user, (produce, 0.0))], "INVALID_REQUEST"),
-        ("less than 0", [entry(of_user, (percentage, -1.0))], "INVALID_REQUEST"),
-        ("too much", [entry(of_user, (produce, 1e19))], "INVALID_REQUEST"),
-        ("an unknown key", [entry(of_user, ("no.such", 1.0))], "INVALID_REQUEST"),
-        ("an unknown key away", [entry(of_user, ("no.such", None))], "NONE"),
-        ("a key twice", [entry(of_user, (produce, 1.0), (produce, 2.0))], "INVALID_REQUEST"),
+        ("a fraction of a byte", [entry(user_entity, (produce, 1.5))], "INVALID_REQUEST"),
+        ("0", [entry(user_entity, (produce, 0.0))], "INVALID_REQUEST"),
+        ("a negative value", [entry(user_entity, (percentage, -1.0))], "INVALID_REQUEST"),
+        ("a value that is too large", [entry(user_entity, (produce, 1e19))], "INVALID_REQUEST"),
+        ("an unknown key", [entry(user_entity, ("no.such", 1.0))], "INVALID_REQUEST"),
+        ("remove an unknown key", [entry(user_entity, ("no.such", None))], "NONE"),
+        ("a key twice", [entry(user_entity, (produce, 1.0), (produce, 2.0))], "INVALID_REQUEST"),
         (
             "an entity twice",
-            [entry(of_user, (produce, 1.0)), entry(of_user, (produce, 2.0))],
+            [entry(user_entity, (produce, 1.0)), entry(user_entity, (produce, 2.0))],
             "INVALID_REQUEST",
         ),
-        ("a kind twice", [entry([("user", None), ("user", user)], (produce, 1.0))], "NONE"),
-        ("an unknown kind", [entry([("group", user)], (produce, 1.0))], "INVALID_REQUEST"),
-        ("nobody", [entry([], (produce, 1.0))], "INVALID_REQUEST"),
+        ("an entity type twice", [entry([("user", None), ("user", user)], (produce, 1.0))], "NONE"),
+        ("an unknown entity type", [entry([("group", user)], (produce, 1.0))], "INVALID_REQUEST"),
+        ("an empty entity", [entry([], (produce, 1.0))], "INVALID_REQUEST"),
         ("an empty name", [entry([("user", "")], (produce, 1.0))], "INVALID_REQUEST"),
-        ("an address", [entry([("ip", ip)], (connections, 5.0))], "NONE"),
-        ("an address's bytes", [entry([("ip", ip)], (produce, 5.0))], "INVALID_REQUEST"),
-        ("a user's connections", [entry(of_user, (connections, 5.0))], "INVALID_REQUEST"),
-        ("too many connections", [entry([("ip", ip)], (connections, 1e10))], "INVALID_REQUEST"),
-        ("no address", [entry([("ip", "300.0.0.1")], (connections, 5.0))], "INVALID_REQUEST"),
+        ("an IP address", [entry([("ip", ip)], (connections, 5.0))], "NONE"),
+        ("a byte rate for an IP address", [entry([("ip", ip)], (produce, 5.0))], "INVALID_REQUEST"),
         (
-            "an address and a user",
+            "a connection rate for a user",
+            [entry(user_entity, (connections, 5.0))],
+            "INVALID_REQUEST",
+        ),
+        (
+            "a connection rate that is too large",
+            [entry([("ip", ip)], (connections, 1e10))],
+            "INVALID_REQUEST",
+        ),
+        (
+            "an invalid IP address",
+            [entry([("ip", "300.0.0.1")], (connections, 5.0))],
+            "INVALID_REQUEST",
+        ),
+        (
+            "an IP address and a user",
             [entry([("ip", ip), ("user", user)], (connections, 5.0))],
             "INVALID_REQUEST",
         ),
         (
-            "one right, one wrong",
-            [entry(of_user, (produce, 1.0)), entry([("user", None)], (produce, 0.5))],
+            "one valid and one invalid entry",
+            [entry(user_entity, (produce, 1.0)), entry([("user", None)], (produce, 0.5))],
             None,
         ),
     )
     for v in side.versions("AlterClientQuotas"):
-        for what, entries, expected in alterations:
+        for description, entries, expected in alterations:
             yield (
-                f"AlterClientQuotas v{v}: {what}",
+                f"AlterClientQuotas v{v}: {description}",
                 alter(v, entries),
                 expected if expected is None else codes(expected),
             )
@@ -710,40 +765,48 @@ def quotas(side):
             "NONE",
         ),
         ("the default client id", [("user", EXACT, user), ("client-id", DEFAULT, None)], "NONE"),
-        ("an address", [("ip", EXACT, ip)], "NONE"),
-        ("nobody", [], "NONE"),
-        ("an empty kind", [("", EXACT, user)], "INVALID_REQUEST"),
-        ("an unknown kind", [("group", EXACT, user)], "UNSUPPORTED_VERSION"),
-        ("a kind twice", [("user", EXACT, user), ("user", DEFAULT, None)], "INVALID_REQUEST"),
-        ("no name", [("user", EXACT, None)], "INVALID_REQUEST"),
-        ("a default with a name", [("user", DEFAULT, user)], "INVALID_REQUEST"),
-        ("any with a name", [("user", SPECIFIED, user)], "INVALID_REQUEST"),
-        ("an unknown match", [("user", 3, None)], "INVALID_REQUEST"),
-        ("an address and a user", [("ip", EXACT, ip), ("user", EXACT, user)], "INVALID_REQUEST"),
+        ("an IP address", [("ip", EXACT, ip)], "NONE"),
+        ("no filter components", [], "NONE"),
+        ("an empty entity type", [("", EXACT, user)], "INVALID_REQUEST"),
+        ("an unknown entity type", [("group", EXACT, user)], "UNSUPPORTED_VERSION"),
+        (
+            "an entity type twice",
+            [("user", EXACT, user), ("user", DEFAULT, None)],
+            "INVALID_REQUEST",
+        ),
+        ("an exact match without a name", [("user", EXACT, None)], "INVALID_REQUEST"),
+        ("a default match with a name", [("user", DEFAULT, user)], "INVALID_REQUEST"),
+        ("a match-any with a name", [("user", SPECIFIED, user)], "INVALID_REQUEST"),
+        ("an unknown match type", [("user", 3, None)], "INVALID_REQUEST"),
+        ("an IP address and a user", [("ip", EXACT, ip), ("user", EXACT, user)], "INVALID_REQUEST"),
     )
     for v in side.versions("AlterClientQuotas"):
         entities = (
-            of_user,
+            user_entity,
             [("user", user), ("client-id", client)],
             [("user", user), ("client-id", None)],
         )
         given = [entry(entity, (produce, 1024.0), (percentage, 12.5)) for entity in entities]
-        yield f"AlterClientQuotas v{v}: for good", alter(v, given, False), codes("NONE")
+        yield f"AlterClientQuotas v{v}: applied", alter(v, given, False), codes("NONE")
         await_entities(3)
-        for what, components, expected in filters:
-            yield f"DescribeClientQuotas v{v}: {what}", describe(v, components), codes(expected)
+        for description, components, expected in filters:
+            yield (
+                f"DescribeClientQuotas v{v}: {description}",
+                describe(v, components),
+                codes(expected),
+            )
         yield (
-            f"DescribeClientQuotas v{v}: a user, others too",
+            f"DescribeClientQuotas v{v}: a user, not strict",
             describe(v, [("user", EXACT, user)], strict=False),
             codes("NONE"),
         )
         yield (
-            f"AlterClientQuotas v{v}: one key away",
+            f"AlterClientQuotas v{v}: remove one key",
             alter(v, [entry(entities[1], (produce, None))], False),
             codes("NONE"),
         )
         yield (
-            f"AlterClientQuotas v{v}: away",
+            f"AlterClientQuotas v{v}: remove all keys",
             alter(
                 v,
                 [entry(entity, (produce, None), (percentage, None)) for entity in entities],
@@ -755,41 +818,52 @@ def quotas(side):
 
 
 def throttling(side):
-    """What a client over its quota is told, in seconds, and whether it is not heard for so long. The quota is ours: it goes with the case."""
-    name = side.create("throttled", retention_ms=-1)
-    batch_of_many = batch([bytes(130_000)])
+    """Compares the throttle time of a client over its quota, and whether it is muted for that long.
 
-    def quota(key, value):
-        """Kafka's broker hears a moment later of what its controller has taken."""
+    Each quota applies only to this test's client id and is removed after its case.
+    """
+    name = side.create("throttled", retention_ms=-1)
+    large_batch = batch([bytes(130_000)])
+
+    def set_quota(key, value):
+        """Sets a quota (None removes it), and gives Kafka's broker time to apply it."""
         entity = {
             "Entity": [{"EntityType": "client-id", "EntityName": CLIENT_ID}],
             "Ops": [{"Key": key, "Value": value or 0.0, "Remove": value is None}],
         }
-        told = side.ask("AlterClientQuotas", 1, {"Entries": [entity], "ValidateOnly": False})
-        assert told["Entries"][0]["ErrorCode"] == 0, f"{side.address} does not set {key}: {told}"
+        response = side.request(
+            "AlterClientQuotas", 1, {"Entries": [entity], "ValidateOnly": False}
+        )
+        assert response["Entries"][0]["ErrorCode"] == 0, (
+            f"{side.address} failed to set {key}: {response}"
+        )
         time.sleep(0.5)
 
-    def seen(answer):
-        if not isinstance(answer, dict):
-            return answer
-        began = time.monotonic()
-        side.ask("ApiVersions", 0, {})
-        told = answer.pop("ThrottleTimeMs") / 1000
-        answer["SecondsTold"] = round(told)
-        answer["IsHeardTooSoon"] = time.monotonic() - began < told - 0.5
-        return answer
+    def measure_throttle(response):
+        if not isinstance(response, dict):
+            return response
+        started = time.monotonic()
+        side.request("ApiVersions", 0, {})
+        throttle_s = response.pop("ThrottleTimeMs") / 1000
+        response["ThrottleTimeSeconds"] = round(throttle_s)
+        response["UnmutedEarly"] = time.monotonic() - started < throttle_s - 0.5
+        return response
 
-    def topic(hint, partitions):
-        return {"Name": side.name(hint), "NumPartitions": partitions, "ReplicationFactor": 1}
+    def topic(label, partitions):
+        return {"Name": side.name(label), "NumPartitions": partitions, "ReplicationFactor": 1}
 
-    quota("producer_byte_rate", 10_000.0)
-    yield "throttling: Produce", seen(side.produce("throttled", batch_of_many)), codes("NONE")
-    quota("producer_byte_rate", None)
-    quota("consumer_byte_rate", 10_000.0)
+    set_quota("producer_byte_rate", 10_000.0)
+    yield (
+        "throttling: Produce",
+        measure_throttle(side.produce("throttled", large_batch)),
+        codes("NONE"),
+    )
+    set_quota("producer_byte_rate", None)
+    set_quota("consumer_byte_rate", 10_000.0)
     yield (
         "throttling: Fetch",
-        seen(
-            side.ask(
+        measure_throttle(
+            side.request(
                 "Fetch",
                 11,
                 {
@@ -816,17 +890,17 @@ def throttling(side):
         ),
         codes("NONE"),
     )
-    quota("consumer_byte_rate", None)
-    quota("controller_mutation_rate", 1.0)
-    answer = side.ask(
+    set_quota("consumer_byte_rate", None)
+    set_quota("controller_mutation_rate", 1.0)
+    response = side.request(
         "CreateTopics",
         7,
         {"Topics": [topic("many", 14), topic("one", 1)], "timeoutMs": 10_000, "validateOnly": True},
     )
-    if isinstance(answer, dict):
-        answer["Topics"] = [
+    if isinstance(response, dict):
+        response["Topics"] = [
             {"Name": t["Name"], "ErrorCode": t["ErrorCode"]}
-            for t in sorted(answer["Topics"], key=lambda t: t["Name"])
+            for t in sorted(response["Topics"], key=lambda t: t["Name"])
         ]
-    yield "throttling: CreateTopics", seen(answer), [89]  # THROTTLING_QUOTA_EXCEEDED
-    quota("controller_mutation_rate", None)
+    yield "throttling: CreateTopics", measure_throttle(response), [89]  # THROTTLING_QUOTA_EXCEEDED
+    set_quota("controller_mutation_rate", None)

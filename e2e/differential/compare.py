@@ -1,77 +1,86 @@
-"""Two answers side by side: what may differ, and why. Everything else is a difference."""
+"""Compares two responses, ignoring the fields that may differ between any two brokers."""
 
 import collections
 import re
 import tomllib
 
-# Field -> (what stands for it on both sides, why it may differ). The stand-in keeps what matters: absent or present.
+# Maps a field to (normalizer, reason it may differ). The normalizer replaces the value with a
+# placeholder but preserves whether it is set.
 ALLOWED = {
     "ClusterId": (lambda v: v and "<cluster id>", "each cluster has its own id"),
     "Host": (lambda v: v and "<host>", "each broker has its own address"),
     "Port": (lambda v: "<port>" if v > 0 else v, "each broker has its own address"),
-    "TopicId": (lambda v: v if set(v) <= set("0-") else "<topic id>", "ids are drawn at random"),
-    "SessionId": (lambda v: "<session>" if v else 0, "ids are drawn at random"),
+    "TopicId": (lambda v: v if set(v) <= set("0-") else "<topic id>", "ids are random"),
+    "SessionId": (lambda v: "<session>" if v else 0, "ids are random"),
     "ClientInstanceId": (
         lambda v: v if set(v) <= set("0-") else "<client instance id>",
-        "ids are drawn at random",
+        "ids are random",
     ),
-    "SubscriptionId": (lambda v: v and "<subscription>", "each broker computes it in its own way"),
+    "SubscriptionId": (lambda v: v and "<subscription>", "the value is implementation-specific"),
     "ProducerId": (
         lambda v: "<producer id>" if v >= 0 else v,
-        "ids are given out in turn, and what ran before took some",
+        "ids are sequential and depend on earlier requests",
     ),
-    "LogAppendTimeMs": (lambda v: "<time>" if v >= 0 else v, "the clock goes on"),
-    "LastTimestamp": (lambda v: "<time>" if v > 0 else v, "the clock goes on"),
-    "LogDir": (lambda v: v and "<log dir>", "each broker has its own folder"),
-    "TotalBytes": (lambda v: "<bytes>" if v > 0 else v, "what the disk says"),
-    "UsableBytes": (lambda v: "<bytes>" if v > 0 else v, "what the disk says"),
+    "LogAppendTimeMs": (lambda v: "<time>" if v >= 0 else v, "it depends on the current time"),
+    "LastTimestamp": (lambda v: "<time>" if v > 0 else v, "it depends on the current time"),
+    "LogDir": (lambda v: v and "<log dir>", "each broker has its own directory"),
+    "TotalBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
+    "UsableBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
     "PartitionSize": (
         lambda v: "<bytes>" if v > 0 else v,
-        "what a partition takes on disk is the broker's own affair",
+        "the size on disk is implementation-specific",
     ),
     "ErrorMessage": (
         lambda v: v if not v else "<text>",
-        "wording is for people; that there is one is compared",
+        "the wording may differ; only its presence is compared",
     ),
     "BatchIndexErrorMessage": (
         lambda v: v if not v else "<text>",
-        "wording is for people; that there is one is compared",
+        "the wording may differ; only its presence is compared",
     ),
     "Documentation": (
         lambda v: v and "<text>",
-        "wording is for people; that there is some is compared",
+        "the wording may differ; only its presence is compared",
     ),
     "FinalizedFeaturesEpoch": (
         lambda v: "<epoch>" if v >= 0 else v,
-        "counts the metadata's changes",
+        "it depends on the number of metadata changes",
     ),
 }
 
-# ApiVersions is compared by what a client may conclude from it.
-FEATURES = "features are advertised when they work; each is another test's matter"
-WITH_PLUGIN = "Kafka offers the requests of clients' own metrics only with a plugin that takes them; Millrace takes them itself"
-OF_CONTROLLERS = "Kafka's controllers have listeners of their own, where alone they serve this; here every broker may keep the metadata"
-MORE_APIS = {71: WITH_PLUGIN, 72: WITH_PLUGIN, 82: OF_CONTROLLERS}
-FEWER_APIS = "an api that is not served yet is not advertised"
+# Reasons why ApiVersions responses may differ.
+FEATURES = "features are advertised once implemented, and have their own tests"
+NEEDS_PLUGIN = (
+    "Kafka advertises the client telemetry APIs only with a receiver plugin; Millrace has a "
+    "built-in receiver"
+)
+CONTROLLER_ONLY = (
+    "Kafka serves this API only on controller listeners; any Millrace broker can be a controller"
+)
+EXTRA_APIS = {71: NEEDS_PLUGIN, 72: NEEDS_PLUGIN, 82: CONTROLLER_ONLY}
+MISSING_APIS = "APIs that are not implemented yet are not advertised"
 
 
-def normal(value, side, name=None):
-    """The value with all that may differ replaced; a topic named for this side loses the side's mark."""
+def normalize(value, tag, name=None):
+    """Replaces the ALLOWED fields with placeholders, and removes this side's tag from names."""
     if name in ALLOWED and value is not None:
         return ALLOWED[name][0](value)
     if isinstance(value, dict):
-        return {k: normal(v, side, k) for k, v in value.items()}
+        return {k: normalize(v, tag, k) for k, v in value.items()}
     if isinstance(value, list):
-        return [normal(v, side, name) for v in value]
+        return [normalize(v, tag, name) for v in value]
     if isinstance(value, str):
-        return value.replace(f"-{side}-", "-*-")
+        return value.replace(f"-{tag}-", "-*-")
     if isinstance(value, bytes):
         return value.hex()
     return value
 
 
 def api_versions(kafka, other):
-    """Takes out what may differ; gives the two and what was taken out."""
+    """Removes the allowed differences from two ApiVersions responses.
+
+    Returns both responses and the reasons for what was removed.
+    """
     explained = []
     if not isinstance(kafka, dict) or not isinstance(other, dict):
         return kafka, other, explained
@@ -79,33 +88,42 @@ def api_versions(kafka, other):
     for field in ("SupportedFeatures", "FinalizedFeatures", "FinalizedFeaturesEpoch"):
         if kafka.pop(field, None) != other.pop(field, None):
             explained.append(f"{field}: {FEATURES}")
-    theirs = {a["ApiKey"]: a for a in kafka["ApiKeys"]}
-    ours = {a["ApiKey"]: a for a in other["ApiKeys"]}
-    extra = sorted(set(ours) - set(theirs))
-    if extra and set(extra) <= set(MORE_APIS):
-        explained.extend(f"api key {key}: {MORE_APIS[key]}" for key in extra)
-        ours = {k: a for k, a in ours.items() if k not in extra}
-        other["ApiKeys"] = list(ours.values())
-    missing = sorted(set(theirs) - set(ours))
-    if missing and set(ours) < set(theirs):
-        explained.append(f"api keys {missing}: {FEWER_APIS}")
-        kafka["ApiKeys"] = [a for a in kafka["ApiKeys"] if a["ApiKey"] in ours]
+    kafka_items = {a["ApiKey"]: a for a in kafka["ApiKeys"]}
+    other_items = {a["ApiKey"]: a for a in other["ApiKeys"]}
+    extra = sorted(set(other_items) - set(kafka_items))
+    if extra and set(extra) <= set(EXTRA_APIS):
+        explained.extend(f"api key {key}: {EXTRA_APIS[key]}" for key in extra)
+        other_items = {k: a for k, a in other_items.items() if k not in extra}
+        other["ApiKeys"] = list(other_items.values())
+    missing = sorted(set(kafka_items) - set(other_items))
+    if missing and set(other_items) < set(kafka_items):
+        explained.append(f"api keys {missing}: {MISSING_APIS}")
+        kafka["ApiKeys"] = [a for a in kafka["ApiKeys"] if a["ApiKey"] in other_items]
     kafka["ApiKeys"] = sorted(kafka["ApiKeys"], key=lambda a: a["ApiKey"])
     other["ApiKeys"] = sorted(other["ApiKeys"], key=lambda a: a["ApiKey"])
     return kafka, other, explained
 
 
-UNFORESEEN = "Kafka says UNKNOWN_SERVER_ERROR, for it did not foresee this; another broker may say more precisely what is wrong, but not that all is well"
-UNANSWERED = "Kafka leaves this request without an answer; another broker may refuse it or close the connection"
+SPECIFIC_ERROR = (
+    "Kafka returns UNKNOWN_SERVER_ERROR; the other broker may return a more specific error, but "
+    "not success"
+)
+KAFKA_NEVER_RESPONDS = (
+    "Kafka never responds to this request; the other broker may return an error or close the "
+    "connection"
+)
 
 
-def unforeseen(kafka, other):
-    """Takes out the errors Kafka did not foresee and another broker names; gives how many."""
+def drop_unknown_server_errors(kafka, other):
+    """Removes errors where Kafka has UNKNOWN_SERVER_ERROR and the other broker a specific code.
+
+    Returns the number of errors removed.
+    """
     if isinstance(kafka, list) and isinstance(other, list) and len(kafka) == len(other):
-        return sum(unforeseen(a, b) for a, b in zip(kafka, other))
+        return sum(drop_unknown_server_errors(a, b) for a, b in zip(kafka, other))
     if not isinstance(kafka, dict) or not isinstance(other, dict):
         return 0
-    count = sum(unforeseen(kafka[key], other.get(key)) for key in kafka)
+    count = sum(drop_unknown_server_errors(kafka[key], other.get(key)) for key in kafka)
     if kafka.get("ErrorCode") == -1 and other.get("ErrorCode") not in (0, -1, None):
         for field in ("ErrorCode", "ErrorMessage"):
             kafka.pop(field, None)
@@ -115,7 +133,7 @@ def unforeseen(kafka, other):
 
 
 def differences(kafka, other, path=""):
-    """Paths at which the two are not the same, with both values."""
+    """Returns one line for each path at which the responses differ, with both values."""
     if isinstance(kafka, dict) and isinstance(other, dict):
         found = []
         for key in [*kafka, *(k for k in other if k not in kafka)]:
@@ -130,41 +148,48 @@ def differences(kafka, other, path=""):
                 for i, (a, b) in enumerate(zip(kafka, other))
                 for d in differences(a, b, f"{path}[{i}]")
             ]
-        if names(kafka) and names(other):
-            theirs, ours = ({v["Name"]: v for v in values} for values in (kafka, other))
-            both = [n for n in theirs if n in ours]
-            return [f"{path}: {apart(kafka, other)}"] + [
-                d for n in both for d in differences(theirs[n], ours[n], f"{path}[{n}]")
+        if has_unique_names(kafka) and has_unique_names(other):
+            kafka_items, other_items = ({v["Name"]: v for v in values} for values in (kafka, other))
+            both = [n for n in kafka_items if n in other_items]
+            return [f"{path}: {describe_difference(kafka, other)}"] + [
+                d for n in both for d in differences(kafka_items[n], other_items[n], f"{path}[{n}]")
             ]
-    return [] if kafka == other else [f"{path or 'answer'}: {apart(kafka, other)}"]
+    return [] if kafka == other else [f"{path or 'response'}: {describe_difference(kafka, other)}"]
 
 
-def names(values):
-    """Whether each of some has a name of its own."""
+def has_unique_names(values):
+    """Returns whether every item has a distinct Name field."""
     return all(isinstance(v, dict) and v.get("Name") is not None for v in values) and len(
         {v["Name"] for v in values}
     ) == len(values)
 
 
-def apart(kafka, other):
-    """In a few words: lists of named things by the names, long bytes by where they part."""
+def describe_difference(kafka, other):
+    """Summarizes a difference: lists by their items' names, long strings by the first mismatch."""
     if (
         isinstance(kafka, list)
         and isinstance(other, list)
         and all(isinstance(v, dict) and "Name" in v for v in kafka + other)
     ):
-        theirs, ours = [v["Name"] for v in kafka], [v["Name"] for v in other]
-        return f"only kafka has {[n for n in theirs if n not in ours]}, only the other has {[n for n in ours if n not in theirs]}"
+        kafka_items, other_items = [v["Name"] for v in kafka], [v["Name"] for v in other]
+        return (
+            f"only kafka has {[n for n in kafka_items if n not in other_items]}, only the other "
+            f"has {[n for n in other_items if n not in kafka_items]}"
+        )
     if isinstance(kafka, str) and isinstance(other, str) and min(len(kafka), len(other)) > 80:
-        at = next(
+        position = next(
             (i for i, (a, b) in enumerate(zip(kafka, other)) if a != b), min(len(kafka), len(other))
         )
-        return f"from character {at} on: kafka ...{shown(kafka[max(0, at - 20) : at + 60])}, other ...{shown(other[max(0, at - 20) : at + 60])}"
-    return f"kafka {shown(kafka)}, other {shown(other)}"
+        return (
+            f"from character {position} on: kafka "
+            f"...{abbreviate(kafka[max(0, position - 20) : position + 60])}, other "
+            f"...{abbreviate(other[max(0, position - 20) : position + 60])}"
+        )
+    return f"kafka {abbreviate(kafka)}, other {abbreviate(other)}"
 
 
-class Explained:
-    """The differences that are known and why they are there: explained.toml. One that is there no more must go from it."""
+class KnownDifferences:
+    """The known differences in explained.toml. Counts matches in order to detect unused entries."""
 
     def __init__(self, path):
         with open(path, "rb") as file:
@@ -175,11 +200,11 @@ class Explained:
         self.counts = collections.Counter()
 
     def split(self, case, found):
-        """The differences that nothing explains, and the reasons of the others."""
+        """Returns the unexplained differences, and the reasons for the explained ones."""
         unexplained, reasons = [], []
         for difference in found:
-            for i, (of_case, of_difference, reason) in enumerate(self.entries):
-                if of_case.fullmatch(case) and of_difference.fullmatch(difference):
+            for i, (case_pattern, difference_pattern, reason) in enumerate(self.entries):
+                if case_pattern.fullmatch(case) and difference_pattern.fullmatch(difference):
                     self.counts[i] += 1
                     reasons.append(reason)
                     break
@@ -187,8 +212,8 @@ class Explained:
                 unexplained.append(difference)
         return unexplained, reasons
 
-    def idle(self):
-        """The entries that explained nothing."""
+    def unused(self):
+        """Returns the entries that matched no difference."""
         return [
             f"{case.pattern} | {difference.pattern}"
             for i, (case, difference, _) in enumerate(self.entries)
@@ -196,13 +221,13 @@ class Explained:
         ]
 
 
-def shown(value):
+def abbreviate(value):
     text = re.sub(r"\s+", " ", repr(value))
     return text if len(text) <= 160 else f"{text[:160]}... ({len(text)} characters)"
 
 
-def errors(answer):
-    """Every error code in an answer but 0, in order, each once."""
+def error_codes(response):
+    """Returns the distinct nonzero error codes of a response, in order of appearance."""
     found = []
 
     def walk(value):
@@ -215,5 +240,5 @@ def errors(answer):
             for inner in value:
                 walk(inner)
 
-    walk(answer)
+    walk(response)
     return found

@@ -1,4 +1,8 @@
-"""Requests that write, read and find records. A case is (name, answer, the error codes expected of Kafka, or None when none is stated)."""
+"""Cases for the requests that write, read and look up records.
+
+Each case is a tuple (name, response, expected), where `expected` lists the error codes that Kafka
+must return, or is None if they are not checked.
+"""
 
 import time
 
@@ -39,45 +43,44 @@ CODES = {
 
 
 def produce(side):
-    # The records have timestamps of long ago: by default Kafka would delete them, at a moment nobody knows.
+    # The records have old timestamps. With the default retention, Kafka would delete them at an
+    # unpredictable time.
     side.create("produce", 2, retention_ms=-1)
-    side.create("narrow", max_message_bytes=1_000, retention_ms=-1)
+    side.create("size-limited", max_message_bytes=1_000, retention_ms=-1)
     side.create("compact", cleanup_policy="compact")
     side.create("sparse", retention_ms=-1)
-    side.create("claimed", retention_ms=-1)
+    side.create("append-time-flag", retention_ms=-1)
     side.create("strict", message_timestamp_before_max_ms=50_000)
     side.create("append-time", message_timestamp_type="LogAppendTime")
     now = int(time.time() * 1000)
-    good = batch([b"one", b"two", b"three"])
+    valid = batch([b"one", b"two", b"three"])
     for v in side.versions("Produce"):
 
-        def case(name, expected, hint, records, acks=-1, partition=0, v=v):
-            answer = side.produce(hint, records, v, acks, partition)
+        def case(name, expected, label, records, acks=-1, partition=0, v=v):
+            response = side.produce(label, records, v, acks, partition)
             return (
                 f"Produce v{v}: {name}",
-                answer,
+                response,
                 expected if expected is None else codes(*expected),
             )
 
         missing = "UNKNOWN_TOPIC_ID" if v >= 13 else "UNKNOWN_TOPIC_OR_PARTITION"
         for acks in (1, -1):
-            yield case(f"a good batch, acks={acks}", ["NONE"], "produce", good, acks)
-        yield case("a good gzip batch", ["NONE"], "produce", batch([b"x" * 100] * 3, attributes=1))
-        yield case("log append time", ["NONE"], "append-time", good)
+            yield case(f"a valid batch, acks={acks}", ["NONE"], "produce", valid, acks)
+        yield case("a valid gzip batch", ["NONE"], "produce", batch([b"x" * 100] * 3, attributes=1))
+        yield case("log append time", ["NONE"], "append-time", valid)
         yield case("a wrong checksum", ["CORRUPT_MESSAGE"], "produce", batch([b"x"], crc=1))
         for magic in (0, 1, 3, -1):
-            yield case(
-                f"a batch that says magic {magic}", None, "produce", batch([b"x"], magic=magic)
-            )
+            yield case(f"a batch with magic {magic}", None, "produce", batch([b"x"], magic=magic))
         yield case(
-            "too large for the topic", ["MESSAGE_TOO_LARGE"], "narrow", batch([bytes(2_000)])
+            "too large for the topic", ["MESSAGE_TOO_LARGE"], "size-limited", batch([bytes(2_000)])
         )
-        yield case("an unknown topic", [missing], "nowhere", good)
+        yield case("an unknown topic", [missing], "missing", valid)
         yield case(
-            "an unknown partition", ["UNKNOWN_TOPIC_OR_PARTITION"], "produce", good, partition=5
+            "an unknown partition", ["UNKNOWN_TOPIC_OR_PARTITION"], "produce", valid, partition=5
         )
         for acks in (2, -2):
-            yield case(f"acks={acks}", ["INVALID_REQUIRED_ACKS"], "produce", good, acks)
+            yield case(f"acks={acks}", ["INVALID_REQUIRED_ACKS"], "produce", valid, acks)
         for kind in (5, 6, 7):
             yield case(
                 f"unknown compression type {kind}", None, "produce", batch([b"x"], attributes=kind)
@@ -90,52 +93,60 @@ def produce(side):
                 batch([b"x"], attributes=4),
             )
         yield case(
-            "gzip that is none",
+            "invalid gzip data",
             None,
             "produce",
             batch([b"x"], attributes=1, payload=b"not gzip at all"),
         )
         for kind, codec in ((2, "snappy"), (3, "lz4"), (4, "zstd")):
             yield case(
-                f"{codec} that is none",
+                f"invalid {codec} data",
                 None,
                 "produce",
                 batch([b"x"], attributes=kind, payload=b"no codec's work at all"),
             )
         yield case(
-            "a gzip batch with a count above the records",
+            "a gzip batch whose record count is too high",
             None,
             "produce",
             batch([b"x"], attributes=1, count=9),
         )
         yield case(
-            "a gzip batch with a count below the records",
+            "a gzip batch whose record count is too low",
             None,
             "produce",
             batch([b"x", b"y"], attributes=1, count=1),
         )
         for attributes in (0, 1):
             yield case(
-                f"bytes behind the last record, attributes {attributes}",
+                f"bytes after the last record, attributes {attributes}",
                 None,
                 "produce",
-                batch([b"x"], attributes=attributes, stray=b"stray"),
+                batch([b"x"], attributes=attributes, trailing=b"stray"),
             )
             yield case(
-                f"a largest timestamp that no record has, attributes {attributes}",
+                f"a max timestamp that no record has, attributes {attributes}",
                 ["NONE"],
                 "produce",
-                batch([b"x"], 1_600_000_000_000, attributes=attributes, latest=1_600_000_009_999),
+                batch(
+                    [b"x"],
+                    1_600_000_000_000,
+                    attributes=attributes,
+                    max_timestamp=1_600_000_009_999,
+                ),
             )
             yield case(
-                f"offset deltas that are not 0, 1, 2, attributes {attributes}",
+                f"non-consecutive offset deltas, attributes {attributes}",
                 None,
                 "sparse",
                 batch([b"x", b"y"], attributes=attributes, deltas=[0, 5]),
             )
-        for hint in ("claimed", "append-time"):
+        for label in ("append-time-flag", "append-time"):
             yield case(
-                f"the broker's timestamp type in {hint}", None, hint, batch([b"x"], attributes=8)
+                f"a batch flagged LogAppendTime, to topic {label}",
+                None,
+                label,
+                batch([b"x"], attributes=8),
             )
         yield case(
             "a timestamp too old for the topic",
@@ -146,13 +157,13 @@ def produce(side):
         yield case("no timestamp", ["NONE"], "strict", batch([b"x"], -1))
         yield case("no records (0 bytes)", None, "produce", b"")
         yield case("a batch of 0 records", None, "produce", batch([]))
-        yield case("a count above the records", None, "produce", batch([b"x"], count=9))
-        yield case("a count below the records", None, "produce", batch([b"x", b"y"], count=1))
-        yield case("a negative count", None, "produce", batch([b"x"], count=-1))
-        yield case("a batch cut short", None, "produce", good[:-4])
-        yield case("a head and nothing more", None, "produce", good[:12])
-        yield case("two batches", None, "produce", good + good)
-        yield case("a key missing in a compacted topic", ["INVALID_RECORD"], "compact", good)
+        yield case("a record count that is too high", None, "produce", batch([b"x"], count=9))
+        yield case("a record count that is too low", None, "produce", batch([b"x", b"y"], count=1))
+        yield case("a negative record count", None, "produce", batch([b"x"], count=-1))
+        yield case("a truncated batch", None, "produce", valid[:-4])
+        yield case("only a base offset and a length", None, "produce", valid[:12])
+        yield case("two batches", None, "produce", valid + valid)
+        yield case("a key missing in a compacted topic", ["INVALID_RECORD"], "compact", valid)
         yield case(
             "a timestamp two hours ahead",
             ["INVALID_TIMESTAMP"],
@@ -160,7 +171,9 @@ def produce(side):
             batch([b"x"], now + 7_200_000),
         )
         yield case("a control batch", ["INVALID_RECORD"], "produce", batch([b"x"], attributes=0x20))
-        yield case("a base offset that is not 0", None, "produce", b"\0\0\0\0\0\0\0\x07" + good[8:])
+        yield case(
+            "a base offset that is not 0", None, "produce", b"\0\0\0\0\0\0\0\x07" + valid[8:]
+        )
     for v in (3, 13):
         null = side.topic(
             "produce",
@@ -176,19 +189,19 @@ def produce(side):
                 {"TransactionalId": None, "Acks": -1, "TimeoutMs": 1_000, "TopicData": [null]},
             )
         )
-        # Kafka does not answer: no need to wait long for that.
-        yield f"Produce v{v}: no records (null)", side.decoded("Produce", v, 3), None
+        # Kafka never responds to this request, so use a short timeout.
+        yield f"Produce v{v}: no records (null)", side.receive("Produce", v, 3), None
         side.reconnect()
-    # What was stored, byte for byte.
+    # Compare the stored batches byte for byte.
     for partition in (0, 1):
         yield (
-            f"Fetch: what the cases stored in partition {partition}",
+            f"Fetch: the stored batches of partition {partition}",
             fetch(side, 12, "produce", 0, partition=partition),
             None,
         )
     yield (
-        "Fetch: what was stored of those with the broker's timestamp type",
-        fetch(side, 12, "claimed", 0),
+        "Fetch: the stored batches that were flagged LogAppendTime",
+        fetch(side, 12, "append-time-flag", 0),
         None,
     )
     frame = side.protocol.request(
@@ -199,17 +212,17 @@ def produce(side):
             "Acks": 0,
             "TimeoutMs": 1_000,
             "TopicData": [
-                {"Name": side.name("produce"), "PartitionData": [{"Index": 0, "Records": good}]}
+                {"Name": side.name("produce"), "PartitionData": [{"Index": 0, "Records": valid}]}
             ],
         },
     )
     side.connection.send(frame)
     yield (
-        "Produce v9, acks=0: only the next request is answered",
-        side.ask("FindCoordinator", 1, {"Key": "k", "KeyType": 9}),
+        "Produce v9, acks=0: only the next request gets a response",
+        side.request("FindCoordinator", 1, {"Key": "k", "KeyType": 9}),
         None,
     )
-    bad = side.protocol.request(
+    to_missing_topic = side.protocol.request(
         "Produce",
         9,
         {
@@ -217,22 +230,22 @@ def produce(side):
             "Acks": 0,
             "TimeoutMs": 1_000,
             "TopicData": [
-                {"Name": side.name("nowhere"), "PartitionData": [{"Index": 0, "Records": good}]}
+                {"Name": side.name("missing"), "PartitionData": [{"Index": 0, "Records": valid}]}
             ],
         },
     )
     yield (
         "Produce v9, acks=0, unknown topic: the connection is closed",
-        side.frame(bad, "Produce", 9),
+        side.send_frame(to_missing_topic, "Produce", 9),
         CLOSED,
     )
 
 
 def idempotence(side):
     side.create("idempotent", retention_ms=-1)
-    told = side.first_producer_id()
-    yield "InitProducerId v4 before the sequences", told, codes("NONE")
-    producer = told["ProducerId"]
+    response = side.first_producer_id()
+    yield "InitProducerId v4: the producer id for the sequence cases", response, codes("NONE")
+    producer = response["ProducerId"]
 
     def case(name, expected, sequence, epoch=0, values=(b"a", b"b"), producer=producer):
         records = batch(list(values), producer=producer, epoch=epoch, sequence=sequence)
@@ -243,28 +256,30 @@ def idempotence(side):
         )
 
     yield case("the first batch", ["NONE"], 0)
-    yield case("the first batch again", ["NONE"], 0)
+    yield case("a duplicate of the first batch", ["NONE"], 0)
     for i in range(1, 7):
         yield case(f"batch {i}", ["NONE"], 2 * i)
-    yield case("the fifth last again", ["NONE"], 4)
-    yield case("one older than the last five", None, 0)
-    yield case("a gap", ["OUT_OF_ORDER_SEQUENCE_NUMBER"], 20)
-    yield case("half of a batch again", None, 12, values=[b"a"])
+    yield case("a duplicate of the fifth-last batch", ["NONE"], 4)
+    yield case("a duplicate older than the last five batches", None, 0)
+    yield case("a sequence gap", ["OUT_OF_ORDER_SEQUENCE_NUMBER"], 20)
+    yield case("a duplicate of half a batch", None, 12, values=[b"a"])
     yield case("a new epoch that does not begin at 0", None, 5, epoch=1)
     yield case("a new epoch", ["NONE"], 0, epoch=1)
     yield case("the old epoch", ["INVALID_PRODUCER_EPOCH"], 14, epoch=0)
-    yield case("a producer never seen, in the middle", None, 7, producer=producer + 1_000_000)
+    yield case(
+        "an unknown producer with a nonzero sequence", None, 7, producer=producer + 1_000_000
+    )
     yield case("a negative epoch", None, 0, epoch=-1)
     yield case("a negative sequence", None, -1)
     yield (
-        "Fetch: what the sequences stored",
-        stripped(fetch(side, 12, "idempotent", 0)),
+        "Fetch: the batches stored by the sequence cases",
+        without_producer_ids(fetch(side, 12, "idempotent", 0)),
         codes("NONE"),
     )
     yield (
-        "DescribeProducers: what the sequences left",
-        producers(
-            side.ask(
+        "DescribeProducers: the producer state after the sequence cases",
+        sort_producers(
+            side.request(
                 "DescribeProducers",
                 0,
                 {"Topics": [{"Name": side.name("idempotent"), "PartitionIndexes": [0, 9]}]},
@@ -274,30 +289,30 @@ def idempotence(side):
     )
     yield (
         "DescribeProducers: an unknown topic",
-        side.ask(
+        side.request(
             "DescribeProducers",
             0,
-            {"Topics": [{"Name": side.name("nowhere"), "PartitionIndexes": [0]}]},
+            {"Topics": [{"Name": side.name("missing"), "PartitionIndexes": [0]}]},
         ),
         codes("UNKNOWN_TOPIC_OR_PARTITION"),
     )
     for v in side.versions("InitProducerId"):
         yield (
             f"InitProducerId v{v}: no transactional id",
-            side.ask(
+            side.request(
                 "InitProducerId", v, {"TransactionalId": None, "TransactionTimeoutMs": 60_000}
             ),
             codes("NONE"),
         )
         yield (
             f"InitProducerId v{v}: an empty transactional id",
-            side.ask("InitProducerId", v, {"TransactionalId": "", "TransactionTimeoutMs": 1}),
+            side.request("InitProducerId", v, {"TransactionalId": "", "TransactionTimeoutMs": 1}),
             codes("INVALID_REQUEST"),
         )
         if v >= 3:
             yield (
                 f"InitProducerId v{v}: an id without an epoch",
-                side.ask(
+                side.request(
                     "InitProducerId",
                     v,
                     {
@@ -311,38 +326,44 @@ def idempotence(side):
             )
 
 
-def stripped(answer):
-    """Each batch without its checksum and its producer id, which is another on each broker."""
-    if isinstance(answer, dict):
-        for topic in answer["Responses"]:
+def without_producer_ids(response):
+    """Removes each batch's producer id and checksum, which differ between brokers.
+
+    The checksum is replaced by whether it is valid.
+    """
+    if isinstance(response, dict):
+        for topic in response["Responses"]:
             for partition in topic["Partitions"]:
                 data, parts = partition["Records"] or b"", []
                 while len(data) >= 61:
                     size = 12 + int.from_bytes(data[8:12], "big")
-                    one = data[:size]
+                    batch_bytes = data[:size]
                     crc = (
-                        "sound"
-                        if crc32c(one[21:]) == int.from_bytes(one[17:21], "big")
-                        else "broken"
+                        "valid"
+                        if crc32c(batch_bytes[21:]) == int.from_bytes(batch_bytes[17:21], "big")
+                        else "invalid"
                     )
-                    parts.append(f"{one[:17].hex()} {crc} {one[21:43].hex()} {one[51:].hex()}")
+                    parts.append(
+                        f"{batch_bytes[:17].hex()} {crc} {batch_bytes[21:43].hex()} "
+                        f"{batch_bytes[51:].hex()}"
+                    )
                     data = data[size:]
                 partition["Records"] = parts
-    return answer
+    return response
 
 
-def producers(answer):
-    if isinstance(answer, dict):
-        for topic in answer["Topics"]:
+def sort_producers(response):
+    if isinstance(response, dict):
+        for topic in response["Topics"]:
             for partition in topic["Partitions"]:
                 partition["ActiveProducers"].sort(key=lambda p: p["ProducerId"])
-    return answer
+    return response
 
 
 def fetch(
     side,
     version,
-    hint,
+    label,
     offset,
     partition=0,
     partition_max=1_000_000,
@@ -352,14 +373,14 @@ def fetch(
     topics=None,
     **fields,
 ):
-    names = fields.pop("top", {})
-    one = {
+    request_fields = fields.pop("request_fields", {})
+    item = {
         "Partition": partition,
         "FetchOffset": offset,
         "PartitionMaxBytes": partition_max,
         **fields,
     }
-    name = {} if version >= 13 else {"Topic": side.name(hint)}
+    name = {} if version >= 13 else {"Topic": side.name(label)}
     body = {
         "ReplicaId": -1,
         "MaxWaitMs": wait[0],
@@ -367,10 +388,10 @@ def fetch(
         "MaxBytes": 10_000_000,
         "SessionId": session[0],
         "SessionEpoch": session[1],
-        "Topics": [side.topic(hint, version, 13, **name, Partitions=[one])]
+        "Topics": [side.topic(label, version, 13, **name, Partitions=[item])]
         if topics is None
         else topics,
-        **names,
+        **request_fields,
     }
     if version >= 7:
         body["ForgottenTopicsData"] = [
@@ -379,17 +400,17 @@ def fetch(
             )
             for h, p in forgotten
         ]
-    return side.ask("Fetch", version, body)
+    return side.request("Fetch", version, body)
 
 
 def fetching(side):
-    side.filled("fetch")
+    side.create_filled("fetch")
     for v in side.versions("Fetch"):
 
-        def case(name, expected, *where, v=v, **fields):
+        def case(name, expected, *args, v=v, **fields):
             return (
                 f"Fetch v{v}: {name}",
-                fetch(side, v, *where, **fields),
+                fetch(side, v, *args, **fields),
                 expected if expected is None else codes(*expected),
             )
 
@@ -401,21 +422,27 @@ def fetching(side):
         yield case("an empty partition", ["NONE"], "fetch", 0, partition=1)
         yield case("beyond the end", None, "fetch", 21)
         yield case("a negative offset", None, "fetch", -5)
-        yield case("1 byte at most gives a whole batch", ["NONE"], "fetch", 3, partition_max=1)
         yield case(
-            "1 byte at most in all gives a whole batch", ["NONE"], "fetch", 3, top={"MaxBytes": 1}
+            "a 1-byte partition limit returns a whole batch", ["NONE"], "fetch", 3, partition_max=1
         )
-        yield case("two batches at most", ["NONE"], "fetch", 0, partition_max=300)
-        yield case("0 bytes at most", ["NONE"], "fetch", 0, partition_max=0)
-        yield case("committed records only", ["NONE"], "fetch", 0, top={"IsolationLevel": 1})
-        yield case("an unknown topic", None, "nowhere", 0)
+        yield case(
+            "a 1-byte response limit returns a whole batch",
+            ["NONE"],
+            "fetch",
+            3,
+            request_fields={"MaxBytes": 1},
+        )
+        yield case("a partition limit that ends mid-batch", ["NONE"], "fetch", 0, partition_max=300)
+        yield case("a 0-byte partition limit", ["NONE"], "fetch", 0, partition_max=0)
+        yield case("read_committed", ["NONE"], "fetch", 0, request_fields={"IsolationLevel": 1})
+        yield case("an unknown topic", None, "missing", 0)
         yield case("an unknown partition", None, "fetch", 0, partition=9)
         if v >= 9:
-            yield case("the right leader epoch", ["NONE"], "fetch", 0, CurrentLeaderEpoch=0)
-            yield case("a leader epoch of the future", None, "fetch", 0, CurrentLeaderEpoch=5)
+            yield case("the current leader epoch", ["NONE"], "fetch", 0, CurrentLeaderEpoch=0)
+            yield case("a future current leader epoch", None, "fetch", 0, CurrentLeaderEpoch=5)
         if v >= 12:
             yield case(
-                "the right last epoch",
+                "the correct last fetched epoch",
                 ["NONE"],
                 "fetch",
                 10,
@@ -423,7 +450,7 @@ def fetching(side):
                 LastFetchedEpoch=0,
             )
             yield case(
-                "a last epoch of the future",
+                "a future last fetched epoch",
                 None,
                 "fetch",
                 10,
@@ -435,22 +462,26 @@ def fetching(side):
 
 
 def sessions(side, v):
-    def case(name, answer, expected):
-        return f"Fetch v{v}, session: {name}", answer, codes(*expected)
+    def case(name, response, expected):
+        return f"Fetch v{v}, session: {name}", response, codes(*expected)
 
     opened = fetch(side, v, "fetch", 0, session=(0, 0))
     yield case("opened", opened, ["NONE"])
     session = opened["SessionId"] if isinstance(opened, dict) else 0
     yield case(
-        "asked again, the same position",
+        "an incremental fetch at the same position",
         fetch(side, v, "fetch", 0, session=(session, 1), topics=[]),
         ["NONE"],
     )
     yield case(
-        "moved to the end, nothing new", fetch(side, v, "fetch", 20, session=(session, 2)), ["NONE"]
+        "moved to the end, no new records",
+        fetch(side, v, "fetch", 20, session=(session, 2)),
+        ["NONE"],
     )
     yield case(
-        "still nothing", fetch(side, v, "fetch", 0, session=(session, 3), topics=[]), ["NONE"]
+        "still no new records",
+        fetch(side, v, "fetch", 0, session=(session, 3), topics=[]),
+        ["NONE"],
     )
     yield case(
         "another partition added",
@@ -463,7 +494,7 @@ def sessions(side, v):
         ["NONE", "OFFSET_OUT_OF_RANGE"],
     )
     yield case(
-        "both forgotten",
+        "both partitions forgotten",
         fetch(
             side,
             v,
@@ -476,9 +507,7 @@ def sessions(side, v):
         ["NONE"],
     )
     opened = fetch(side, v, "fetch", 20, session=(0, 0))
-    yield case(
-        "opened anew, for the one whose partitions were all forgotten is gone", opened, ["NONE"]
-    )
+    yield case("reopened, since forgetting all partitions closed it", opened, ["NONE"])
     session = opened["SessionId"] if isinstance(opened, dict) else 0
     yield case(
         "a wrong epoch",
@@ -492,25 +521,29 @@ def sessions(side, v):
         ["FETCH_SESSION_ID_NOT_FOUND"],
     )
     yield case(
-        "one never opened",
+        "an unknown session id",
         fetch(side, v, "fetch", 0, session=(123_456, 1), topics=[]),
         ["FETCH_SESSION_ID_NOT_FOUND"],
     )
 
 
 def offsets(side):
-    side.filled("offsets")
+    side.create_filled("offsets")
     for v in side.versions("ListOffsets"):
 
-        def case(name, timestamp, hint="offsets", partition=0, isolation=0, epoch=-1, v=v):
-            one = {"PartitionIndex": partition, "CurrentLeaderEpoch": epoch, "Timestamp": timestamp}
+        def case(name, timestamp, label="offsets", partition=0, isolation=0, epoch=-1, v=v):
+            item = {
+                "PartitionIndex": partition,
+                "CurrentLeaderEpoch": epoch,
+                "Timestamp": timestamp,
+            }
             body = {
                 "ReplicaId": -1,
                 "IsolationLevel": isolation,
-                "Topics": [{"Name": side.name(hint), "Partitions": [one]}],
+                "Topics": [{"Name": side.name(label), "Partitions": [item]}],
                 "TimeoutMs": 30_000,
             }
-            return f"ListOffsets v{v}: {name}", side.ask("ListOffsets", v, body), None
+            return f"ListOffsets v{v}: {name}", side.request("ListOffsets", v, body), None
 
         for special in range(-8, 0):
             yield case(f"the special timestamp {special}", special)
@@ -519,49 +552,52 @@ def offsets(side):
             )
         for timestamp in (0, 1_000_000, 1_000_001, 1_000_200, 1_000_300, 1_000_301):
             yield case(f"the timestamp {timestamp}", timestamp)
-        yield case("committed records only", -1, isolation=1)
-        yield case("an unknown topic", -1, "nowhere")
+        yield case("read_committed", -1, isolation=1)
+        yield case("an unknown topic", -1, "missing")
         yield case("an unknown partition", -1, partition=9)
-        yield case("a leader epoch of the future", -1, epoch=9)
+        yield case("a future current leader epoch", -1, epoch=9)
     for v in side.versions("OffsetForLeaderEpoch"):
-        for name, asked, current, hint, partition in (
+        for name, requested, current, label, partition in (
             ("epoch 0", 0, 0, "offsets", 0),
-            ("an epoch of the future", 7, -1, "offsets", 0),
+            ("a future requested epoch", 7, -1, "offsets", 0),
             ("no epoch", -1, -1, "offsets", 0),
             ("an empty partition", 0, -1, "offsets", 1),
-            ("a leader epoch of the future", 0, 9, "offsets", 0),
+            ("a future current leader epoch", 0, 9, "offsets", 0),
             ("an unknown partition", 0, -1, "offsets", 9),
-            ("an unknown topic", 0, -1, "nowhere", 0),
+            ("an unknown topic", 0, -1, "missing", 0),
         ):
-            one = {"Partition": partition, "CurrentLeaderEpoch": current, "LeaderEpoch": asked}
+            item = {"Partition": partition, "CurrentLeaderEpoch": current, "LeaderEpoch": requested}
             yield (
                 f"OffsetForLeaderEpoch v{v}: {name}",
-                side.ask(
+                side.request(
                     "OffsetForLeaderEpoch",
                     v,
-                    {"ReplicaId": -1, "Topics": [{"Topic": side.name(hint), "Partitions": [one]}]},
+                    {
+                        "ReplicaId": -1,
+                        "Topics": [{"Topic": side.name(label), "Partitions": [item]}],
+                    },
                 ),
                 None,
             )
     for v in side.versions("DeleteRecords"):
-        for name, offset, hint, partition in (
+        for name, offset, label, partition in (
             ("beyond the end", 21, "offsets", 0),
             ("a negative offset", -2, "offsets", 0),
-            ("nothing", 0, "offsets", 0),
+            ("offset 0", 0, "offsets", 0),
             ("an unknown partition", 0, "offsets", 9),
-            ("an unknown topic", 0, "nowhere", 0),
-            ("some", 3 + v, "offsets", 0),
+            ("an unknown topic", 0, "missing", 0),
+            ("up to an offset inside the log", 3 + v, "offsets", 0),
         ):
             yield (
                 f"DeleteRecords v{v}: {name}",
-                side.ask(
+                side.request(
                     "DeleteRecords",
                     v,
                     {
                         "TimeoutMs": 30_000,
                         "Topics": [
                             {
-                                "Name": side.name(hint),
+                                "Name": side.name(label),
                                 "Partitions": [{"PartitionIndex": partition, "Offset": offset}],
                             }
                         ],
@@ -570,7 +606,7 @@ def offsets(side):
                 None,
             )
         yield (
-            f"Fetch after DeleteRecords v{v}: below the beginning",
+            f"Fetch after DeleteRecords v{v}: below the log start offset",
             fetch(side, 12, "offsets", 2),
             codes("NONE", "OFFSET_OUT_OF_RANGE"),
         )
@@ -580,8 +616,8 @@ def offsets(side):
             codes("NONE"),
         )
     yield (
-        "DeleteRecords v2: all, by -1",
-        side.ask(
+        "DeleteRecords v2: all records, with offset -1",
+        side.request(
             "DeleteRecords",
             2,
             {

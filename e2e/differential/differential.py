@@ -1,9 +1,13 @@
-"""differential.py --jar KAFKA_CLIENTS_JAR [--explained FILE] [--only GROUP] [--verbose] KAFKA OTHER
+"""Sends the same raw requests to Apache Kafka and another broker, and compares the responses.
 
-Sends the same raw requests, good and bad, to Apache Kafka and to another broker, and compares the answers field by field. What no two
-brokers share is in compare.py; what the other broker does otherwise, and why, in the file of explanations. Any other difference fails,
-and so does an explanation that nothing needs any more. An error code that is expected of Kafka is stated with the case, so that a case
-which tests nothing fails too.
+Usage: differential.py --jar CLIENTS_JAR [--explained FILE] [--only GROUP] [--verbose] KAFKA OTHER
+
+The requests are both valid and invalid, and responses are compared field by field. compare.py lists
+the fields that differ between any two brokers, and the --explained file lists the other broker's
+known differences. Any other difference fails the run, as does an unused entry in that file.
+
+A case can also specify the error codes that Kafka must return, so that it fails if it no longer
+triggers the behavior it was written for.
 """
 
 import argparse
@@ -16,7 +20,7 @@ import cluster_cases
 import compare
 import data_cases
 import frame_cases
-from protocol import CLOSED, SILENT, Protocol
+from protocol import CLOSED, NO_RESPONSE, Protocol
 from side import Side
 
 GROUPS = (
@@ -43,82 +47,93 @@ GROUPS = (
 ERRORS = {code: name for name, code in data_cases.CODES.items()}
 
 
-def judge(name, kafka, other, expected, sides, known):
-    """The differences, the explained ones, and what Kafka said in short."""
+def compare_case(name, kafka, other, expected, sides, known):
+    """Returns the unexplained differences, the reasons for the rest, and Kafka's error summary."""
     found, explained = [], []
-    got = kafka if isinstance(kafka, str) else compare.errors(kafka)
-    if expected is not None and got != expected:
-        found.append(f"kafka itself: expected {expected}, got {got}: {compare.shown(kafka)}")
-    said = (
-        got if isinstance(got, str) else ", ".join(ERRORS.get(c, str(c)) for c in got) or "no error"
+    actual = kafka if isinstance(kafka, str) else compare.error_codes(kafka)
+    if expected is not None and actual != expected:
+        found.append(
+            f"unexpected response from Kafka itself: expected {expected}, got {actual}: "
+            f"{compare.abbreviate(kafka)}"
+        )
+    summary = (
+        actual
+        if isinstance(actual, str)
+        else ", ".join(ERRORS.get(c, str(c)) for c in actual) or "no error"
     )
     if name.startswith("ApiVersions"):
         kafka, other, explained = compare.api_versions(kafka, other)
     kafka, other = (
-        compare.normal(answer, side.mark) for answer, side in zip((kafka, other), sides)
+        compare.normalize(response, side.tag) for response, side in zip((kafka, other), sides)
     )
-    explained += [compare.UNFORESEEN] * compare.unforeseen(kafka, other)
-    if kafka == SILENT and (other == CLOSED or isinstance(other, dict) and compare.errors(other)):
-        return found, [*explained, compare.UNANSWERED], said
+    explained += [compare.SPECIFIC_ERROR] * compare.drop_unknown_server_errors(kafka, other)
+    if kafka == NO_RESPONSE and (
+        other == CLOSED or isinstance(other, dict) and compare.error_codes(other)
+    ):
+        return found, [*explained, compare.KAFKA_NEVER_RESPONDS], summary
     differences = compare.differences(kafka, other)
     if known:
         differences, reasons = known.split(name, differences)
         explained += reasons
-    return found + differences, explained, said
+    return found + differences, explained, summary
 
 
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--jar", required=True)
-    parser.add_argument("--verbose", action="store_true", help="print what Kafka answered")
-    parser.add_argument("--explained", help="the differences that are known, with their reasons")
-    parser.add_argument("--only", default="", help="only groups whose name contains this")
+    parser.add_argument("--verbose", action="store_true", help="print Kafka's responses")
+    parser.add_argument("--explained", help="TOML file of known differences and their reasons")
+    parser.add_argument(
+        "--only", default="", help="run only the case groups whose name contains this"
+    )
     parser.add_argument("kafka")
     parser.add_argument("other")
     arguments = parser.parse_args()
-    protocol, run = Protocol(arguments.jar), format(time.time_ns() // 1_000_000, "x")
-    # The marks are of one length: nothing that depends on a name's length differs by them.
-    sides = [Side(protocol, arguments.kafka, "k", run), Side(protocol, arguments.other, "o", run)]
-    known = compare.Explained(arguments.explained) if arguments.explained else None
-    held = failed = 0
+    protocol, run_id = Protocol(arguments.jar), format(time.time_ns() // 1_000_000, "x")
+    # Both tags have the same length, so topic names cause no difference in sizes.
+    sides = [
+        Side(protocol, arguments.kafka, "k", run_id),
+        Side(protocol, arguments.other, "o", run_id),
+    ]
+    known = compare.KnownDifferences(arguments.explained) if arguments.explained else None
+    passed = failed = 0
     reasons = collections.Counter()
     for group in GROUPS:
         if arguments.only not in group.__name__:
             continue
         try:
-            # In step, case by case: what waits on time waits on both.
+            # Run both sides in lockstep, so that time-dependent cases see similar timing.
             for (name, kafka, expected), (_, other, _) in zip(
                 *(group(side) for side in sides), strict=True
             ):
                 if arguments.verbose:
-                    print(f"   {compare.shown(kafka)}")
-                found, explained, said = judge(name, kafka, other, expected, sides, known)
+                    print(f"   {compare.abbreviate(kafka)}")
+                found, explained, summary = compare_case(name, kafka, other, expected, sides, known)
                 reasons.update(explained)
                 if found:
                     failed += 1
-                    print(
-                        f"FAIL {name}: {'; '.join(found[:5])}{f' and {len(found) - 5} more' if len(found) > 5 else ''}",
-                        flush=True,
-                    )
+                    more = f" and {len(found) - 5} more" if len(found) > 5 else ""
+                    print(f"FAIL {name}: {'; '.join(found[:5])}{more}", flush=True)
                 else:
-                    held += 1
-                    print(f"ok {name} ({said})", flush=True)
+                    passed += 1
+                    print(f"ok {name} ({summary})", flush=True)
         except (AssertionError, OSError, TypeError, KeyError, ValueError) as error:
             failed += 1
             print(
-                f"FAIL {group.__name__}: the group could not go on: {type(error).__name__}: {error}",
+                f"FAIL {group.__name__}: the case group was aborted: {type(error).__name__}: "
+                f"{error}",
                 flush=True,
             )
-    # Only a whole run tells.
-    for entry in known.idle() if known and not arguments.only else ():
+    # Unused entries can be detected only in a full run.
+    for entry in known.unused() if known and not arguments.only else ():
         failed += 1
-        print(f"FAIL explained.toml: nothing differs so any more: {entry}")
+        print(f"FAIL explained.toml: this entry no longer matches a difference: {entry}")
     for reason, count in sorted(reasons.items()):
         print(f"explained, {count} times: {reason}")
     for field, (_, why) in compare.ALLOWED.items():
         print(f"allowed everywhere: {field}: {why}")
-    print(f"{held} cases are answered alike, {failed} are not")
-    return 1 if failed or not held else 0
+    print(f"{passed} cases passed, {failed} failed")
+    return 1 if failed or not passed else 0
 
 
 if __name__ == "__main__":

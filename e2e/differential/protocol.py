@@ -1,10 +1,11 @@
-"""Kafka's requests and answers as bytes, from the JSON schemas inside a kafka-clients jar; frames; record batches.
+"""A minimal Kafka wire codec, driven by the JSON schemas in a kafka-clients jar.
 
     protocol = Protocol(jar)
-    bytes = protocol.request("Metadata", 12, {"Topics": None})
-    answer = protocol.answer("Metadata", 12, bytes)
+    request = protocol.request("Metadata", 12, {"Topics": None})
+    response = protocol.decode_response("Metadata", 12, data)
 
-Fields that are not given have their defaults; fields a version lacks are left out.
+Omitted fields take their defaults, and fields that a version lacks are not encoded. The module also
+provides a framed connection and a record batch builder.
 """
 
 import gzip
@@ -28,8 +29,8 @@ INTS = {
 CLIENT = "differential"
 
 
-def within(versions, version):
-    """Whether a version is in `3+`, `2-5`, `4` or `none`."""
+def in_version_range(versions, version):
+    """Returns whether a version is in a schema range such as `3+`, `2-5`, `4` or `none`."""
     if versions in (None, "none"):
         return False
     low, _, high = versions.partition("-")
@@ -40,16 +41,18 @@ def within(versions, version):
 
 class Reader:
     def __init__(self, data):
-        self.data, self.at = data, 0
+        self.data, self.position = data, 0
 
     def take(self, count):
-        if count < 0 or self.at + count > len(self.data):
-            raise ValueError(f"{count} bytes wanted at {self.at} of {len(self.data)}")
-        self.at += count
-        return self.data[self.at - count : self.at]
+        if count < 0 or self.position + count > len(self.data):
+            raise ValueError(
+                f"cannot read {count} bytes at position {self.position} of {len(self.data)}"
+            )
+        self.position += count
+        return self.data[self.position - count : self.position]
 
-    def number(self, form):
-        return struct.unpack(form, self.take(struct.calcsize(form)))[0]
+    def number(self, fmt):
+        return struct.unpack(fmt, self.take(struct.calcsize(fmt)))[0]
 
     def varint(self):
         value = shift = 0
@@ -82,7 +85,7 @@ class Protocol:
                         flags=re.M,
                     )
                     message = json.loads(text)
-                    message.setdefault("fields", [])  # of an api that was removed
+                    message.setdefault("fields", [])  # A removed API has no fields.
                     self.messages[message["name"]] = message
                     if message["type"] == "request":
                         self.keys[message["name"][: -len("Request")]] = message["apiKey"]
@@ -97,7 +100,7 @@ class Protocol:
                 self._collect(field["fields"], structs)
 
     def flexible(self, api, version):
-        return within(self.messages[api + "Request"]["flexibleVersions"], version)
+        return in_version_range(self.messages[api + "Request"]["flexibleVersions"], version)
 
     def request(self, api, version, body, correlation=7):
         return self.header(
@@ -106,8 +109,8 @@ class Protocol:
 
     @staticmethod
     def header(key, version, correlation=7, flexible=False):
-        head = struct.pack(">hhih", key, version, correlation, len(CLIENT)) + CLIENT.encode()
-        return head + b"\0" if flexible else head
+        header = struct.pack(">hhih", key, version, correlation, len(CLIENT)) + CLIENT.encode()
+        return header + b"\0" if flexible else header
 
     def encode(self, name, version, body):
         message = self.messages[name]
@@ -117,7 +120,7 @@ class Protocol:
             message,
             message["fields"],
             version,
-            within(message["flexibleVersions"], version),
+            in_version_range(message["flexibleVersions"], version),
             body,
         )
         return bytes(out)
@@ -127,10 +130,10 @@ class Protocol:
         assert not unknown, f"no such fields: {unknown}"
         tagged = []
         for field in fields:
-            if not within(field["versions"], version):
+            if not in_version_range(field["versions"], version):
                 continue
             given = value.get(field["name"], default(field))
-            if within(field.get("taggedVersions"), version):
+            if in_version_range(field.get("taggedVersions"), version):
                 if field["name"] in value:
                     part = bytearray()
                     self._value(part, message, field, field["type"], version, flexible, given)
@@ -144,7 +147,7 @@ class Protocol:
 
     def _value(self, out, message, field, kind, version, flexible, value):
         if kind.startswith("[]"):
-            out += length(None if value is None else len(value), flexible, ">i")
+            out += encode_length(None if value is None else len(value), flexible, ">i")
             for item in value or []:
                 self._value(out, message, field, kind[2:], version, flexible, item)
         elif kind in INTS:
@@ -153,36 +156,40 @@ class Protocol:
             out += value
         elif kind == "string":
             data = None if value is None else value.encode()
-            out += length(None if data is None else len(data), flexible, ">h") + (data or b"")
+            out += encode_length(None if data is None else len(data), flexible, ">h") + (
+                data or b""
+            )
         elif kind in ("bytes", "records"):
-            out += length(None if value is None else len(value), flexible, ">i") + (value or b"")
+            out += encode_length(None if value is None else len(value), flexible, ">i") + (
+                value or b""
+            )
         else:
-            if within(field.get("nullableVersions"), version) and not field["type"].startswith(
-                "[]"
-            ):
+            if in_version_range(field.get("nullableVersions"), version) and not field[
+                "type"
+            ].startswith("[]"):
                 out += b"\xff" if value is None else b"\x01"
             if value is not None:
                 self._struct(out, message, message["structs"][kind], version, flexible, value)
 
-    def answer(self, api, version, data):
-        """The answer's fields, in the order of the schema; trailing bytes are an error."""
+    def decode_response(self, api, version, data):
+        """Decodes a response into its fields, in schema order. Trailing bytes are an error."""
         message = self.messages[api + "Response"]
         reader = Reader(data)
         correlation = reader.number(">i")
-        flexible = within(message["flexibleVersions"], version)
-        if flexible and api != "ApiVersions":  # which always has the header of version 0
+        flexible = in_version_range(message["flexibleVersions"], version)
+        if flexible and api != "ApiVersions":  # ApiVersions always uses response header v0.
             reader.varint()
         fields = self._read(reader, message, message["fields"], version, flexible)
-        if reader.at != len(data):
+        if reader.position != len(data):
             raise ValueError(
-                f"{len(data) - reader.at} bytes after the end of {api} version {version}"
+                f"{len(data) - reader.position} bytes after the end of {api} version {version}"
             )
         return {"CorrelationId": correlation, **fields}
 
     def _read(self, reader, message, fields, version, flexible):
         value = {}
         for field in fields:
-            if within(field["versions"], version) and not within(
+            if in_version_range(field["versions"], version) and not in_version_range(
                 field.get("taggedVersions"), version
             ):
                 value[field["name"]] = self._read_value(
@@ -195,14 +202,14 @@ class Protocol:
                 known = [
                     f
                     for f in fields
-                    if f.get("tag") == tag and within(f.get("taggedVersions"), version)
+                    if f.get("tag") == tag and in_version_range(f.get("taggedVersions"), version)
                 ]
                 if known:
                     value[known[0]["name"]] = self._read_value(
                         part, message, known[0], known[0]["type"], version, flexible
                     )
-                    if part.at != size:
-                        raise ValueError(f"{size - part.at} bytes after the end of tag {tag}")
+                    if part.position != size:
+                        raise ValueError(f"{size - part.position} bytes after the end of tag {tag}")
                 else:
                     value[f"tag {tag}"] = part.data.hex()
         return value
@@ -229,7 +236,7 @@ class Protocol:
             data = None if size < 0 else bytes(reader.take(size))
             return data if data is None or kind != "string" else data.decode()
         if (
-            within(field.get("nullableVersions"), version)
+            in_version_range(field.get("nullableVersions"), version)
             and not field["type"].startswith("[]")
             and reader.number(">b") < 0
         ):
@@ -237,10 +244,10 @@ class Protocol:
         return self._read(reader, message, message["structs"][kind], version, flexible)
 
 
-def length(count, flexible, form):
+def encode_length(count, flexible, fmt):
     if flexible:
         return varint(0 if count is None else count + 1)
-    return struct.pack(form, -1 if count is None else count)
+    return struct.pack(fmt, -1 if count is None else count)
 
 
 def default(field):
@@ -256,9 +263,9 @@ def default(field):
     return {"string": given or "", "uuid": bytes(16), "bytes": b"", "records": None}.get(kind, {})
 
 
-# --- frames --------------------------------------------------------------------------------------------------------
+# --- Frames ---
 
-CLOSED, SILENT = "the connection is closed", "no answer"
+CLOSED, NO_RESPONSE = "the connection is closed", "no response"
 
 
 class Connection:
@@ -279,15 +286,15 @@ class Connection:
         try:
             self.socket.sendall(data)
         except OSError:
-            pass  # closed by the other side: receive tells
+            pass  # The broker closed the connection, which receive() will report.
 
     def receive(self):
-        """The next frame's content, or CLOSED, or SILENT when nothing comes in time."""
+        """Returns the next frame's payload, CLOSED, or NO_RESPONSE on timeout."""
         try:
             size = self._exactly(4)
             return self._exactly(struct.unpack(">i", size)[0])
         except TimeoutError:
-            return SILENT
+            return NO_RESPONSE
         except OSError:
             return CLOSED
 
@@ -301,7 +308,7 @@ class Connection:
         return bytes(data)
 
 
-# --- records -------------------------------------------------------------------------------------------------------
+# --- Record batches ---
 
 
 def _crc32c_table():
@@ -339,11 +346,14 @@ def batch(
     count=None,
     payload=None,
     deltas=None,
-    latest=None,
-    stray=b"",
+    max_timestamp=None,
+    trailing=b"",
 ):
-    """A record batch of format 2. What is given replaces what would be right: `deltas` the offsets', `latest` the largest timestamp;
-    `stray` follows the records."""
+    """Builds a record batch in format v2, optionally a malformed one.
+
+    `crc`, `count`, `payload`, `deltas` (offset deltas) and `max_timestamp` override the correct
+    values. `trailing` is appended after the last record.
+    """
     records = b""
     for i, value in enumerate(values):
         body = (
@@ -356,7 +366,7 @@ def batch(
             + zigzag(0)
         )
         records += zigzag(len(body)) + body
-    records += stray
+    records += trailing
     if attributes & 7 == 1:
         records = gzip.compress(records, mtime=0)
     if payload is not None:
@@ -368,7 +378,7 @@ def batch(
             attributes,
             len(values) - 1,
             timestamp,
-            timestamp if latest is None else latest,
+            timestamp if max_timestamp is None else max_timestamp,
             producer,
             epoch,
             sequence,

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# run.sh PEER [--kafka ADDRESS] [--bootstrap ADDRESS] [differential.py's options]
+# run.sh PEER [--kafka ADDRESS] [--bootstrap ADDRESS] [--only GROUP] [--verbose]
 #
-# Sends the same raw requests to Apache Kafka and to PEER and compares the answers. PEER is millrace, or kafka for a second Apache Kafka,
-# which shows that the comparison itself is sound. Both are started; --kafka names an Apache Kafka that runs already, --bootstrap a PEER.
+# Sends the same raw requests to Apache Kafka and to PEER, and compares the responses. PEER is
+# `millrace`, or `kafka` for a second Apache Kafka, which validates the comparison itself. Both
+# brokers are started, unless --kafka names a running Apache Kafka or --bootstrap a running PEER.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,7 +17,7 @@ usage() {
 peer=${1-}
 [[ -n $peer && $peer != -* ]] || usage
 shift
-kafka= bootstrap= options=()
+kafka='' bootstrap='' options=()
 while (($#)); do
     case $1 in
     --kafka) kafka=${2:?"--kafka needs an address"} && shift 2 ;;
@@ -28,7 +29,7 @@ while (($#)); do
 done
 
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/millrace-differential.XXXXXX")
-kafka_pid= comparison=
+kafka_pid='' comparison=''
 cleanup() {
     [[ -z $comparison ]] || kill "$comparison" 2>/dev/null || true
     stop_peer
@@ -39,7 +40,7 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM
 
-# What Millrace does otherwise, and why. Two Apache Kafkas need no explanation.
+# Known differences apply only to Millrace. Two Apache Kafka brokers must agree without them.
 [[ $peer != millrace ]] || options+=(--explained "$HERE/explained.toml")
 
 kafka_jars

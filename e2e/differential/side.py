@@ -1,22 +1,26 @@
-"""One of the two brokers, and how the cases reach it. Whatever comes back is an answer: nothing here raises for a broker's doing."""
+"""A client for one of the two brokers under comparison.
+
+A timeout, a closed connection or an undecodable response is returned as a string rather than
+raised, so that it can be compared like any other response.
+"""
 
 import time
 import uuid
 
-from protocol import CLOSED, SILENT, Connection, batch
+from protocol import CLOSED, NO_RESPONSE, Connection, batch
 
-ANSWER_S = 20
-LED_S = 60
+RESPONSE_TIMEOUT_S = 20
+READY_TIMEOUT_S = 60
 
 
 class Side:
-    def __init__(self, protocol, address, mark, run):
-        self.protocol, self.address, self.mark, self.run = protocol, address, mark, run
+    def __init__(self, protocol, address, tag, run_id):
+        self.protocol, self.address, self.tag, self.run_id = protocol, address, tag, run_id
         self.ids = {}
-        self.connection = Connection(address, ANSWER_S)
+        self.connection = Connection(address, RESPONSE_TIMEOUT_S)
 
-    def name(self, hint):
-        return f"diff-{self.mark}-{self.run}-{hint}"
+    def name(self, label):
+        return f"diff-{self.tag}-{self.run_id}-{label}"
 
     def versions(self, api):
         message = self.protocol.messages[api + "Request"]
@@ -25,34 +29,39 @@ class Side:
             int(low), int(high or low) + (0 if message.get("latestVersionUnstable") else 1)
         )
 
-    def ask(self, api, version, body, decode=None):
-        return self.frame(
-            self.protocol.request(api, version, body), api, version if decode is None else decode
+    def request(self, api, version, body, response_version=None):
+        return self.send_frame(
+            self.protocol.request(api, version, body),
+            api,
+            version if response_version is None else response_version,
         )
 
-    def frame(self, frame, api, version):
-        """Sends what may be no request at all; the answer is read as the api's version, and a broken connection is replaced."""
-        self.connection.send(frame)
-        return self.decoded(api, version)
+    def send_frame(self, frame, api, version):
+        """Sends a frame, which may be malformed, and decodes the response as `api` and `version`.
 
-    def decoded(self, api, version, patience_s=ANSWER_S):
-        self.connection.socket.settimeout(patience_s)
+        Reconnects if the connection is closed or times out.
+        """
+        self.connection.send(frame)
+        return self.receive(api, version)
+
+    def receive(self, api, version, timeout_s=RESPONSE_TIMEOUT_S):
+        self.connection.socket.settimeout(timeout_s)
         data = self.connection.receive()
-        if data in (CLOSED, SILENT):
+        if data in (CLOSED, NO_RESPONSE):
             self.reconnect()
             return data
         try:
-            return self.protocol.answer(api, version, data)
+            return self.protocol.decode_response(api, version, data)
         except (ValueError, IndexError) as error:
-            return f"not {api} version {version}: {error}: {data[:40].hex()}"
+            return f"cannot decode as {api} version {version}: {error}: {data[:40].hex()}"
 
     def reconnect(self):
         self.connection.socket.close()
-        self.connection = Connection(self.address, ANSWER_S)
+        self.connection = Connection(self.address, RESPONSE_TIMEOUT_S)
 
-    def create(self, hint, partitions=1, **configs):
-        """A topic that is led when this returns. The set-up must work on both, or there is nothing to compare."""
-        name = self.name(hint)
+    def create(self, label, partitions=1, **configs):
+        """Creates a topic and waits for its leaders. This setup must succeed on both brokers."""
+        name = self.name(label)
         configs = [{"Name": k.replace("_", "."), "Value": str(v)} for k, v in configs.items()]
         body = {
             "Topics": [
@@ -65,13 +74,15 @@ class Side:
             ],
             "timeoutMs": 30_000,
         }
-        told = self.ask("CreateTopics", 7, body)
-        assert told["Topics"][0]["ErrorCode"] == 0, f"{self.address} does not create {name}: {told}"
-        self.ids[hint] = uuid.UUID(told["Topics"][0]["TopicId"]).bytes
-        deadline = time.monotonic() + LED_S
+        response = self.request("CreateTopics", 7, body)
+        assert response["Topics"][0]["ErrorCode"] == 0, (
+            f"{self.address} failed to create {name}: {response}"
+        )
+        self.ids[label] = uuid.UUID(response["Topics"][0]["TopicId"]).bytes
+        deadline = time.monotonic() + READY_TIMEOUT_S
         for partition in range(partitions):
             while True:
-                told = self.ask(
+                response = self.request(
                     "ListOffsets",
                     5,
                     {
@@ -90,50 +101,64 @@ class Side:
                         ],
                     },
                 )
-                if told["Topics"][0]["Partitions"][0]["ErrorCode"] == 0:
+                if response["Topics"][0]["Partitions"][0]["ErrorCode"] == 0:
                     break
                 assert time.monotonic() < deadline, (
-                    f"{self.address} does not lead {name}-{partition} within {LED_S} s: {told}"
+                    f"{self.address} did not become the leader of {name}-{partition} within "
+                    f"{READY_TIMEOUT_S} s: {response}"
                 )
                 time.sleep(0.05)
         return name
 
     def first_producer_id(self):
-        """Kafka's broker asks its controller for a block of ids first, and until it has one says COORDINATOR_LOAD_IN_PROGRESS."""
-        deadline = time.monotonic() + LED_S
+        """Returns an InitProducerId response, retrying on COORDINATOR_LOAD_IN_PROGRESS.
+
+        Kafka returns that error until the broker has fetched a block of ids from its controller.
+        """
+        deadline = time.monotonic() + READY_TIMEOUT_S
         while True:
-            told = self.ask(
+            response = self.request(
                 "InitProducerId", 4, {"TransactionalId": None, "TransactionTimeoutMs": 60_000}
             )
-            if not isinstance(told, dict) or told["ErrorCode"] != 14 or time.monotonic() > deadline:
-                return told
+            if (
+                not isinstance(response, dict)
+                or response["ErrorCode"] != 14
+                or time.monotonic() > deadline
+            ):
+                return response
             time.sleep(0.05)
 
-    def topic(self, hint, version, by_id_from, **fields):
-        """How a request names a topic: by name, or from some version on by id. Unknown hints give an unknown topic."""
+    def topic(self, label, version, by_id_from, **fields):
+        """Returns a request's topic entry, with the topic id from version `by_id_from` on.
+
+        An unknown label yields an unknown topic id.
+        """
         if version >= by_id_from:
-            return {"TopicId": self.ids.get(hint, b"unknown-topic-id"), **fields}
+            return {"TopicId": self.ids.get(label, b"unknown-topic-id"), **fields}
         return fields
 
-    def produce(self, hint, records, version=9, acks=-1, partition=0):
-        name = {} if version >= 13 else {"Name": self.name(hint)}
+    def produce(self, label, records, version=9, acks=-1, partition=0):
+        name = {} if version >= 13 else {"Name": self.name(label)}
         topic = self.topic(
-            hint, version, 13, **name, PartitionData=[{"Index": partition, "Records": records}]
+            label, version, 13, **name, PartitionData=[{"Index": partition, "Records": records}]
         )
-        return self.ask(
+        return self.request(
             "Produce",
             version,
             {"TransactionalId": None, "Acks": acks, "TimeoutMs": 30_000, "TopicData": [topic]},
         )
 
-    def filled(self, hint):
-        """A topic with 20 records in 4 batches, the third compressed, timestamps rising by 100 from batch to batch."""
-        self.create(hint, 2, retention_ms=-1)
+    def create_filled(self, label):
+        """Creates a topic with 20 records in 4 batches.
+
+        The third batch is compressed, and timestamps increase by 100 from batch to batch.
+        """
+        self.create(label, 2, retention_ms=-1)
         for i in range(4):
-            told = self.produce(
-                hint,
+            response = self.produce(
+                label,
                 batch([b"record %d" % n for n in range(5)], 1_000_000 + 100 * i, attributes=i == 2),
             )
-            assert told["Responses"][0]["PartitionResponses"][0]["BaseOffset"] == 5 * i, (
-                f"{self.address} does not store: {told}"
+            assert response["Responses"][0]["PartitionResponses"][0]["BaseOffset"] == 5 * i, (
+                f"{self.address} did not append the batch at the expected offset: {response}"
             )

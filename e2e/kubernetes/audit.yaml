@@ -1,4 +1,4 @@
-# What the API server writes down: every request of an operator of ours, and nothing else. suites/leader.py reads it.
+# The API server's audit policy: log only the operator's requests. suites/leader.py reads the log.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]

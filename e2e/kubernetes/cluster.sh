@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# e2e/kubernetes/cluster.sh COMMAND: a real Kubernetes of three nodes in Docker, made by kind.
-#   up             makes it, or starts it again; with kind's own node image, or one made here where no registry is reached (NODE=local)
-#   load IMAGE...  puts images of Docker's on its nodes
-#   stop           stops its nodes: they keep what they have, and take neither memory nor processor time
-#   down           deletes it
-#   env            prints what a shell needs for kubectl and helm: eval "$(e2e/kubernetes/cluster.sh env)"
+# Usage: cluster.sh COMMAND
+#
+# Manages a three-node Kubernetes cluster in Docker with kind.
+#
+#   up             creates or restarts the cluster; builds the node image locally if it cannot be
+#                  pulled, or if NODE=local
+#   load IMAGE...  copies Docker images to the nodes
+#   stop           stops the nodes and keeps their state
+#   down           deletes the cluster
+#   env            prints the environment for kubectl and helm: eval "$(cluster.sh env)"
 set -euo pipefail
 cd "$(dirname "$0")"
 . versions.env
@@ -20,17 +24,17 @@ state=$(../../tools/cache-dir.sh)/kubernetes
 mkdir -p "$state"
 export KUBECONFIG=$state/$CLUSTER.kubeconfig
 
-# What is not installed is built.
+# Build the tools that are not installed.
 missing=()
 for program in kind kubectl helm; do
     command -v "$program" >/dev/null || missing+=("$program")
 done
 if ((${#missing[@]})); then PATH=$(node/programs.sh "${missing[@]}"):$PATH; fi
 
-quietly() { # what it says matters only when it fails
-    local said
-    said=$("$@" 2>&1) || {
-        echo "$said" >&2
+quietly() { # Prints a command's output only if it fails.
+    local output
+    output=$("$@" 2>&1) || {
+        echo "$output" >&2
         return 1
     }
 }
@@ -42,7 +46,7 @@ create() {
     cp audit.yaml "$state/audit.yaml"
     sed "s|AUDIT|$state/audit.yaml|" kind.yaml >"$state/kind.yaml"
     if [[ ${NODE-} == local ]] || ! { docker image inspect "$image" || timeout 600 docker pull --quiet "$image"; } >/dev/null 2>&1; then
-        echo "kubernetes: the node image is made here" >&2
+        echo "kubernetes: building the node image locally" >&2
         image=$(node/build.sh)
         cat node/kind-patches.yaml >>"$state/kind.yaml"
     fi
@@ -62,20 +66,21 @@ is_ready() {
 
 up() {
     ./docker.sh
-    # One that was not finished.
+    # Delete a cluster whose creation was interrupted.
     grep -q '^[0-9]' "$state/$CLUSTER.nodes" 2>/dev/null || quietly kind delete cluster --name "$CLUSTER"
     if [[ -z $(nodes) ]]; then
         create
     elif [[ $(addresses) != "$(<"$state/$CLUSTER.nodes")" ]]; then
-        # Nodes know each other by address, and Docker gives out the lowest that is free: they are to start in this order. Its daemon may have
-        # started some in another.
+        # The nodes must keep their IP addresses, and Docker assigns the lowest free one, so they
+        # have to start in their original order. The Docker daemon may have started some in another
+        # order.
         stop
         cut -d / -f 2 "$state/$CLUSTER.nodes" | xargs --max-args=1 docker start >/dev/null
     fi
-    local deadline=$((SECONDS + START_SECONDS)) why
-    until why=$(is_ready 2>&1); do
+    local deadline=$((SECONDS + START_SECONDS)) reason
+    until reason=$(is_ready 2>&1); do
         ((SECONDS < deadline)) || {
-            echo "kubernetes: after $START_SECONDS s its nodes, name server and volumes are not ready: $why" >&2
+            echo "kubernetes: nodes, DNS or storage not ready after $START_SECONDS s: $reason" >&2
             return 1
         }
         sleep 1

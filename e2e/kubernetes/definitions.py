@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Asks a real API server what it says to the manifests of operator/tests/refused, and to the examples: each message has to be the expected one.
+"""Tests the validation rules and defaults of the CRDs against a real API server.
 
-It needs no cluster: node/programs.sh builds etcd, kube-apiserver and kubectl, which run for some seconds in a folder of their own.
+Applies the manifests in operator/tests/refused and the examples, and compares each result with the
+expected one. No cluster is needed: node/programs.sh builds etcd, kube-apiserver and kubectl, which
+run briefly in a temporary directory.
 """
 
 import json
@@ -15,8 +17,8 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-TABLES = ROOT / "operator/tests/refused"
-START_S = 60
+CASES_DIR = ROOT / "operator/tests/refused"
+START_TIMEOUT_S = 60
 
 
 def free_port():
@@ -26,18 +28,22 @@ def free_port():
 
 
 class ApiServer:
-    """etcd and a kube-apiserver that lets one token do all."""
+    """Runs etcd and a kube-apiserver with a single admin token."""
 
-    def __init__(self, folder, programs):
-        self.folder, self.programs, self.running = pathlib.Path(folder), pathlib.Path(programs), []
+    def __init__(self, directory, programs):
+        self.directory, self.programs, self.running = (
+            pathlib.Path(directory),
+            pathlib.Path(programs),
+            [],
+        )
         etcd, peer, port, token = free_port(), free_port(), free_port(), secrets.token_hex(16)
-        (self.folder / "tokens").write_text(f'{token},admin,admin,"system:masters"\n')
-        key = self.folder / "key.pem"
+        (self.directory / "tokens").write_text(f'{token},admin,admin,"system:masters"\n')
+        key = self.directory / "key.pem"
         subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True, capture_output=True)
         self.start(
             "etcd",
             "--data-dir",
-            self.folder / "etcd",
+            self.directory / "etcd",
             "--unsafe-no-fsync",
             "--log-level=error",
             f"--listen-client-urls=http://127.0.0.1:{etcd}",
@@ -51,8 +57,8 @@ class ApiServer:
             f"--etcd-servers=http://127.0.0.1:{etcd}",
             "--bind-address=127.0.0.1",
             f"--secure-port={port}",
-            f"--cert-dir={self.folder}",
-            f"--token-auth-file={self.folder}/tokens",
+            f"--cert-dir={self.directory}",
+            f"--token-auth-file={self.directory}/tokens",
             "--authorization-mode=RBAC",
             "--service-cluster-ip-range=10.0.0.0/24",
             "--service-account-issuer=https://kubernetes.default.svc",
@@ -64,20 +70,20 @@ class ApiServer:
             f"--server=https://127.0.0.1:{port}",
             f"--token={token}",
             "--insecure-skip-tls-verify",
-            f"--cache-dir={self.folder}/cache",
+            f"--cache-dir={self.directory}/cache",
         ]
-        deadline = time.monotonic() + START_S
+        deadline = time.monotonic() + START_TIMEOUT_S
         while self.kubectl("get", "namespace", "default")[0]:
-            gone = [process.args[0] for process in self.running if process.poll() is not None]
-            if gone or time.monotonic() > deadline:
+            exited = [process.args[0] for process in self.running if process.poll() is not None]
+            if exited or time.monotonic() > deadline:
                 raise AssertionError(
-                    f"no API server within {START_S} s; ended: {gone}\n"
-                    + (self.folder / "kube-apiserver.log").read_text()[-3000:]
+                    f"the API server did not start within {START_TIMEOUT_S} s; exited processes: "
+                    f"{exited}\n" + (self.directory / "kube-apiserver.log").read_text()[-3000:]
                 )
             time.sleep(0.2)
 
     def start(self, program, *arguments):
-        with open(self.folder / f"{program}.log", "w") as log:
+        with open(self.directory / f"{program}.log", "w") as log:
             self.running.append(
                 subprocess.Popen([self.programs / program, *arguments], stdout=log, stderr=log)
             )
@@ -87,60 +93,77 @@ class ApiServer:
             process.terminate()
             process.wait()
 
-    def kubectl(self, *arguments, given=None):
-        """Its exit code, and all that it says."""
-        done = subprocess.run(
+    def kubectl(self, *arguments, stdin=None):
+        """Runs kubectl, and returns its exit code and combined output."""
+        result = subprocess.run(
             [self.programs / "kubectl", *self.arguments, *arguments],
-            input=given,
+            input=stdin,
             capture_output=True,
             text=True,
-            env={"HOME": str(self.folder)},
+            env={"HOME": str(self.directory)},
         )
-        return done.returncode, done.stdout + done.stderr
+        return result.returncode, result.stdout + result.stderr
 
-    def must(self, *arguments, given=None):
-        code, said = self.kubectl(*arguments, given=given)
-        assert not code, f"kubectl {' '.join(map(str, arguments))}: {said}"
-        return said
+    def kubectl_ok(self, *arguments, stdin=None):
+        code, output = self.kubectl(*arguments, stdin=stdin)
+        assert not code, f"kubectl {' '.join(map(str, arguments))}: {output}"
+        return output
 
 
 def cases(path):
+    """Yields (manifest, expected error, manifest to apply first, expected spec) for each case."""
     for document in path.read_text().split("---\n"):
-        said = dict(
+        directives = dict(
             line[2:].split(": ", 1)
             for line in document.splitlines()
             if line.startswith(("# says: ", "# before: ", "# becomes: "))
         )
-        yield document, said.get("says"), said.get("before"), json.loads(said.get("becomes", "{}"))
+        yield (
+            document,
+            directives.get("says"),
+            directives.get("before"),
+            json.loads(directives.get("becomes", "{}")),
+        )
 
 
-def lacks(wanted, there):
-    """What of `wanted` is otherwise: items of a list are compared one by one, and null is what is not there."""
-    if isinstance(wanted, dict) and isinstance(there, dict):
+def differences(expected, actual):
+    """Lists where `actual` differs from `expected`, ignoring fields that `expected` omits.
+
+    Lists are compared item by item. An expected null means that the field must be absent.
+    """
+    if isinstance(expected, dict) and isinstance(actual, dict):
         return [
-            f".{name}{what}"
-            for name, value in wanted.items()
-            for what in lacks(value, there.get(name))
+            f".{name}{difference}"
+            for name, value in expected.items()
+            for difference in differences(value, actual.get(name))
         ]
-    if isinstance(wanted, list) and isinstance(there, list) and len(wanted) == len(there):
+    if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
         return [
-            f"[{at}]{what}" for at, value in enumerate(wanted) for what in lacks(value, there[at])
+            f"[{index}]{difference}"
+            for index, value in enumerate(expected)
+            for difference in differences(value, actual[index])
         ]
-    return [] if wanted == there else [f": {there!r} instead of {wanted!r}"]
+    return [] if expected == actual else [f": {actual!r} instead of {expected!r}"]
 
 
-def judge(server, document, says, before, becomes):
-    """What is amiss, or nothing."""
-    server.must("delete", "kafkaclusters,kafkatopics", "--all")
+def check_case(server, document, expected_error, before, expected_spec):
+    """Applies one manifest. Returns a description of the problem, or None if it behaves as
+    expected.
+    """
+    server.kubectl_ok("delete", "kafkaclusters,kafkatopics", "--all")
     if before:
-        server.must("apply", "-f", "-", given=before)
-    code, said = server.kubectl("apply", "-f", "-", "-o", "json", given=document)
-    if says:
-        return None if code and says in said else f"expected: {says}\nsaid: {said}"
+        server.kubectl_ok("apply", "-f", "-", stdin=before)
+    code, output = server.kubectl("apply", "-f", "-", "-o", "json", stdin=document)
+    if expected_error:
+        return (
+            None
+            if code and expected_error in output
+            else f"expected: {expected_error}\ngot: {output}"
+        )
     if code:
-        return f"refused: {said}"
-    otherwise = lacks(becomes, json.loads(said).get("spec", {}))
-    return f"spec{', spec'.join(otherwise)}" if otherwise else None
+        return f"rejected: {output}"
+    mismatches = differences(expected_spec, json.loads(output).get("spec", {}))
+    return f"spec{', spec'.join(mismatches)}" if mismatches else None
 
 
 def main():
@@ -150,43 +173,49 @@ def main():
         stdout=subprocess.PIPE,
         text=True,
     ).stdout.strip()
-    with tempfile.TemporaryDirectory(prefix="millrace-definitions-") as folder:
-        server = ApiServer(folder, programs)
+    with tempfile.TemporaryDirectory(prefix="millrace-definitions-") as directory:
+        server = ApiServer(directory, programs)
         try:
-            # As users do, who have to be able to: it keeps a copy in an annotation of limited size.
-            server.must("apply", "-f", ROOT / "crds")
-            server.must("wait", "--for=condition=Established", "--timeout=30s", "-f", ROOT / "crds")
-            amiss, count = [], 0
-            for path in sorted(TABLES.glob("*.yaml")) + sorted(
+            # Use client-side apply, as users do. It copies each CRD into a size-limited annotation.
+            server.kubectl_ok("apply", "-f", ROOT / "crds")
+            server.kubectl_ok(
+                "wait", "--for=condition=Established", "--timeout=30s", "-f", ROOT / "crds"
+            )
+            problems, count = [], 0
+            for path in sorted(CASES_DIR.glob("*.yaml")) + sorted(
                 (ROOT / "manifests/examples").glob("*.yaml")
             ):
                 for document, *expected in cases(path):
                     count += 1
-                    wrong = judge(server, document, *expected)
-                    if wrong:
-                        amiss.append(f"{path.name}: {document.strip().splitlines()[-1]}\n{wrong}")
-            use(server)
+                    problem = check_case(server, document, *expected)
+                    if problem:
+                        problems.append(
+                            f"{path.name}: {document.strip().splitlines()[-1]}\n{problem}"
+                        )
+            check_kubectl_features(server)
         finally:
             server.stop()
-    print("\n\n".join(amiss))
-    print(f"definitions: {count - len(amiss)} passed, {len(amiss)} failed")
-    return bool(amiss)
+    print("\n\n".join(problems))
+    print(f"definitions: {count - len(problems)} passed, {len(problems)} failed")
+    return bool(problems)
 
 
-def use(server):
-    """Short names, the category, the columns, and `kubectl scale`."""
-    server.must("delete", "kafkaclusters,kafkatopics", "--all")
-    server.must("apply", "-f", ROOT / "manifests/examples/cluster.yaml")
-    assert "BOOTSTRAP" in server.must("get", "kc"), "no column says where clients connect"
-    assert "demo" in server.must("get", "kafka"), "clusters are not in the category"
-    server.must("scale", "kafkacluster/demo", "--replicas=5")
-    assert server.must("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}") == "5", (
-        "kubectl scale changes nothing"
+def check_kubectl_features(server):
+    """Checks short names, the category, printer columns, `kubectl scale` and `kubectl explain`."""
+    server.kubectl_ok("delete", "kafkaclusters,kafkatopics", "--all")
+    server.kubectl_ok("apply", "-f", ROOT / "manifests/examples/cluster.yaml")
+    assert "BOOTSTRAP" in server.kubectl_ok("get", "kc"), "the BOOTSTRAP column is missing"
+    assert "demo" in server.kubectl_ok("get", "kafka"), "clusters are not in the category"
+    server.kubectl_ok("scale", "kafkacluster/demo", "--replicas=5")
+    assert server.kubectl_ok("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}") == "5", (
+        "kubectl scale did not change spec.replicas"
     )
-    code, said = server.kubectl("scale", "kafkacluster/demo", "--replicas=3")
-    assert code and "brokers cannot be taken away yet" in said, f"scaled down: {said}"
-    assert "log.retention.hours" in server.must("explain", "kafkacluster.spec.config"), (
-        "kubectl explain says nothing"
+    code, output = server.kubectl("scale", "kafkacluster/demo", "--replicas=3")
+    assert code and "brokers cannot be taken away yet" in output, (
+        f"scaling down was not rejected as expected: {output}"
+    )
+    assert "log.retention.hours" in server.kubectl_ok("explain", "kafkacluster.spec.config"), (
+        "kubectl explain does not describe spec.config"
     )
 
 

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# e2e/kubernetes/docker.sh: sees to it that a Docker daemon answers. Where none does, root installs Docker on a Debian that lacks it, and starts it.
+# Ensures that a Docker daemon is running. If none is and the user is root, starts one, after
+# installing Docker with apt-get if necessary.
 set -euo pipefail
 cd "$(dirname "$0")"
 docker info >/dev/null 2>&1 && exit
 if [[ $(id -u) != 0 ]]; then
-    echo "docker: no daemon answers: start Docker, or run this as root" >&2
+    echo "docker: no daemon is running: start Docker, or run this as root" >&2
     exit 1
 fi
 packages=(docker.io debootstrap iptables nftables busybox-static)
@@ -27,7 +28,7 @@ if ((((0x$limits >> 24) & 1) == 0)); then # CAP_SYS_RESOURCE
     install -m 755 node/runc-lesscaps "$state/runc-lesscaps"
     options=(--add-runtime "lesscaps=$state/runc-lesscaps" --default-runtime lesscaps)
 fi
-echo "docker: starting its daemon, log in $state/dockerd.log" >&2
+echo "docker: starting the daemon, log in $state/dockerd.log" >&2
 setsid nohup dockerd "${options[@]}" >"$state/dockerd.log" 2>&1 </dev/null &
 for _ in {1..120}; do
     docker info >/dev/null 2>&1 && exit

@@ -1,4 +1,5 @@
-# Three zones with a node each; cluster.sh says where AUDIT is, and adds node/kind-patches.yaml where the node image was made here.
+# Three nodes, each in its own zone. cluster.sh substitutes the path of the audit policy, and
+# appends node/kind-patches.yaml if the node image was built locally.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 networking: {kubeProxyMode: nftables, podSubnet: 10.244.0.0/16}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# e2e/kubernetes/run.sh [SUITE...]: tests the chart and the CRDs, then runs suites from suites/ on the
+# run.sh [SUITE...]: tests the chart and the CRDs, then runs suites from suites/ on the
 # kind cluster of cluster.sh. The default suites are "install" and "changes".
 #
 # The images are built from the binaries in PROGRAMS (default: target/release). The cluster is

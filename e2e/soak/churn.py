@@ -1,4 +1,7 @@
-"""churn.py BOOTSTRAP: topics come, are written to, read, grown and deleted, and groups with them; at most LIVE of them at a time."""
+"""Usage: churn.py BOOTSTRAP
+
+Continuously creates, writes, reads, expands and deletes topics, each with its own consumer group.
+"""
 
 import random
 import struct
@@ -8,14 +11,23 @@ from collections import deque
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
-from role import PATIENCE_S, begin, broken, client, idempotent, leaving, reader, say
+from worker import (
+    TIMEOUT_S,
+    client_config,
+    consumer_config,
+    emit,
+    producer_config,
+    report_violation,
+    stopping,
+    watch_stdin,
+)
 
 (BOOTSTRAP,) = sys.argv[1:]
-EVERY_S = 3
-LIVE = 10
+INTERVAL_S = 3
+MAX_TOPICS = 10
 PARTITIONS = 20
 RECORDS_EACH = 20
-# Connections and producer ids come and go with the clients.
+# Recreate the clients after this many cycles, so that connections and producer IDs churn too.
 REOPEN_CYCLES = 20
 NUMBER = struct.Struct("<I")
 CONFIGS = [
@@ -26,48 +38,53 @@ CONFIGS = [
 ]
 
 
-def result(futures):
+def wait_for_all(futures):
     for future in futures.values():
-        future.result(PATIENCE_S)
+        future.result(TIMEOUT_S)
 
 
 def write(topic, partitions, first):
     for number in range(first, first + RECORDS_EACH):
         for partition in partitions:
             value = NUMBER.pack(number)
-            producer.produce(topic, value, key=value, partition=partition, on_delivery=told)
-    if left := producer.flush(PATIENCE_S):
-        broken(f"{left} records for {topic} were not acknowledged within {PATIENCE_S} s")
+            producer.produce(topic, value, key=value, partition=partition, on_delivery=on_error)
+    if pending := producer.flush(TIMEOUT_S):
+        report_violation(
+            f"{pending} records for {topic} were not acknowledged within {TIMEOUT_S} s"
+        )
 
 
-def told(error, message):
+def on_error(error, message):
     if error is not None:
-        broken(f"a record for {message.topic()} was refused: {error}")
+        report_violation(f"a send to {message.topic()} failed: {error}")
 
 
 def read(topic, written):
-    """written: by partition, how many records there must be. All of them are read, in order, and committed."""
-    consumer = Consumer(reader(BOOTSTRAP, "group-of-" + topic))
+    """Reads all records in order and commits them. `written` has the count for each partition."""
+    consumer = Consumer(consumer_config(BOOTSTRAP, "group-of-" + topic))
     try:
         consumer.assign([TopicPartition(topic, p, OFFSET_BEGINNING) for p in written])
-        got, deadline = dict.fromkeys(written, 0), time.monotonic() + PATIENCE_S
-        while got != written:
+        received, deadline = dict.fromkeys(written, 0), time.monotonic() + TIMEOUT_S
+        while received != written:
             if time.monotonic() > deadline:
-                return broken(f"{topic}: of {written} records {got} came within {PATIENCE_S} s")
+                return report_violation(
+                    f"{topic}: received {received} of {written} records within {TIMEOUT_S} s"
+                )
             for message in consumer.consume(500, 0.3):
                 if message.error():
                     raise KafkaException(message.error())
                 (number,) = NUMBER.unpack(message.value())
-                if number != got[message.partition()]:
-                    return broken(
-                        f"{topic}-{message.partition()}: record {number} came instead of {got[message.partition()]}"
+                if number != received[message.partition()]:
+                    return report_violation(
+                        f"{topic}-{message.partition()}: got record {number}, expected "
+                        f"{received[message.partition()]}"
                     )
-                got[message.partition()] += 1
+                received[message.partition()] += 1
         ends = [TopicPartition(topic, p, count) for p, count in written.items()]
         consumer.commit(offsets=ends, asynchronous=False)
-        kept = {p.partition: p.offset for p in consumer.committed(ends, PATIENCE_S)}
-        if kept != written:
-            broken(f"{topic}: {written} was committed, and {kept} is found")
+        committed = {p.partition: p.offset for p in consumer.committed(ends, TIMEOUT_S)}
+        if committed != written:
+            report_violation(f"{topic}: committed {written}, but fetched {committed}")
     finally:
         consumer.close()
 
@@ -75,47 +92,50 @@ def read(topic, written):
 def cycle(topic):
     partitions = random.randint(1, PARTITIONS)
     config = random.choice(CONFIGS)
-    result(admin.create_topics([NewTopic(topic, partitions, 1, config=config)]))
+    wait_for_all(admin.create_topics([NewTopic(topic, partitions, 1, config=config)]))
     live.append(topic)
     write(topic, range(partitions), 0)
-    # What retention may take soon cannot be counted.
+    # Topics with a short retention are not read back, because their records may be gone already.
     written = dict.fromkeys(range(partitions), RECORDS_EACH)
     if "retention.ms" not in config:
         read(topic, written)
     if random.random() < 0.5:
         grown = partitions + random.randint(1, 5)
-        result(admin.create_partitions([NewPartitions(topic, grown)]))
-        producer.list_topics(topic, PATIENCE_S)  # or it would not know of them for a while
+        wait_for_all(admin.create_partitions([NewPartitions(topic, grown)]))
+        producer.list_topics(topic, TIMEOUT_S)  # Refresh the metadata to see the new partitions.
         write(topic, range(partitions, grown), 0)
         if "retention.ms" not in config:
             read(topic, written | dict.fromkeys(range(partitions, grown), RECORDS_EACH))
         counts["grown"] += 1
     counts["created"] += 1
-    if len(live) > LIVE:
+    if len(live) > MAX_TOPICS:
         delete(live.popleft())
 
 
 def delete(topic):
     group = "group-of-" + topic
-    known = {g.group_id for g in admin.list_consumer_groups().result(PATIENCE_S).valid}
+    known = {g.group_id for g in admin.list_consumer_groups().result(TIMEOUT_S).valid}
     if group in known:
-        result(admin.delete_consumer_groups([group]))
-    result(admin.delete_topics([topic]))
+        wait_for_all(admin.delete_consumer_groups([group]))
+    wait_for_all(admin.delete_topics([topic]))
     counts["deleted"] += 1
 
 
-begin()
+watch_stdin()
 live, counts, number = deque(), {"created": 0, "grown": 0, "deleted": 0}, 0
-while not leaving.is_set():
+while not stopping.is_set():
     if number % REOPEN_CYCLES == 0:
-        admin, producer = AdminClient(client(BOOTSTRAP)), Producer(idempotent(BOOTSTRAP))
-    begun = time.monotonic()
+        admin, producer = (
+            AdminClient(client_config(BOOTSTRAP)),
+            Producer(producer_config(BOOTSTRAP)),
+        )
+    started = time.monotonic()
     try:
         cycle(f"churn-{number}")
-    except KafkaException as refusal:
-        broken(f"churn-{number}: {refusal}")
+    except KafkaException as error:
+        report_violation(f"churn-{number}: {error}")
     number += 1
-    leaving.wait(max(0, EVERY_S - (time.monotonic() - begun)))
+    stopping.wait(max(0, INTERVAL_S - (time.monotonic() - started)))
 while live:
     delete(live.popleft())
-say("churned", **counts)
+emit("churned", **counts)

@@ -1,95 +1,106 @@
-"""What the members of one group say they have read, put together: is each record read once, in order, but for what a group may repeat?
+"""Combines the ranges that a group's members read, and checks for gaps, repeats and reordering.
 
-A group may read again what was read and not committed, from where it has committed; so a new owner begins where some range ended. Where it
-begins further on, records are lost, unless retention has taken them before they were read. Pure: who asks for log starts is the caller.
+After a rebalance, a group may reread uncommitted records from its committed offset. A new owner
+must therefore start where some earlier range ended. Starting beyond everything read so far means
+that records were lost, unless retention deleted them first.
+
+This module does no I/O. The caller supplies a function that returns log start offsets.
 """
 
 from collections import OrderedDict
 
-# Ends of ranges that are remembered for each partition: several minutes' worth, and no member is longer without a commit.
-ENDS_KEPT = 1000
-# What is wrong may be wrong again and again.
-TROUBLES_KEPT = 50
+# The number of range ends remembered per partition. It covers several minutes, which is longer than
+# any member goes without a commit.
+MAX_RANGE_ENDS = 1000
+# One bug can cause the same problem many times, so only the first descriptions are kept.
+MAX_PROBLEMS = 50
 
 
 class Partition:
     def __init__(self):
-        # By the offset where a range ended: the next number of each producer there.
+        # Maps the end offset of each range to every producer's next sequence number at that offset.
         self.ends = OrderedDict([(0, {})])
         self.read_to = 0
-        # In the newest generation that has read: who, and how far.
-        self.generation, self.owner, self.owner_at = -1, None, 0
+        # The newest generation that read this partition, its owner, and the owner's position.
+        self.generation, self.owner, self.owner_position = -1, None, 0
 
 
-class Ledger:
+class ReadLedger:
     def __init__(self, group, partitions, log_start):
         self.group, self.log_start = group, log_start
         self.partitions = [Partition() for _ in range(partitions)]
         self.records = self.repeated = self.expired = self.owners = 0
-        self.troubles, self.trouble_count = [], 0
+        self.problems, self.problem_count = [], 0
 
-    def trouble(self, what):
-        self.trouble_count += 1
-        if len(self.troubles) < TROUBLES_KEPT:
-            self.troubles.append(f"{self.group}: {what}")
+    def report_problem(self, description):
+        self.problem_count += 1
+        if len(self.problems) < MAX_PROBLEMS:
+            self.problems.append(f"{self.group}: {description}")
 
-    def note(self, member, told):
-        """One range, as a member has told of it."""
-        number, begin, end = told["partition"], told["begin"], told["end"]
-        of = self.partitions[number]
-        where = f"partition {number}, offsets {begin} to {end}, {member} in generation {told['generation']}"
-        self.check_owner(of, member, told, where)
-        known = of.ends.get(begin)
+    def add_range(self, member, event):
+        """Checks and records one range that a member reported."""
+        number, begin, end = event["partition"], event["begin"], event["end"]
+        state = self.partitions[number]
+        context = f"partition {number}, offsets {begin} to {end}, {member} in generation {event['generation']}"
+        self.check_owner(state, member, event, context)
+        known = state.ends.get(begin)
         expired = False
         if known is None:
-            nearest = max((e for e in of.ends if e < begin), default=None)
-            known = of.ends[nearest] if nearest is not None else {}
-            expired = nearest is not None and begin > of.read_to and self.log_start(number) >= begin
+            nearest = max((e for e in state.ends if e < begin), default=None)
+            known = state.ends[nearest] if nearest is not None else {}
+            expired = (
+                nearest is not None and begin > state.read_to and self.log_start(number) >= begin
+            )
             if expired:
-                self.expired += begin - of.read_to
-            elif begin > of.read_to:
-                self.trouble(
-                    f"{where}: {begin - of.read_to} records from {of.read_to} on were never read and are not expired"
+                self.expired += begin - state.read_to
+            elif begin > state.read_to:
+                self.report_problem(
+                    f"{context}: {begin - state.read_to} records starting at {state.read_to} were "
+                    "neither read nor deleted by retention"
                 )
             else:
-                self.trouble(f"{where}: begins where nothing was committed")
-        for producer, first in told["first"].items():
+                self.report_problem(f"{context}: starts at an offset that was never committed")
+        for producer, first in event["first"].items():
             expected = known.get(producer, 0)
             if first < expected or (first > expected and not expired):
-                self.trouble(
-                    f"{where}: producer {producer} goes on with record {first} instead of {expected}"
+                self.report_problem(
+                    f"{context}: producer {producer} continues with record {first} instead of "
+                    f"{expected}"
                 )
         self.records += end - begin
-        self.repeated += max(0, min(of.read_to, end) - begin)
-        of.read_to = max(of.read_to, end)
-        of.ends[end] = known | told["next"]
-        of.ends.move_to_end(end)
-        while len(of.ends) > ENDS_KEPT:
-            of.ends.popitem(last=False)
+        self.repeated += max(0, min(state.read_to, end) - begin)
+        state.read_to = max(state.read_to, end)
+        state.ends[end] = known | event["next"]
+        state.ends.move_to_end(end)
+        while len(state.ends) > MAX_RANGE_ENDS:
+            state.ends.popitem(last=False)
 
-    def check_owner(self, of, member, told, where):
-        generation = told["generation"]
-        if generation < of.generation:
-            return  # a member that does not know yet that it was replaced; what it reads is not committed
-        if generation > of.generation:
-            of.generation, of.owner, of.owner_at = generation, member, told["begin"]
+    def check_owner(self, state, member, event, context):
+        generation = event["generation"]
+        if generation < state.generation:
+            return  # The member was replaced but has not noticed yet. It cannot commit its reads.
+        if generation > state.generation:
+            state.generation, state.owner, state.owner_position = generation, member, event["begin"]
             self.owners += 1
-        if member != of.owner:
-            self.trouble(f"{where}: {of.owner} reads it in the same generation")
-        elif told["begin"] < of.owner_at:
-            self.trouble(f"{where}: its owner had already read to {of.owner_at}")
-        of.owner_at = told["end"]
+        if member != state.owner:
+            self.report_problem(
+                f"{context}: {state.owner} owns the partition in the same generation"
+            )
+        elif event["begin"] < state.owner_position:
+            self.report_problem(f"{context}: its owner had already read to {state.owner_position}")
+        state.owner_position = event["end"]
 
     def unread(self, ends):
-        """How much lies between what was read and these ends of the partitions."""
-        return sum(max(0, end - of.read_to) for of, end in zip(self.partitions, ends))
+        """Returns how many records remain to be read, given each partition's end offset."""
+        return sum(max(0, end - state.read_to) for state, end in zip(self.partitions, ends))
 
     def check_end(self, sent):
-        """sent: by producer, how many records it has sent to each partition."""
-        for number, of in enumerate(self.partitions):
-            known = of.ends.get(of.read_to, {})
+        """Checks that all records were read. `sent` maps producers to per-partition counts."""
+        for number, state in enumerate(self.partitions):
+            known = state.ends.get(state.read_to, {})
             for producer, records in sent.items():
                 if known.get(producer, 0) != records[number]:
-                    self.trouble(
-                        f"partition {number}: read to record {known.get(producer, 0)} of producer {producer}, which has sent {records[number]}"
+                    self.report_problem(
+                        f"partition {number}: read up to record {known.get(producer, 0)} of "
+                        f"producer {producer}, which sent {records[number]}"
                     )

@@ -1,28 +1,28 @@
-"""What runs against the broker: topics, producers, groups with members that come and go, and what was heard of them."""
+"""The workload: topics, producers and consumer groups, and the events that the clients report."""
 
 import random
 import time
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from ledger import Ledger
-from role import PATIENCE_S, client
+from ledger import ReadLedger
+from worker import TIMEOUT_S, client_config
 
 DELETED, COMPACTED, JAVA, PEAK = "soak-deleted", "soak-compacted", "soak-java", "soak-peak"
 PARTITIONS, COMPACTED_PARTITIONS, KEYS = 12, 4, 20_000
 PRODUCERS = 2
-# Of the rate that the soak holds: the rest goes to the topic that is deleted from.
+# Fractions of the total rate. The remainder goes to the topic with cleanup.policy=delete.
 COMPACTED_SHARE, JAVA_SHARE = 0.1, 0.05
-RETAINED = {
+RETENTION_CONFIG = {
     "cleanup.policy": "delete",
     "segment.bytes": str(8 << 20),
     "retention.bytes": str(64 << 20),
     "retention.ms": "60000",
 }
 CONFIGS = {
-    DELETED: RETAINED,
-    JAVA: RETAINED,
-    PEAK: RETAINED,
+    DELETED: RETENTION_CONFIG,
+    JAVA: RETENTION_CONFIG,
+    PEAK: RETENTION_CONFIG,
     COMPACTED: {
         "cleanup.policy": "compact",
         "min.cleanable.dirty.ratio": "0.1",
@@ -30,26 +30,26 @@ CONFIGS = {
         "delete.retention.ms": "30000",
     },
 }
-# A group for each way to assign; the last is the newer protocol.
+# One group per assignor. The last group uses the KIP-848 consumer protocol.
 GROUPS = {
     "soak-range": "range",
     "soak-cooperative": "cooperative-sticky",
     "soak-consumer": "consumer",
 }
 MEMBERS = 3
-# Members die and come at random moments in that range.
-CHAOS_S = (20, 30)
+# Range of the interval between changes to the groups' membership.
+MEMBERSHIP_CHANGE_S = (20, 30)
 
 
 class Load:
-    def __init__(self, bootstrap, crew):
-        self.bootstrap, self.crew = bootstrap, crew
-        self.admin = AdminClient(client(bootstrap))
-        # Asked for ends and log starts, and never reads.
-        self.asking = Consumer(client(bootstrap, group_id="soak-asking"))
-        self.ledgers, self.troubles, self.trouble_count = {}, [], 0
-        self.facts, self.counts = {}, {}
-        self.named, self.chaos_at = 0, None
+    def __init__(self, bootstrap, pool):
+        self.bootstrap, self.pool = bootstrap, pool
+        self.admin = AdminClient(client_config(bootstrap))
+        # This consumer only queries log start and end offsets.
+        self.offsets_client = Consumer(client_config(bootstrap, group_id="soak-offsets"))
+        self.ledgers, self.problems, self.problem_count = {}, [], 0
+        self.reports, self.counts = {}, {}
+        self.members_started, self.next_change_at = 0, None
 
     # Topics
 
@@ -57,19 +57,19 @@ class Load:
         (future,) = self.admin.create_topics(
             [NewTopic(topic, partitions, 1, config=CONFIGS[topic])]
         ).values()
-        future.result(PATIENCE_S)
+        future.result(TIMEOUT_S)
 
     def delete_groups(self):
         for future in self.admin.delete_consumer_groups(list(self.ledgers)).values():
-            future.result(PATIENCE_S)
+            future.result(TIMEOUT_S)
 
     def delete(self, topics):
         for future in self.admin.delete_topics(topics).values():
-            future.result(PATIENCE_S)
+            future.result(TIMEOUT_S)
 
     def watermarks(self, topic, partition):
-        return self.asking.get_watermark_offsets(
-            TopicPartition(topic, partition), timeout=PATIENCE_S, cached=False
+        return self.offsets_client.get_watermark_offsets(
+            TopicPartition(topic, partition), timeout=TIMEOUT_S, cached=False
         )
 
     def ends(self, topic, partitions=PARTITIONS):
@@ -79,7 +79,7 @@ class Load:
 
     def start_producers(self, topic, rate):
         for i in range(PRODUCERS):
-            self.crew.start(
+            self.pool.start(
                 f"producer-{i}",
                 "producer.py",
                 self.bootstrap,
@@ -91,7 +91,7 @@ class Load:
 
     def start_groups(self, topic, suffix=""):
         self.ledgers = {
-            group + suffix: Ledger(
+            group + suffix: ReadLedger(
                 group + suffix, PARTITIONS, lambda p: self.watermarks(topic, p)[0]
             )
             for group in GROUPS
@@ -102,18 +102,18 @@ class Load:
 
     def join(self, group, topic):
         assignor = next(a for name, a in GROUPS.items() if group.startswith(name))
-        self.named += 1
-        self.crew.start(
-            f"{group}/{self.named}", "member.py", self.bootstrap, group, topic, assignor
+        self.members_started += 1
+        self.pool.start(
+            f"{group}/{self.members_started}", "member.py", self.bootstrap, group, topic, assignor
         )
         self.count("members started")
 
     def start_mixed(self, rate, seconds, java):
-        """All that the soak is made of."""
+        """Starts all clients of the mixed workload."""
         self.start_groups(DELETED)
         java_rate = max(1, round(rate * JAVA_SHARE)) if java else 0
         self.start_producers(DELETED, rate * (1 - COMPACTED_SHARE) - java_rate)
-        self.crew.start(
+        self.pool.start(
             "keyed",
             "keyed.py",
             self.bootstrap,
@@ -122,7 +122,7 @@ class Load:
             KEYS,
             rate * COMPACTED_SHARE,
         )
-        self.crew.start(
+        self.pool.start(
             "replay",
             "replay.py",
             self.bootstrap,
@@ -131,10 +131,10 @@ class Load:
             PARTITIONS,
             COMPACTED_PARTITIONS,
         )
-        self.crew.start("churn", "churn.py", self.bootstrap)
+        self.pool.start("churn", "churn.py", self.bootstrap)
         if java:
-            self.facts["java records"] = round(java_rate * seconds)
-            self.crew.run(
+            self.reports["java records"] = round(java_rate * seconds)
+            self.pool.run(
                 "java",
                 [
                     *java,
@@ -143,7 +143,7 @@ class Load:
                     "--topic",
                     JAVA,
                     "--num-records",
-                    str(self.facts["java records"]),
+                    str(self.reports["java records"]),
                     "--record-size",
                     "1024",
                     "--throughput",
@@ -152,77 +152,77 @@ class Load:
                     "acks=all",
                 ],
             )
-        self.chaos_at = time.monotonic() + random.uniform(*CHAOS_S)
+        self.next_change_at = time.monotonic() + random.uniform(*MEMBERSHIP_CHANGE_S)
 
     def members(self, group):
         return [
             name
-            for name, worker in self.crew.workers.items()
-            if name.startswith(group + "/") and worker.told_to_leave is False
+            for name, worker in self.pool.workers.items()
+            if name.startswith(group + "/") and worker.stop_requested is False
         ]
 
-    def chaos(self):
-        """Now and then a member of each group is killed or leaves, and others join."""
-        if self.chaos_at is None or time.monotonic() < self.chaos_at:
+    def change_membership(self):
+        """When the next change is due, adds, kills or stops one member of each group."""
+        if self.next_change_at is None or time.monotonic() < self.next_change_at:
             return
-        self.chaos_at = time.monotonic() + random.uniform(*CHAOS_S)
+        self.next_change_at = time.monotonic() + random.uniform(*MEMBERSHIP_CHANGE_S)
         for group in self.ledgers:
             members = self.members(group)
             if len(members) < MEMBERS and (len(members) < 2 or random.random() < 0.5):
                 self.join(group, DELETED)
             else:
-                name, how = random.choice(members), random.choice(["killed", "told to leave"])
-                self.crew.kill(name) if how == "killed" else self.crew.leave(name)
-                self.count(f"members {how}")
+                name, action = random.choice(members), random.choice(["killed", "stopped"])
+                self.pool.kill(name) if action == "killed" else self.pool.request_stop(name)
+                self.count(f"members {action}")
 
-    # What they say
+    # Events from the workers
 
-    def count(self, what, by=1):
-        self.counts[what] = self.counts.get(what, 0) + by
+    def count(self, description, by=1):
+        self.counts[description] = self.counts.get(description, 0) + by
 
-    def trouble(self, what):
-        self.trouble_count += 1
-        if len(self.troubles) < 50:
-            self.troubles.append(what)
+    def report_problem(self, description):
+        self.problem_count += 1
+        if len(self.problems) < 50:
+            self.problems.append(description)
 
-    def hear(self, seconds):
-        self.note(self.crew.hear(seconds))
+    def poll(self, seconds):
+        self.handle_events(self.pool.poll(seconds))
 
-    def note(self, heard):
-        for name, told in heard:
-            match told["kind"]:
+    def handle_events(self, events):
+        for name, event in events:
+            match event["kind"]:
                 case "range":
-                    self.ledgers[name.partition("/")[0]].note(name, told)
+                    self.ledgers[name.partition("/")[0]].add_range(name, event)
                 case "broken":
-                    self.trouble(f"{name}: {told['what']}")
+                    self.report_problem(f"{name}: {event['what']}")
                 case "sent" | "newest" | "churned":
-                    self.facts[name] = told
+                    self.reports[name] = event
                 case "refused" | "uncommitted":
-                    self.count(f"{told['kind']} {told['why']}")
+                    self.count(f"{event['kind']} {event['why']}")
                 case "text":
-                    self.facts[name] = told["text"]
+                    self.reports[name] = event["text"]
                 case kind:
                     self.count(kind)
 
     def consumed(self):
         return sum(ledger.records for ledger in self.ledgers.values())
 
-    def dismiss(self, *prefixes):
-        self.note(
-            self.crew.dismiss(
-                [name for name in list(self.crew.workers) if name.startswith(prefixes)]
+    def stop_and_wait(self, *prefixes):
+        self.handle_events(
+            self.pool.stop_and_wait(
+                [name for name in list(self.pool.workers) if name.startswith(prefixes)]
             )
         )
 
     def drain(self):
-        """Chaos ends, and every group reads to the end of what was produced, or takes too long."""
-        self.chaos_at = None
+        """Stops membership changes, and waits until all groups catch up or a timeout expires."""
+        self.next_change_at = None
         for group in self.ledgers:
             if not self.members(group):
                 self.join(group, DELETED)
-        ends, deadline = self.ends(DELETED), time.monotonic() + PATIENCE_S
+        ends, deadline = self.ends(DELETED), time.monotonic() + TIMEOUT_S
         while (
             any(ledger.unread(ends) for ledger in self.ledgers.values())
             and time.monotonic() < deadline
         ):
-            self.hear(0.5)
+            self.poll(0.5)

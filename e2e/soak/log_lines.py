@@ -1,6 +1,7 @@
-"""log_lines.py SERVER_LOG EXPLAINED: are there lines of WARN or ERROR in a broker's log that EXPLAINED does not list?
+"""Usage: log_lines.py SERVER_LOG EXPLAINED
 
-EXPLAINED has a line for each kind: a regular expression, " | ", and the reason. Empty lines and those that begin with # do not count.
+Fails if the broker's log has a WARN or ERROR line that the file EXPLAINED does not list. Each line
+of EXPLAINED has a regular expression, " | " and a reason. Empty lines and comments (#) are ignored.
 """
 
 import json
@@ -12,21 +13,21 @@ from collections import Counter
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "clients"))
 from statements import end, states
 
-SHOWN = 10
+MAX_SHOWN = 10
 
 
 def explanations(path):
     with open(path) as lines:
         for line in map(str.strip, lines):
             if line and not line.startswith("#"):
-                pattern, bar, reason = line.partition(" | ")
-                if not bar or not reason.strip():
-                    raise SystemExit(f"{path}: `{line}` gives no reason: PATTERN | REASON")
+                pattern, separator, reason = line.partition(" | ")
+                if not separator or not reason.strip():
+                    raise SystemExit(f"{path}: `{line}` has no reason; expected PATTERN | REASON")
                 yield re.compile(pattern)
 
 
-def worth_a_look(line):
-    """A line that is not the broker's, a panic's say, is as bad as an error."""
+def is_warning_or_error(line):
+    """A line that is not a JSON log entry, such as a panic message, counts as an error."""
     try:
         return json.loads(line)["level"] in ("WARN", "ERROR")
     except (ValueError, KeyError, TypeError):
@@ -39,13 +40,14 @@ def _():
     unexplained = Counter()
     with open(sys.argv[1], errors="replace") as log:
         for line in log:
-            if worth_a_look(line) and not any(pattern.search(line) for pattern in explained):
+            if is_warning_or_error(line) and not any(pattern.search(line) for pattern in explained):
                 unexplained[line.rstrip()] += 1
-    for line in list(unexplained)[:SHOWN]:
+    for line in list(unexplained)[:MAX_SHOWN]:
         print("   ", line)
     if unexplained:
         raise AssertionError(
-            f"{sum(unexplained.values())} lines are not, the first {min(SHOWN, len(unexplained))} above"
+            f"{sum(unexplained.values())} unexplained lines; the first "
+            f"{min(MAX_SHOWN, len(unexplained))} are shown above"
         )
 
 

@@ -1,7 +1,10 @@
-"""member.py BOOTSTRAP GROUP TOPIC ASSIGNOR: a member of a group. ASSIGNOR is range, cooperative-sticky, or consumer (that protocol).
+"""Usage: member.py BOOTSTRAP GROUP TOPIC ASSIGNOR
 
-It tells the ledger (ledger.py) of ranges: what it read of a partition, without a gap, in one generation. A range is told before it is
-committed, so whatever a group has committed the ledger knows of, even when the member is killed in between.
+A consumer group member. ASSIGNOR is range, cooperative-sticky, or consumer (the KIP-848 protocol).
+
+The member reports ranges to the driver (see ledger.py). A range is a contiguous span of offsets
+that it read from one partition in one generation. Each range is reported before it is committed, so
+the driver knows of everything committed even if the member is killed between the two steps.
 """
 
 import struct
@@ -9,12 +12,20 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from role import HEAD, begin, broken, client, leaving, reader, say
+from worker import (
+    HEADER,
+    client_config,
+    consumer_config,
+    emit,
+    report_violation,
+    stopping,
+    watch_stdin,
+)
 
 BOOTSTRAP, GROUP, TOPIC, ASSIGNOR = sys.argv[1:5]
-NEWER = ASSIGNOR == "consumer"
+CONSUMER_PROTOCOL = ASSIGNOR == "consumer"
 INCREMENTAL = ASSIGNOR != "range"
-REPORT_S = 1.0
+REPORT_INTERVAL_S = 1.0
 
 
 class Range:
@@ -27,10 +38,10 @@ ranges, owned, generation = {}, set(), -1
 
 
 def report(commit_asynchronously=None):
-    """Tells of all ranges; with an argument, commits them as well."""
-    told = [(partition, r) for partition, r in ranges.items() if r.end > r.begin]
-    for partition, r in told:
-        say(
+    """Reports all ranges, and also commits them unless `commit_asynchronously` is None."""
+    nonempty = [(partition, r) for partition, r in ranges.items() if r.end > r.begin]
+    for partition, r in nonempty:
+        emit(
             "range",
             generation=generation,
             partition=partition,
@@ -40,57 +51,58 @@ def report(commit_asynchronously=None):
             next=r.next,
         )
         ranges[partition] = Range(r.end)
-    if told and commit_asynchronously is not None:
+    if nonempty and commit_asynchronously is not None:
         try:
             consumer.commit(
-                offsets=[TopicPartition(TOPIC, p, r.end) for p, r in told],
+                offsets=[TopicPartition(TOPIC, p, r.end) for p, r in nonempty],
                 asynchronous=commit_asynchronously,
             )
-        except KafkaException as refusal:
-            # A member that the group has gone on without; who has the partition now reads these records again.
-            say("uncommitted", why=refusal.args[0].name())
+        except KafkaException as error:
+            # The member was removed from the group. The new owner will read these records again.
+            emit("uncommitted", why=error.args[0].name())
 
 
 def current_generation():
-    # The bytes are said to be opaque; there is no other way to learn it. "CGMDv2:", then the generation.
+    # The group metadata is documented as opaque, but there is no other way to get the generation.
+    # It starts with "CGMDv2:", followed by the generation.
     return struct.unpack_from("=i", consumer.consumer_group_metadata(), 7)[0]
 
 
-def assigned(_, partitions):
+def on_assign(_, partitions):
     consumer.incremental_assign(partitions) if INCREMENTAL else consumer.assign(partitions)
     owned.update(p.partition for p in partitions)
-    say("assigned", generation=current_generation(), partitions=len(owned))
+    emit("assigned", generation=current_generation(), partitions=len(owned))
 
 
-def forget(partitions):
+def unassign(partitions):
     for p in partitions:
         owned.discard(p.partition)
         ranges.pop(p.partition, None)
     consumer.incremental_unassign(partitions) if INCREMENTAL else consumer.unassign()
 
 
-def revoked(_, partitions):
+def on_revoke(_, partitions):
     report(commit_asynchronously=False)
-    forget(partitions)
+    unassign(partitions)
 
 
-def lost(_, partitions):
+def on_lost(_, partitions):
     report()
-    forget(partitions)
+    unassign(partitions)
 
 
-def take(messages):
+def process(messages):
     for message in messages:
         if message.error():
-            say("refused", why=message.error().name())
+            emit("refused", why=message.error().name())
             if message.error().fatal():
-                broken(f"a member of {GROUP} cannot go on: {message.error()}")
-                leaving.set()
+                report_violation(f"a member of {GROUP} had a fatal error: {message.error()}")
+                stopping.set()
             continue
         partition, offset = message.partition(), message.offset()
         if partition not in owned:
-            continue  # given back while the batch was being filled
-        producer, number = HEAD.unpack_from(message.value())
+            continue  # The partition was revoked while this batch was being collected.
+        producer, sequence = HEADER.unpack_from(message.value())
         r = ranges.get(partition)
         if r is None:
             r = ranges[partition] = Range(offset)
@@ -99,38 +111,39 @@ def take(messages):
             r = ranges[partition] = Range(offset)
         expected = r.next.get(producer)
         if expected is None:
-            r.first[producer] = number
-        elif expected != number:
-            broken(
-                f"{GROUP}, partition {partition}: at {offset} came record {number} of producer {producer} instead of {expected}"
+            r.first[producer] = sequence
+        elif expected != sequence:
+            report_violation(
+                f"{GROUP}, partition {partition}: offset {offset} has record {sequence} of "
+                f"producer {producer}, expected {expected}"
             )
-        r.next[producer] = number + 1
+        r.next[producer] = sequence + 1
         r.end = offset + 1
 
 
-settings = reader(BOOTSTRAP, GROUP)
-if NEWER:
+settings = consumer_config(BOOTSTRAP, GROUP)
+if CONSUMER_PROTOCOL:
     settings |= {"group.protocol": "consumer"}
 else:
-    settings |= client(
+    settings |= client_config(
         BOOTSTRAP,
         partition_assignment_strategy=ASSIGNOR,
         session_timeout_ms=6000,
         heartbeat_interval_ms=1000,
     )
-begin()
+watch_stdin()
 consumer = Consumer(settings)
-consumer.subscribe([TOPIC], on_assign=assigned, on_revoke=revoked, on_lost=lost)
+consumer.subscribe([TOPIC], on_assign=on_assign, on_revoke=on_revoke, on_lost=on_lost)
 report_at = 0.0
-while not leaving.is_set():
+while not stopping.is_set():
     messages = consumer.consume(500, 0.3)
-    if (now_in := current_generation()) != generation:
-        report()  # what was read before belongs to the generation before
-        generation = now_in
-    take(messages)
+    if (new_generation := current_generation()) != generation:
+        report()  # The ranges read so far belong to the previous generation.
+        generation = new_generation
+    process(messages)
     if time.monotonic() > report_at:
         report(commit_asynchronously=True)
-        report_at = time.monotonic() + REPORT_S
+        report_at = time.monotonic() + REPORT_INTERVAL_S
 report(commit_asynchronously=False)
 consumer.close()
-say("left")
+emit("left")

@@ -1,15 +1,16 @@
-"""What the samples and the ledgers come to: a table of medians by quarter, and statements that hold or do not."""
+"""Detects leaks by comparing the medians of the samples in each quarter of the run."""
 
 from statistics import median
 
-# Of what was aimed at.
+# The allowed deviation from the target rate, as a fraction.
 RATE_TOLERANCE = 0.2
-# Growth from the second quarter to the last that is more than noise: more than this share, and more than this much.
-GROWTH_SHARE = 0.1
-FLAT = {"rss_anon_mib": 32, "fds": 64, "threads": 4, "disk_mib": 512}
-# Below this, caches still fill and the allocator still learns: nothing can be said.
-JUDGED_FROM_S = 600
-TABLE = [
+# Growth from the second quarter to the last is a leak if it exceeds both this fraction and the
+# column's absolute allowance.
+GROWTH_FRACTION = 0.1
+GROWTH_ALLOWANCE = {"rss_anon_mib": 32, "fds": 64, "threads": 4, "disk_mib": 512}
+# Shorter runs are not checked for trends, because caches and the allocator are still warming up.
+MIN_TREND_DURATION_S = 600
+TABLE_COLUMNS = [
     "rss_anon_mib",
     "rss_mib",
     "fds",
@@ -27,10 +28,10 @@ def quarters(rows):
 
 
 def medians(rows):
-    """By column, the median of each quarter."""
+    """Returns the median of each quarter for every column."""
     return {
         column: [median(row[column] for row in quarter) for quarter in quarters(rows)]
-        for column in TABLE
+        for column in TABLE_COLUMNS
     }
 
 
@@ -42,16 +43,16 @@ def print_table(by_quarter):
 
 
 def growth(by_quarter, column):
-    """Why this is not flat, or None."""
+    """Describes the growth of a column, or returns None if the column is flat."""
     second, last = by_quarter[column][1], by_quarter[column][3]
-    if last > second * (1 + GROWTH_SHARE) and last - second > FLAT[column]:
+    if last > second * (1 + GROWTH_FRACTION) and last - second > GROWTH_ALLOWANCE[column]:
         return f"{column}: {second:.0f} in the second quarter and {last:.0f} in the last"
     return None
 
 
-def flat(rows, by_quarter, column):
-    """Raises when a column grew."""
+def assert_flat(rows, by_quarter, column):
+    """Raises AssertionError if the column grew or there are too few samples."""
     if len(rows) < 8:
         raise AssertionError(f"only {len(rows)} samples were taken")
-    if why := growth(by_quarter, column):
-        raise AssertionError(why)
+    if reason := growth(by_quarter, column):
+        raise AssertionError(reason)

@@ -1,6 +1,7 @@
-"""replay.py BOOTSTRAP DELETED COMPACTED PARTITIONS COMPACTED_PARTITIONS: reads old records while retention and compaction run.
+"""Usage: replay.py BOOTSTRAP DELETED COMPACTED PARTITIONS COMPACTED_PARTITIONS
 
-Every so often some records of one partition from its log start on, and the whole compacted topic.
+Reads old records while retention and compaction run. Each round reads the oldest records of one
+partition of the topic DELETED, and then the whole topic COMPACTED.
 """
 
 import random
@@ -8,17 +9,17 @@ import sys
 
 import compacted
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
-from role import HEAD, PATIENCE_S, begin, broken, leaving, reader, say
+from worker import HEADER, TIMEOUT_S, consumer_config, emit, report_violation, stopping, watch_stdin
 
 BOOTSTRAP, DELETED, COMPACTED = sys.argv[1:4]
 PARTITIONS, COMPACTED_PARTITIONS = int(sys.argv[4]), int(sys.argv[5])
-EVERY_S = 20
+INTERVAL_S = 20
 RECORDS = 20_000
 
 
-def from_log_start(partition):
+def replay_from_log_start(partition):
     consumer.assign([TopicPartition(DELETED, partition, OFFSET_BEGINNING)])
-    following, numbers, count = None, {}, 0
+    next_offset, next_sequence, count = None, {}, 0
     while count < RECORDS:
         messages = consumer.consume(500, 2)
         if not messages:
@@ -27,32 +28,34 @@ def from_log_start(partition):
             if message.error():
                 raise KafkaException(message.error())
             offset = message.offset()
-            producer, number = HEAD.unpack_from(message.value())
-            if following is not None and offset != following:
+            producer, sequence = HEADER.unpack_from(message.value())
+            if next_offset is not None and offset != next_offset:
                 start, _ = consumer.get_watermark_offsets(
-                    TopicPartition(DELETED, partition), timeout=PATIENCE_S, cached=False
+                    TopicPartition(DELETED, partition), timeout=TIMEOUT_S, cached=False
                 )
-                if offset < following or start < offset:
-                    broken(
-                        f"replay of {DELETED}-{partition}: {offset} came instead of {following}, and the log starts at {start}"
+                if offset < next_offset or start < offset:
+                    report_violation(
+                        f"replay of {DELETED}-{partition}: expected offset {next_offset}, got "
+                        f"{offset}; the log starts at {start}"
                     )
-                numbers.clear()  # retention was faster
-            elif numbers.get(producer, number) != number:
-                broken(
-                    f"replay of {DELETED}-{partition}: record {number} of producer {producer} at {offset} instead of {numbers[producer]}"
+                next_sequence.clear()  # Retention deleted the records in between.
+            elif next_sequence.get(producer, sequence) != sequence:
+                report_violation(
+                    f"replay of {DELETED}-{partition}: record {sequence} of producer {producer} "
+                    f"at {offset} instead of {next_sequence[producer]}"
                 )
-            following, numbers[producer] = offset + 1, number + 1
+            next_offset, next_sequence[producer] = offset + 1, sequence + 1
             count += 1
     consumer.unassign()
     return count
 
 
-begin()
-consumer = Consumer(reader(BOOTSTRAP, "replay"))
-while not leaving.wait(EVERY_S):
-    count = from_log_start(random.randrange(PARTITIONS))
-    _, kept, disorder = compacted.read(consumer, COMPACTED, COMPACTED_PARTITIONS)
-    for what in disorder:
-        broken(what)
-    say("replayed", records=count, compacted=kept)
+watch_stdin()
+consumer = Consumer(consumer_config(BOOTSTRAP, "replay"))
+while not stopping.wait(INTERVAL_S):
+    count = replay_from_log_start(random.randrange(PARTITIONS))
+    _, kept, violations = compacted.read(consumer, COMPACTED, COMPACTED_PARTITIONS)
+    for violation in violations:
+        report_violation(violation)
+    emit("replayed", records=count, compacted=kept)
 consumer.close()

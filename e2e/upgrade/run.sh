@@ -1,17 +1,24 @@
 #!/usr/bin/env bash
-# run.sh [--from REVISION | --old FOLDER] [--seconds N]
+# Usage: run.sh [--from REVISION | --old DIR] [--seconds N]
 #
-# Upgrade and rollback: three brokers of an earlier release with records, a topic's settings and a group's offsets; each in turn is stopped and started with this
-# release while a producer (idempotent, acks=all) and a consumer work; then each in turn is put back to the earlier release. After every step
-# the cluster must be whole, go on, take a new topic, and hold what it held; at the end every acknowledged record must be there once, in its place.
+# Tests a rolling upgrade and rollback. Three brokers of an older version are seeded with records, a
+# topic config and committed offsets. While an idempotent acks=all producer and a consumer run, the
+# brokers are restarted one at a time with the current version, and then with the older one again.
 #
-#   --from REVISION   the earlier release; otherwise the newest tag that HEAD's parent contains, or, before there is one, FIRST
-#   --old FOLDER      its programs, millrace and millrace-tools, built already
-#   --seconds N       how long each step is watched while all are up (5)
+# After each restart, all replicas must be in sync, the clients must make progress, a topic must be
+# creatable and the seeded data must be intact. At the end, every acknowledged record must be stored
+# exactly once at its offset.
 #
-# This release is target/release/millrace and millrace-tools (make build), or what MILLRACE and TOOLS name. The earlier one is built once, with low
-# priority, into the cache folder (tools/cache-dir.sh). WORK names a folder for data and logs, otherwise it is a new one, which is removed when all
-# holds. Ends with 0 when all holds, 1 when something does not, 2 when it could not run.
+#   --from REVISION   the older version (default: the newest tag reachable from HEAD's parent, or
+#                     the oldest compatible commit if there is no tag)
+#   --old DIR         a directory with prebuilt millrace and millrace-tools of the older version
+#   --seconds N       how long to keep the load running after each restart (default: 5)
+#
+# MILLRACE and TOOLS select the current binaries (default: those in target/release). The older
+# version is built once, at low priority, in the cache directory (tools/cache-dir.sh). WORK is the
+# directory for data and logs; the default is a temporary one that is removed if the test passes.
+#
+# Exit code: 0 if all checks pass, 1 if a check fails, 2 if the test could not run.
 set -euo pipefail
 
 UPGRADE_HOME=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -34,37 +41,39 @@ while (($# > 0)); do
         shift 2
         ;;
     --old)
-        old=${2:?--old needs a folder}
+        old=${2:?--old needs a directory}
         shift 2
         ;;
     --seconds)
         seconds=${2:?--seconds needs a number}
         shift 2
         ;;
-    *) die "what is $1? See --help" ;;
+    *) die "unknown option $1; see --help" ;;
     esac
 done
 
-# Every later commit reads what this one wrote, and can be put back to it.
-FIRST=6a4abbe98010e8aa4e0ce303559fbb42e8140394
-# How long a broker may take to start, and the cluster to be whole again.
-PATIENCE_S=120
-PARTITIONS=6 SETTLED=2000
+# Every later commit can read this commit's data and can be rolled back to it.
+OLDEST_COMPATIBLE=6a4abbe98010e8aa4e0ce303559fbb42e8140394
+# The limit for each wait, such as for a broker to start or for replicas to be in sync.
+TIMEOUT_S=120
+PARTITIONS=6 STATIC_RECORDS=2000
 NODES=(1 2 3)
 
-# --- the two releases ----------------------------------------------------------------------------------------------
+# --- The two versions ---
 
 build_old() { # revision
     local revision cache
-    revision=$(git -C "$REPOSITORY" rev-parse --verify --quiet "$1^{commit}") || die "there is no revision $1"
+    revision=$(git -C "$REPOSITORY" rev-parse --verify --quiet "$1^{commit}") ||
+        die "unknown revision $1"
     cache=$("$REPOSITORY/tools/cache-dir.sh")/upgrade/$revision
     old=$cache/bin
     [[ -x $old/millrace && -x $old/millrace-tools ]] && return
-    echo "building $1 ($revision) into $cache: this takes a while, once"
+    echo "building $1 ($revision) into $cache; this is slow, but the result is cached"
     mkdir -p "$cache/source"
     git -C "$REPOSITORY" archive "$revision" | tar -x -C "$cache/source"
     (cd "$cache/source" && RUSTUP_TOOLCHAIN=$(tools/toolchain.sh) CARGO_TARGET_DIR=$cache/target \
-        nice -n 15 cargo build --locked --release --bins) >"$cache/build.log" 2>&1 || die "it cannot be built: $cache/build.log"
+        nice -n 15 cargo build --locked --release --bins) >"$cache/build.log" 2>&1 ||
+        die "the build failed, see $cache/build.log"
     mkdir -p "$cache/bin.new"
     cp "$cache/target/release/millrace" "$cache/target/release/millrace-tools" "$cache/bin.new/"
     rm -rf "$old"
@@ -74,35 +83,37 @@ build_old() { # revision
 
 if [[ -z $old ]]; then
     if [[ -z $from ]]; then
-        from=$(git -C "$REPOSITORY" describe --tags --abbrev=0 HEAD^ 2>/dev/null) || from=$FIRST
+        from=$(git -C "$REPOSITORY" describe --tags --abbrev=0 HEAD^ 2>/dev/null) ||
+            from=$OLDEST_COMPATIBLE
     fi
     build_old "$from"
 fi
 old=$(realpath "$old")
-[[ -x $old/millrace && -x $old/millrace-tools ]] || die "$old holds no millrace and millrace-tools"
+[[ -x $old/millrace && -x $old/millrace-tools ]] || die "$old lacks millrace or millrace-tools"
 built=${CARGO_TARGET_DIR:-$REPOSITORY/target}/release
 new=${MILLRACE:-$built/millrace}
 TOOLS=${TOOLS:-$built/millrace-tools}
-[[ -x $new && -x $TOOLS ]] || die "$new or $TOOLS is missing: run make build, or name them in MILLRACE and TOOLS"
+[[ -x $new && -x $TOOLS ]] ||
+    die "$new or $TOOLS is missing: run make build, or set MILLRACE and TOOLS"
 
-# --- the cluster ---------------------------------------------------------------------------------------------------
+# --- The cluster ---
 
 kept=${WORK-}
 mkdir -p "$E2E_CACHE"
 WORK=$(realpath -m "${WORK:-$(mktemp -d "$E2E_CACHE/upgrade.XXXXXX")}")
 mkdir -p "$WORK"
 declare -A broker=()
-producer='' consumer='' holds=''
+producer='' consumer='' passed=''
 
-finish() {
+cleanup() {
     local id
     for id in $producer $consumer "${broker[@]}"; do
         kill -9 "$id" 2>/dev/null || true
     done
     wait 2>/dev/null || true
-    if [[ -n $holds && -z $kept ]]; then rm -rf "$WORK"; else echo "data and logs: $WORK"; fi
+    if [[ -n $passed && -z $kept ]]; then rm -rf "$WORK"; else echo "data and logs: $WORK"; fi
 }
-trap finish EXIT
+trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
@@ -138,7 +149,8 @@ offsets.topic.replication.factor=3
 offsets.topic.num.partitions=4
 group.initial.rebalance.delay.ms=0
 P
-        "$old/millrace-tools" kafka-storage format -t "$id" -c "$WORK/$node.properties" >"$WORK/$node.format" || die "node $node cannot be formatted"
+        "$old/millrace-tools" kafka-storage format -t "$id" -c "$WORK/$node.properties" \
+            >"$WORK/$node.format" || die "formatting node $node failed"
     done
 }
 
@@ -148,126 +160,143 @@ spawn() { # node program
 }
 
 await_broker() { # node
-    local deadline=$((SECONDS + PATIENCE_S))
-    until python3 "$PEERS_HOME/answers.py" "$(address "$1")" 2>/dev/null; do
-        kill -0 "${broker[$1]}" 2>/dev/null || fail "broker $1 ended before it answered: $(tail -n 3 "$WORK/$1.log")"
-        ((SECONDS < deadline)) || fail "broker $1 did not answer within $PATIENCE_S s: $(tail -n 3 "$WORK/$1.log")"
+    local deadline=$((SECONDS + TIMEOUT_S))
+    until python3 "$PEERS_HOME/is_serving.py" "$(address "$1")" 2>/dev/null; do
+        kill -0 "${broker[$1]}" 2>/dev/null ||
+            fail "broker $1 exited during startup: $(tail -n 3 "$WORK/$1.log")"
+        ((SECONDS < deadline)) ||
+            fail "broker $1 did not respond within $TIMEOUT_S s: $(tail -n 3 "$WORK/$1.log")"
         sleep 0.2
     done
 }
 
 stop() { # node
-    local id=${broker[$1]} deadline=$((SECONDS + PATIENCE_S))
+    local id=${broker[$1]} deadline=$((SECONDS + TIMEOUT_S))
     kill -TERM "$id"
     while kill -0 "$id" 2>/dev/null; do
-        ((SECONDS < deadline)) || fail "broker $1 did not end within $PATIENCE_S s of SIGTERM"
+        ((SECONDS < deadline)) || fail "broker $1 did not exit within $TIMEOUT_S s of SIGTERM"
         sleep 0.1
     done
     wait "$id" 2>/dev/null || true
     unset "broker[$1]"
 }
 
-tool() { timeout "$PATIENCE_S" "$TOOLS" "$1" --bootstrap-server "$BOOTSTRAP" "${@:2}"; }
+tool() { timeout "$TIMEOUT_S" "$TOOLS" "$1" --bootstrap-server "$BOOTSTRAP" "${@:2}"; }
 
-await_in_sync() { # when
-    local deadline=$((SECONDS + PATIENCE_S)) amiss
-    until amiss=$(tool kafka-topics --describe --under-replicated-partitions 2>&1) && [[ -z $amiss ]]; do
-        ((SECONDS < deadline)) || fail "$1: not all replicas are in sync: $amiss"
+await_in_sync() { # phase
+    local deadline=$((SECONDS + TIMEOUT_S)) output
+    until output=$(tool kafka-topics --describe --under-replicated-partitions 2>&1) && [[ -z $output ]]; do
+        ((SECONDS < deadline)) || fail "$1: not all replicas are in sync: $output"
         sleep 0.5
     done
 }
 
-# --- what works meanwhile ------------------------------------------------------------------------------------------
+# --- The workload ---
 
 count() { grep -c "$2" "$1" 2>/dev/null || true; }
 
-await_more() { # file event when
-    local before deadline=$((SECONDS + PATIENCE_S))
+await_more() { # file event phase
+    local before deadline=$((SECONDS + TIMEOUT_S))
     before=$(count "$1" "$2")
     until (($(count "$1" "$2") > before + 50)); do
-        ((SECONDS < deadline)) || fail "$3: no $2 in ${1##*/} for $PATIENCE_S s"
+        ((SECONDS < deadline)) || fail "$3: no $2 in ${1##*/} for $TIMEOUT_S s"
         sleep 0.2
     done
 }
 
-begin_load() {
-    "$TOOLS" kafka-verifiable-producer --bootstrap-server "$BOOTSTRAP" --topic orders --throughput 200 >"$WORK/produced.jsonl" 2>"$WORK/producer.log" &
+start_load() {
+    "$TOOLS" kafka-verifiable-producer --bootstrap-server "$BOOTSTRAP" --topic orders \
+        --throughput 200 >"$WORK/produced.jsonl" 2>"$WORK/producer.log" &
     producer=$!
-    "$TOOLS" kafka-verifiable-consumer --bootstrap-server "$BOOTSTRAP" --topic orders --group-id watching --verbose >"$WORK/consumed.jsonl" 2>"$WORK/consumer.log" &
+    "$TOOLS" kafka-verifiable-consumer --bootstrap-server "$BOOTSTRAP" --topic orders \
+        --group-id live --verbose >"$WORK/consumed.jsonl" 2>"$WORK/consumer.log" &
     consumer=$!
 }
 
-# Nobody touches it while releases change: records, a setting and a group's offsets.
+# Creates the topics. The records, config and committed offsets of the topic "static" are not
+# modified afterward, and must survive every restart.
 seed() {
     tool kafka-topics --create --topic orders --partitions "$PARTITIONS" --replication-factor 3 >/dev/null
-    tool kafka-topics --create --topic settled --partitions 3 --replication-factor 3 --config retention.ms=987654321 >/dev/null
-    tool kafka-verifiable-producer --topic settled --max-messages "$SETTLED" >"$WORK/settled.jsonl"
-    tool kafka-verifiable-consumer --topic settled --group-id settled --max-messages "$SETTLED" >"$WORK/settled-read.jsonl"
+    tool kafka-topics --create --topic static --partitions 3 --replication-factor 3 \
+        --config retention.ms=987654321 >/dev/null
+    tool kafka-verifiable-producer --topic static --max-messages "$STATIC_RECORDS" \
+        >"$WORK/static.jsonl"
+    tool kafka-verifiable-consumer --topic static --group-id static --max-messages "$STATIC_RECORDS" \
+        >"$WORK/static-read.jsonl"
     offsets >"$WORK/offsets"
-    (($(awk '{ sum += $2 } END { print sum }' "$WORK/offsets") == SETTLED)) || fail "the group's offsets are not all committed: $(cat "$WORK/offsets")"
+    (($(awk '{ sum += $2 } END { print sum }' "$WORK/offsets") == STATIC_RECORDS)) ||
+        fail "the group's offsets are not all committed: $(cat "$WORK/offsets")"
 }
 
 offsets() {
-    tool kafka-consumer-groups --describe --offsets --group settled 2>/dev/null | awk '$2 == "settled" { print $3, $4 }' | sort
+    tool kafka-consumer-groups --describe --offsets --group static 2>/dev/null |
+        awk '$2 == "static" { print $3, $4 }' | sort
 }
 
-check_settled() { # when
+check_static_data() { # phase
     local read
-    [[ $(offsets) == "$(<"$WORK/offsets")" ]] || fail "$1: the group's offsets are others: $(offsets)"
-    tool kafka-configs --describe --entity-type topics --entity-name settled | grep -q 987654321 || fail "$1: the topic's setting is gone"
-    read=$(tool kafka-console-consumer --topic settled --from-beginning --max-messages "$SETTLED" --timeout-ms 60000 2>/dev/null | sort -n | uniq | wc -l)
-    ((read == SETTLED)) || fail "$1: $read of $SETTLED records are there"
+    [[ $(offsets) == "$(<"$WORK/offsets")" ]] || fail "$1: the group's offsets changed: $(offsets)"
+    tool kafka-configs --describe --entity-type topics --entity-name static | grep -q 987654321 ||
+        fail "$1: the topic config was lost"
+    read=$(tool kafka-console-consumer --topic static --from-beginning \
+        --max-messages "$STATIC_RECORDS" --timeout-ms 60000 2>/dev/null | sort -n | uniq | wc -l)
+    ((read == STATIC_RECORDS)) || fail "$1: read only $read of $STATIC_RECORDS records"
 }
 
-step() { # number node program what
-    local when="$4 broker $2"
-    echo "$(date +%T) $when"
+step() { # number node program description
+    local phase="$4 broker $2"
+    echo "$(date +%T) $phase"
     stop "$2"
-    await_more "$WORK/produced.jsonl" producer_send_success "while broker $2 is away ($when)"
+    await_more "$WORK/produced.jsonl" producer_send_success "while broker $2 is down ($phase)"
     spawn "$2" "$3"
     await_broker "$2"
-    await_in_sync "$when"
-    await_more "$WORK/produced.jsonl" producer_send_success "after $when"
-    await_more "$WORK/consumed.jsonl" record_data "after $when"
-    tool kafka-topics --create --topic "step-$1" --partitions 3 --replication-factor 3 >/dev/null || fail "after $when: no topic can be made"
-    await_in_sync "after $when"
-    check_settled "after $when"
+    await_in_sync "$phase"
+    await_more "$WORK/produced.jsonl" producer_send_success "after $phase"
+    await_more "$WORK/consumed.jsonl" record_data "after $phase"
+    tool kafka-topics --create --topic "step-$1" --partitions 3 --replication-factor 3 >/dev/null ||
+        fail "after $phase: creating a topic failed"
+    await_in_sync "after $phase"
+    check_static_data "after $phase"
     sleep "$seconds"
-    ((!$(count "$WORK/produced.jsonl" producer_send_error))) || fail "after $when: a record was given up: $(grep -m1 producer_send_error "$WORK/produced.jsonl")"
+    ((!$(count "$WORK/produced.jsonl" producer_send_error))) ||
+        fail "after $phase: a send failed: $(grep -m1 producer_send_error "$WORK/produced.jsonl")"
 }
 
-end_load() {
+stop_load() {
     kill -TERM "$producer"
     wait "$producer" 2>/dev/null || true
     producer=
-    local acked deadline=$((SECONDS + PATIENCE_S))
+    local acked deadline=$((SECONDS + TIMEOUT_S))
     acked=$(count "$WORK/produced.jsonl" producer_send_success)
     until (($(count "$WORK/consumed.jsonl" record_data) >= acked)); do
-        ((SECONDS < deadline)) || fail "the consumer has read $(count "$WORK/consumed.jsonl" record_data) of $acked records"
+        ((SECONDS < deadline)) ||
+            fail "the consumer read $(count "$WORK/consumed.jsonl" record_data) of $acked records"
         sleep 0.5
     done
     kill -TERM "$consumer"
     wait "$consumer" 2>/dev/null || true
     consumer=
-    tool kafka-verifiable-consumer --topic orders --group-id "judging" --verbose --max-messages "$acked" >"$WORK/all.jsonl" || fail "not all of $acked records can be read"
+    tool kafka-verifiable-consumer --topic orders --group-id final-read --verbose \
+        --max-messages "$acked" >"$WORK/all.jsonl" || fail "could not read all $acked records"
 }
 
-# --- the story -----------------------------------------------------------------------------------------------------
+# --- The test ---
 
-echo "$(date +%T) three brokers of the earlier release"
+echo "$(date +%T) starting three brokers of the older version"
 prepare
 for node in "${NODES[@]}"; do spawn "$node" "$old/millrace"; done
 for node in "${NODES[@]}"; do await_broker "$node"; done
 seed
-begin_load
+start_load
 await_more "$WORK/produced.jsonl" producer_send_success "before the upgrade"
 await_in_sync "before the upgrade"
 number=0
 for node in "${NODES[@]}"; do step $((number += 1)) "$node" "$new" "upgrade of"; done
 for node in "${NODES[@]}"; do step $((number += 1)) "$node" "$old/millrace" "rollback of"; done
-end_load
-python3 "$UPGRADE_HOME/judge.py" "$WORK/produced.jsonl" "$WORK/consumed.jsonl" "$WORK/all.jsonl" || exit 1
-check_settled "at the end"
+stop_load
+python3 "$UPGRADE_HOME/verify.py" "$WORK/produced.jsonl" "$WORK/consumed.jsonl" "$WORK/all.jsonl" ||
+    exit 1
+check_static_data "at the end"
 for node in "${NODES[@]}"; do stop "$node"; done
-holds=1
-echo "$(date +%T) upgrade and rollback hold"
+passed=1
+echo "$(date +%T) upgrade and rollback passed"

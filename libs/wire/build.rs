@@ -1,11 +1,13 @@
-//! Turns `schema/kafka-4.4.txt` into Rust: the api keys, the tables of the checker, and the messages that crate
-//! `kafka-protocol` lacks or has in an older version. And `schema/group-records-4.4.txt`, all of whose messages the crate
-//! lacks.
+//! Generates Rust code from the schema tables.
+//!
+//! `schema/kafka-4.4.txt` yields the API keys, the checker's tables, and the messages that the
+//! `kafka-protocol` crate lacks or has only in an older version. `schema/group-records-4.4.txt`
+//! yields the `__consumer_offsets` records, none of which that crate has.
 
-/// A line of generated code.
+/// Appends a line to the generated code.
 macro_rules! add {
     ($code:expr, $($text:tt)*) => {
-        writeln!($code, $($text)*).expect("into a string")
+        writeln!($code, $($text)*).expect("writing to a String cannot fail")
     };
 }
 
@@ -47,7 +49,7 @@ fn main() {
 
 fn read(path: &str, notation: &Notation) -> Vec<Api> {
     println!("cargo::rerun-if-changed={path}");
-    let text = fs::read_to_string(path).expect("the tables are in the crate");
+    let text = fs::read_to_string(path).expect("read the schema table");
     table::parse(&text, notation).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 

@@ -1,5 +1,6 @@
-# Events are the truth: kept for ever, in order for each key, and on two brokers' disks at least before a write with acks=all is answered.
-# `account-snapshots` has the newest state of each account, so that nobody has to read all events to begin.
+# Event sourcing. `account-events` retains events forever, ordered per key. A write with acks=all is
+# on the disks of at least two brokers before it is acknowledged. `account-snapshots` holds the
+# latest state of each account, so that consumers do not have to replay all events.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:
@@ -19,7 +20,7 @@ metadata:
 spec:
   clusterRef:
     name: ledger
-  # To which partition a key goes depends on how many there are: choose well, and never change it.
+  # The partition count determines which partition a key maps to, so do not change it later.
   partitions: 12
   replicas: 3
   config:

@@ -1,5 +1,6 @@
-# Many devices, small records. `telemetry` is what they send, with the device as key; `device-state` has the newest of each, and forgets a
-# device a day after a record without a value.
+# IoT: many devices that send small records. `telemetry` holds the readings, keyed by device.
+# `device-state` holds the latest state of each device, and drops a device one day after its
+# tombstone.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:
@@ -20,7 +21,7 @@ spec:
   replicas: 3
   config:
     retention.ms: 604800000 # 7 days
-    # When the device says it was, however late it came.
+    # Keep the device's own timestamp, even if the record arrives late.
     message.timestamp.type: CreateTime
     max.message.bytes: 65536
 ---

@@ -1,5 +1,6 @@
-# The logs of everything, for three days. Agents such as Fluent Bit or Vector write to logs-bootstrap:9092, best in batches, compressed, with
-# the pod as key, so that its lines stay in order; whatever searches or archives reads at its own pace.
+# Log aggregation with three days of retention. Agents such as Fluent Bit or Vector write to
+# logs-bootstrap:9092, ideally in compressed batches and keyed by pod, so that each pod's lines stay
+# in order. Search and archive systems consume independently.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:
@@ -20,5 +21,5 @@ spec:
   replicas: 3
   config:
     retention.ms: 259200000 # 3 days,
-    retention.bytes: 10737418240 # or 10 GiB a partition: a flood of lines fills no disk.
+    retention.bytes: 10737418240 # or 10 GiB per partition, so a log flood cannot fill the disk.
     max.message.bytes: 2097152

@@ -1,4 +1,5 @@
-# Samples go through `samples`, where they are kept for a day; what is computed of them is in `rollups` for a month.
+# A metrics pipeline. `samples` retains raw samples for a day, and `rollups` retains aggregates for
+# a month.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:

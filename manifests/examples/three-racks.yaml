@@ -1,5 +1,6 @@
-# A broker in each of three zones, and of every partition a replica in each: a zone may fail, and nothing is lost or refused.
-# Consumers that name their zone in `client.rack` read from the replica beside them.
+# One broker in each of three zones, with a replica of every partition in each zone. The cluster
+# survives a zone failure without losing data or rejecting writes. Consumers that set `client.rack`
+# to their zone read from the local replica.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:

@@ -1,11 +1,12 @@
-# Topics that are reviewed and rolled out like everything else. One that exists is adopted with its records; what somebody changes by hand is put back.
+# Topics managed as code. The operator adopts an existing topic with its records, and reverts manual
+# changes.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:
   name: platform
 spec:
   config:
-    # Nothing comes into being by a mistyped name.
+    # Prevent a mistyped name from creating a topic.
     auto.create.topics.enable: "false"
 ---
 apiVersion: millrace.dev/v1
@@ -20,7 +21,8 @@ spec:
   config:
     retention.ms: 604800000 # 7 days
 ---
-# Deleting this object deletes the topic and its records; without the policy they stay.
+# Deleting this object also deletes the topic and its records. Without `deletionPolicy: Delete`, the
+# topic is retained.
 apiVersion: millrace.dev/v1
 kind: KafkaTopic
 metadata:
@@ -28,7 +30,7 @@ metadata:
 spec:
   clusterRef:
     name: platform
-  # Names that Kubernetes does not take.
+  # Use topicName when the name is not a valid Kubernetes object name.
   topicName: Orders.Dead_Letters
   partitions: 1
   deletionPolicy: Delete

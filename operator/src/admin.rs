@@ -1,4 +1,4 @@
-//! The port that monitoring and the kubelet ask: nothing there changes anything.
+//! The read-only HTTP server for metrics scrapes and kubelet probes.
 
 use crate::metrics::Metrics;
 use axum::Router;
@@ -16,20 +16,21 @@ use tokio_util::sync::CancellationToken;
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 #[derive(Clone, Debug, Default)]
-pub struct Admin {
+pub struct AdminServer {
     pub metrics: Arc<Metrics>,
     is_ready: Arc<AtomicBool>,
 }
 
-impl Admin {
-    /// It has reached the API server; whether it leads or waits for its turn makes no difference.
+impl AdminServer {
+    /// Marks the operator ready. Called once it has reached the API server, whether it is the
+    /// leader or a standby.
     pub fn set_ready(&self) {
         self.is_ready.store(true, Ordering::Release);
     }
 
-    /// Answers until `stop`.
-    pub async fn serve(self, at: SocketAddr, stop: CancellationToken) -> io::Result<()> {
-        let listener = TcpListener::bind(at).await?;
+    /// Serves requests until `stop` is canceled.
+    pub async fn serve(self, address: SocketAddr, stop: CancellationToken) -> io::Result<()> {
+        let listener = TcpListener::bind(address).await?;
         tracing::info!(address = %listener.local_addr()?, "listening for probes and scrapes");
         let served = axum::serve(listener, self.router());
         tokio::select! {
@@ -44,29 +45,29 @@ impl Admin {
             .route("/livez", get(async || "ok\n"))
             .route("/readyz", get(readyz))
             .fallback(async || {
-                let pages = "there are /metrics, /livez and /readyz\n";
+                let pages = "not found; available paths: /metrics, /livez, /readyz\n";
                 (StatusCode::NOT_FOUND, pages)
             })
             .with_state(self)
     }
 }
 
-async fn readyz(State(admin): State<Admin>) -> (StatusCode, &'static str) {
+async fn readyz(State(admin): State<AdminServer>) -> (StatusCode, &'static str) {
     match admin.is_ready.load(Ordering::Acquire) {
         true => (StatusCode::OK, "ready\n"),
         false => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "the API server has not answered yet\n",
+            "the API server has not responded yet\n",
         ),
     }
 }
 
-async fn metrics(State(admin): State<Admin>) -> Response {
-    match admin.metrics.page() {
+async fn metrics(State(admin): State<AdminServer>) -> Response {
+    match admin.metrics.render() {
         Ok(page) => ([(header::CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
         Err(_) => {
-            let why = "metrics cannot be written\n";
-            (StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
+            let message = "cannot encode metrics\n";
+            (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
         }
     }
 }

@@ -1,110 +1,115 @@
-//! Clients of the clusters, by Kafka's own protocol.
+//! Kafka clients for the managed clusters.
 
 use crate::api::KafkaCluster;
 use crate::lease::Fence;
+use crate::object_key::ObjectKey;
 use crate::objects::names;
-use crate::place::Place;
 use millrace_client::address::Address;
-use millrace_client::{Client, ClientConfig, Error, Topics};
+use millrace_client::{Client, ClientConfig, Error, TopicSelection};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio_util::task::LocalPoolHandle;
 
-/// Of one question with all its attempts. What takes longer is tried again by the next pass.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The time limit for one Kafka operation, including retries. The next reconcile retries an
+/// operation that times out.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One for each cluster, and the thread that all of them live on: what they do cannot go on on another one.
+/// One Kafka client per cluster. All operations run on one dedicated thread, because their futures
+/// are not `Send`.
 #[derive(Debug)]
-pub struct Clients {
-    clients: Mutex<HashMap<Place, (Reached, Client)>>,
+pub struct KafkaClients {
+    clients: Mutex<HashMap<ObjectKey, (ClusterEndpoint, Client)>>,
     thread: LocalPoolHandle,
     fence: Fence,
 }
 
-/// Brokers, each with its rack.
-pub type Brokers = BTreeMap<i32, Option<String>>;
+/// Maps each broker ID to its rack.
+pub type BrokerRacks = BTreeMap<i32, Option<String>>;
 
-/// Those that the cluster has now.
-pub async fn brokers(client: &Client) -> Result<Brokers, Error> {
-    let metadata = client.refresh(Topics::None, false).await?;
+/// Fetches the brokers that are currently in the cluster.
+pub async fn brokers(client: &Client) -> Result<BrokerRacks, Error> {
+    let metadata = client.refresh(TopicSelection::None, false).await?;
     let brokers = metadata.brokers.values();
-    Ok(brokers.map(|one| (one.id, one.rack.clone())).collect())
+    Ok(brokers
+        .map(|broker| (broker.id, broker.rack.clone()))
+        .collect())
 }
 
-/// Where a cluster is reached.
+/// A cluster's key and bootstrap address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reached {
-    place: Place,
+pub struct ClusterEndpoint {
+    key: ObjectKey,
     address: Address,
 }
 
-impl Reached {
-    /// `None` while no broker serves.
-    pub fn of(cluster: &KafkaCluster) -> Option<Reached> {
+impl ClusterEndpoint {
+    /// Returns the cluster's endpoint, or `None` while no broker is ready.
+    pub fn of(cluster: &KafkaCluster) -> Option<ClusterEndpoint> {
         let status = cluster.status.as_ref()?;
         status.brokers.iter().find(|broker| broker.ready)?;
         let listener = cluster.spec.listeners.first()?;
-        let place = Place::of(cluster);
-        let service = names::bootstrap_service(&place.name);
-        let host = format!("{service}.{}.svc", place.namespace);
-        Some(Reached {
-            place,
+        let key = ObjectKey::of(cluster);
+        let service = names::bootstrap_service(&key.name);
+        let host = format!("{service}.{}.svc", key.namespace);
+        Some(ClusterEndpoint {
+            key,
             address: Address::new(host, listener.port.try_into().ok()?),
         })
     }
 }
 
-impl Clients {
-    pub fn new(fence: Fence) -> Clients {
-        Clients {
+impl KafkaClients {
+    pub fn new(fence: Fence) -> KafkaClients {
+        KafkaClients {
             clients: Mutex::default(),
             thread: LocalPoolHandle::new(1),
             fence,
         }
     }
 
-    /// Nothing is asked by an operator that may have lost the lease.
-    pub async fn ask<T: Send + 'static, Answer>(
+    /// Runs `operation` with the cluster's client. Fails without sending anything if this operator
+    /// may have lost the lease.
+    pub async fn call<T: Send + 'static, Fut>(
         &self,
-        cluster: &Reached,
-        question: impl FnOnce(Client) -> Answer + Send + 'static,
+        cluster: &ClusterEndpoint,
+        operation: impl FnOnce(Client) -> Fut + Send + 'static,
     ) -> Result<T, Error>
     where
-        Answer: Future<Output = Result<T, Error>> + 'static,
+        Fut: Future<Output = Result<T, Error>> + 'static,
     {
         if !self.fence.is_open() {
             return Err(Error::Closed);
         }
         let client = self.client(cluster);
-        let asked = self.thread.spawn_pinned(move || question(client));
-        asked.await.unwrap_or(Err(Error::Closed))
+        let task = self.thread.spawn_pinned(move || operation(client));
+        task.await.unwrap_or(Err(Error::Closed))
     }
 
-    /// Closes what is open to a cluster that is gone.
-    pub fn forget(&self, cluster: &Place) {
+    /// Drops the client of a deleted cluster, closing its connections.
+    pub fn forget(&self, cluster: &ObjectKey) {
         let clients = self.clients.lock();
         clients
             .unwrap_or_else(PoisonError::into_inner)
             .remove(cluster);
     }
 
-    fn client(&self, cluster: &Reached) -> Client {
+    fn client(&self, cluster: &ClusterEndpoint) -> Client {
         let clients = self.clients.lock();
         let mut clients = clients.unwrap_or_else(PoisonError::into_inner);
         if let Some((_, client)) = clients
-            .get(&cluster.place)
-            .filter(|(reached, _)| reached == cluster)
+            .get(&cluster.key)
+            .filter(|(endpoint, _)| endpoint == cluster)
         {
             return client.clone();
         }
         let mut config = ClientConfig::new(vec![cluster.address.clone()]);
         config.client_id = names::MANAGER.to_owned();
-        config.request_timeout = PATIENCE;
-        config.api_timeout = PATIENCE;
-        config.connect_timeout = PATIENCE / 2;
+        config.request_timeout = OPERATION_TIMEOUT;
+        config.api_timeout = OPERATION_TIMEOUT;
+        config.connect_timeout = OPERATION_TIMEOUT / 2;
         let client = Client::new(config);
-        clients.insert(cluster.place.clone(), (cluster.clone(), client.clone()));
+        clients.insert(cluster.key.clone(), (cluster.clone(), client.clone()));
         client
     }
 }

@@ -1,14 +1,16 @@
-//! When objects of a kind are looked at: when they change, when something of theirs does, and when a pass asked for another one.
+//! The generic controller loop. An object is reconciled when it changes, when a related object
+//! changes, or when its last reconcile requested a requeue.
 //!
-//! An object that cannot be read, or whose pass fails, is told of and harms no other.
+//! An object that cannot be deserialized or whose reconcile fails is reported, and does not affect
+//! other objects.
 
-use crate::events::Happening;
-use crate::metrics::Outcome;
-use crate::place::Place;
-use crate::report::Reporter;
-use crate::retries::Retries;
-use crate::watching;
-use crate::work::Work;
+use crate::events::EventInfo;
+use crate::metrics::ReconcileOutcome;
+use crate::object_key::ObjectKey;
+use crate::report::StatusReporter;
+use crate::retries::RetryBackoff;
+use crate::runtime::ControllerRuntime;
+use crate::watch_errors;
 use futures_util::future::{self, BoxFuture};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kube::api::Api;
@@ -25,54 +27,57 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Passes at the same time, each over another object.
-const MAX_PASSES: u16 = 16;
-/// Changes come in crowds; they are looked at together.
-const CROWD: Duration = Duration::from_millis(50);
-/// Of one pass. What hangs longer is given up, and tried again.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// What fails so often in a row is no matter of a moment: its user hears of it.
-const MANY_FAILURES: u32 = 4;
+/// The maximum number of different objects that are reconciled concurrently.
+const MAX_CONCURRENT_RECONCILES: u16 = 16;
+/// Changes arrive in bursts. Changes within this interval trigger a single reconcile.
+const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(50);
+/// A reconcile that takes longer than this is canceled and retried.
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(60);
+/// After this many consecutive failures, an error is considered persistent and is reported to the
+/// user.
+const PERSISTENT_FAILURE_THRESHOLD: u32 = 4;
 
-/// What is done with one object.
-pub trait Pass<K>: Send + Sync + 'static {
+/// Reconciles objects of kind `K`.
+pub trait Reconciler<K>: Send + Sync + 'static {
     type Error: std::error::Error + From<kube::Error> + Send + Sync + 'static;
 
-    fn pass(&self, object: &K) -> impl Future<Output = Result<Action, Self::Error>> + Send;
+    fn reconcile(&self, object: &K) -> impl Future<Output = Result<Action, Self::Error>> + Send;
 
-    /// Whether it passes by itself, so that nobody need hear of it: the object changed meanwhile, say.
-    fn is_passing(error: &Self::Error) -> bool;
+    /// Returns whether an error is expected to clear by itself and needs no warning, such as a
+    /// conflict with a concurrent update.
+    fn is_transient(error: &Self::Error) -> bool;
 
-    /// Tells the object's user that its passes fail, again and again.
-    fn tell(&self, _object: &K, _error: &Self::Error) -> impl Future<Output = ()> + Send {
+    /// Reports to the user that reconciling the object keeps failing.
+    fn report_failure(&self, _object: &K, _error: &Self::Error) -> impl Future<Output = ()> + Send {
         future::ready(())
     }
 
-    /// It is gone, with all that was its own.
-    fn forget(&self, _gone: &Place) {}
+    /// Drops any state kept for an object that has been deleted.
+    fn forget(&self, _key: &ObjectKey) {}
 }
 
 #[derive(Debug, thiserror::Error)]
 enum Error<E: std::error::Error + 'static> {
     #[error(transparent)]
-    Pass(#[from] E),
-    #[error("it took longer than {PATIENCE:?}")]
-    Late,
+    Reconcile(#[from] E),
+    #[error("reconcile timed out after {RECONCILE_TIMEOUT:?}")]
+    TimedOut,
 }
 
 struct Controller<P> {
-    passes: Arc<P>,
-    reporter: Reporter,
-    work: Work,
-    retries: Retries,
+    reconciler: Arc<P>,
+    reporter: StatusReporter,
+    runtime: ControllerRuntime,
+    retries: RetryBackoff,
 }
 
-/// Works until the work stops, and then until the passes that are under way have ended. `others` names objects of which something changed.
-pub async fn control<K, P>(
-    work: Work,
+/// Runs the controller until shutdown, and then waits for running reconciles to finish. `triggers`
+/// yields the keys of objects whose related objects have changed.
+pub async fn run_controller<K, P>(
+    runtime: ControllerRuntime,
     writer: Writer<DeserializeGuard<K>>,
-    others: impl Stream<Item = Place> + Send + 'static,
-    passes: Arc<P>,
+    triggers: impl Stream<Item = ObjectKey> + Send + 'static,
+    reconciler: Arc<P>,
 ) where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
@@ -81,77 +86,85 @@ pub async fn control<K, P>(
         + Send
         + Sync
         + 'static,
-    P: Pass<K>,
+    P: Reconciler<K>,
 {
     let store = writer.as_reader();
-    let objects: Api<DeserializeGuard<K>> = work.scope.api();
+    let objects: Api<DeserializeGuard<K>> = runtime.scope.api();
     let watched = objects.resource_url().to_owned();
     let own = watcher(objects, watcher::Config::default())
         .default_backoff()
         .modify(|object| object.managed_fields_mut().clear());
     let own = reflector(writer, own).touched_objects();
-    let own = own.filter_map(move |seen| {
-        let seen = seen.inspect_err(|error| watching::interrupted(&watched, error));
-        future::ready(seen.ok().map(|object| ObjectRef::from_obj(&object)))
+    let own = own.filter_map(move |event| {
+        let event = event.inspect_err(|error| watch_errors::log_watch_error(&watched, error));
+        future::ready(event.ok().map(|object| ObjectRef::from_obj(&object)))
     });
-    let others = others.map(|place| ObjectRef::new(&place.name).within(&place.namespace));
-    let queue = stream::select(own.boxed(), others.boxed())
+    let triggers = triggers.map(|key| ObjectRef::new(&key.name).within(&key.namespace));
+    let queue = stream::select(own.boxed(), triggers.boxed())
         .map(Ok::<_, Infallible>)
-        .take_until(work.stop.clone().cancelled_owned());
+        .take_until(runtime.stop.clone().cancelled_owned());
     let config = controller::Config::default()
-        .debounce(CROWD)
-        .concurrency(MAX_PASSES);
+        .debounce(DEBOUNCE_INTERVAL)
+        .concurrency(MAX_CONCURRENT_RECONCILES);
     let controller = Arc::new(Controller {
-        passes: passes.clone(),
-        reporter: work.reporter.clone(),
-        work,
-        retries: Retries::default(),
+        reconciler: reconciler.clone(),
+        reporter: runtime.reporter.clone(),
+        runtime,
+        retries: RetryBackoff::default(),
     });
-    let mut ended = pin!(applier(once, again, controller, store, queue, config));
+    let mut results = pin!(applier(
+        reconcile_with_timeout,
+        error_policy,
+        controller,
+        store,
+        queue,
+        config
+    ));
     loop {
-        match ended.try_next().await {
+        match results.try_next().await {
             Ok(None) => return,
             Ok(Some(_)) | Err(controller::Error::ReconcilerFailed(..)) => {}
-            Err(controller::Error::ObjectNotFound(gone)) => passes.forget(&Place {
-                namespace: gone.namespace.clone().unwrap_or_default(),
-                name: gone.name.clone(),
+            Err(controller::Error::ObjectNotFound(deleted)) => reconciler.forget(&ObjectKey {
+                namespace: deleted.namespace.clone().unwrap_or_default(),
+                name: deleted.name.clone(),
             }),
             Err(error) => {
-                tracing::error!(kind = %K::kind(&()), %error, "objects cannot be looked at")
+                tracing::error!(kind = %K::kind(&()), %error, "controller error")
             }
         }
     }
 }
 
-fn once<K, P>(
+fn reconcile_with_timeout<K, P>(
     object: Arc<DeserializeGuard<K>>,
     controller: Arc<Controller<P>>,
 ) -> BoxFuture<'static, Result<Action, Error<P::Error>>>
 where
     K: Resource<DynamicType = ()> + Send + Sync + 'static,
-    P: Pass<K>,
+    P: Reconciler<K>,
 {
     Box::pin(async move {
-        let began = Instant::now();
-        let passed = tokio::time::timeout(PATIENCE, controller.over(&object)).await;
-        let result = match passed {
-            Ok(result) => result.map_err(Error::Pass),
-            Err(_) => Err(Error::Late),
+        let started = Instant::now();
+        let timed =
+            tokio::time::timeout(RECONCILE_TIMEOUT, controller.reconcile_if_parsed(&object)).await;
+        let result = match timed {
+            Ok(result) => result.map_err(Error::Reconcile),
+            Err(_) => Err(Error::TimedOut),
         };
         let outcome = match &result {
-            Ok(_) => Outcome::Done,
-            Err(_) => Outcome::Failed,
+            Ok(_) => ReconcileOutcome::Done,
+            Err(_) => ReconcileOutcome::Failed,
         };
-        let metrics = &controller.work.metrics;
-        metrics.passed(&K::kind(&()), outcome, began.elapsed());
-        let place = Place::of(object.as_ref());
+        let metrics = &controller.runtime.metrics;
+        metrics.record_reconcile(&K::kind(&()), outcome, started.elapsed());
+        let key = ObjectKey::of(object.as_ref());
         match (&result, &object.0) {
-            (Ok(_), _) => controller.retries.succeeded(&place),
-            (Err(Error::Pass(error)), Ok(object))
-                if controller.retries.failures(&place) >= MANY_FAILURES =>
+            (Ok(_), _) => controller.retries.record_success(&key),
+            (Err(Error::Reconcile(error)), Ok(object))
+                if controller.retries.failures(&key) >= PERSISTENT_FAILURE_THRESHOLD =>
             {
-                let told = controller.passes.tell(object, error);
-                tokio::time::timeout(PATIENCE, told).await.ok();
+                let report = controller.reconciler.report_failure(object, error);
+                tokio::time::timeout(RECONCILE_TIMEOUT, report).await.ok();
             }
             _ => {}
         }
@@ -159,57 +172,58 @@ where
     })
 }
 
-/// What fails for the moment is tried again, later and later.
-fn again<K, P>(
+/// Requeues a failed reconcile with exponential backoff.
+fn error_policy<K, P>(
     object: Arc<DeserializeGuard<K>>,
     error: &Error<P::Error>,
     controller: Arc<Controller<P>>,
 ) -> Action
 where
     K: Resource<DynamicType = ()>,
-    P: Pass<K>,
+    P: Reconciler<K>,
 {
-    let place = Place::of(object.as_ref());
-    let delay = controller.retries.failed(&place);
+    let key = ObjectKey::of(object.as_ref());
+    let delay = controller.retries.record_failure(&key);
     let kind = K::kind(&());
     match error {
-        Error::Pass(error) if P::is_passing(error) => {
-            tracing::debug!(%kind, object = %place, %error, "a pass came to nothing, and is tried again");
+        Error::Reconcile(error) if P::is_transient(error) => {
+            tracing::debug!(%kind, object = %key, %error, "reconcile hit a transient error; retrying");
         }
         error => {
-            tracing::warn!(%kind, object = %place, %error, ?delay, "a pass failed, and is tried again");
+            tracing::warn!(%kind, object = %key, %error, ?delay, "reconcile failed; retrying");
         }
     }
     Action::requeue(delay)
 }
 
 impl<P> Controller<P> {
-    async fn over<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>
+    async fn reconcile_if_parsed<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>
     where
         K: Resource<DynamicType = ()> + Sync,
-        P: Pass<K>,
+        P: Reconciler<K>,
     {
         let invalid = match &object.0 {
-            Ok(object) => return self.passes.pass(object).await,
+            Ok(object) => return self.reconciler.reconcile(object).await,
             Err(invalid) => invalid,
         };
-        let happening = Happening {
+        let event = EventInfo {
             is_warning: true,
             reason: "Unreadable".to_owned(),
-            note: format!("the operator cannot read this object: {}", invalid.error),
+            note: format!("the operator cannot parse this object: {}", invalid.error),
         };
-        let about = object.object_ref(&());
-        self.reporter.events.publish(&about, &happening).await;
+        let reference = object.object_ref(&());
+        self.reporter.events.publish(&reference, &event).await;
         Ok(Action::await_change())
     }
 }
 
-/// The API server refuses what was meant for an earlier version of an object, or for one that is gone.
-pub fn is_outdated(error: &kube::Error) -> bool {
+/// Returns whether the API server rejected a write because the object has since been changed or
+/// deleted.
+pub fn is_stale_write(error: &kube::Error) -> bool {
     let kube::Error::Api(status) = error else {
         return false;
     };
-    // Where a whole kind is unknown, no object is named.
+    // A 404 for an unknown kind names no object, and is a real error.
     let is_named = status
         .details
         .as_ref()

@@ -1,73 +1,79 @@
-//! What `kubectl describe` tells of what the operator decided, and why.
+//! Kubernetes Events, which show the operator's decisions and their reasons in `kubectl describe`.
 
 use crate::api::conditions::{Condition, READY, STALLED};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 
-/// The API server takes no longer ones.
+/// The API server rejects events with longer notes.
 const MAX_NOTE_BYTES: usize = 1000;
 
 #[derive(Clone)]
-pub struct Events {
+pub struct EventPublisher {
     recorder: Recorder,
 }
 
-/// What happened to an object.
+/// The contents of an event to publish.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Happening {
+pub struct EventInfo {
     pub is_warning: bool,
-    /// One word, for programs.
+    /// A machine-readable reason in CamelCase.
     pub reason: String,
     pub note: String,
 }
 
-impl Happening {
-    /// What is new about an object, in the words of its status: `None` while it is at the same thing.
-    pub fn between(before: &[Condition], after: &[Condition]) -> Option<Happening> {
-        let ready = |all: &[Condition]| all.iter().find(|one| one.type_ == READY).cloned();
-        let now = ready(after)?;
-        if ready(before).is_some_and(|before| before.reason == now.reason) {
+impl EventInfo {
+    /// Returns an event for a change in the `Ready` condition's reason, or `None` if the reason is
+    /// unchanged.
+    pub fn from_transition(before: &[Condition], after: &[Condition]) -> Option<EventInfo> {
+        let ready = |conditions: &[Condition]| {
+            conditions
+                .iter()
+                .find(|condition| condition.type_ == READY)
+                .cloned()
+        };
+        let current = ready(after)?;
+        if ready(before).is_some_and(|before| before.reason == current.reason) {
             return None;
         }
-        let is_stalled = after.iter().any(|one| one.type_ == STALLED);
-        Some(Happening {
+        let is_stalled = after.iter().any(|condition| condition.type_ == STALLED);
+        Some(EventInfo {
             is_warning: is_stalled,
-            reason: now.reason,
-            note: now.message,
+            reason: current.reason,
+            note: current.message,
         })
     }
 }
 
-impl Events {
-    pub fn new(client: Client, identity: &str) -> Events {
+impl EventPublisher {
+    pub fn new(client: Client, identity: &str) -> EventPublisher {
         let reporter = Reporter {
             controller: crate::objects::names::MANAGER.to_owned(),
             instance: Some(identity.to_owned()),
         };
-        Events {
+        EventPublisher {
             recorder: Recorder::new(client, reporter),
         }
     }
 
-    /// One that cannot be written is no reason to stop.
-    pub async fn publish(&self, about: &ObjectReference, happening: &Happening) {
-        let mut note = happening.note.clone();
+    /// Publishes an event on a best-effort basis. A failure is only logged.
+    pub async fn publish(&self, reference: &ObjectReference, info: &EventInfo) {
+        let mut note = info.note.clone();
         if note.len() > MAX_NOTE_BYTES {
             note.truncate(note.floor_char_boundary(MAX_NOTE_BYTES));
         }
         let event = Event {
-            type_: match happening.is_warning {
+            type_: match info.is_warning {
                 true => EventType::Warning,
                 false => EventType::Normal,
             },
-            reason: happening.reason.clone(),
+            reason: info.reason.clone(),
             note: Some(note),
             action: "Reconcile".to_owned(),
             secondary: None,
         };
-        if let Err(error) = self.recorder.publish(&event, about).await {
-            tracing::debug!(%error, reason = happening.reason, "an event cannot be written");
+        if let Err(error) = self.recorder.publish(&event, reference).await {
+            tracing::debug!(%error, reason = info.reason, "cannot publish an event");
         }
     }
 }

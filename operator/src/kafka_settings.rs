@@ -1,4 +1,4 @@
-//! Brings settings that a cluster keeps, of its topics or of all its brokers, to what they are to be.
+//! Reads and diffs dynamic Kafka configuration, for topics and for cluster-wide broker defaults.
 
 use millrace_client::admin::{AlterConfig, ConfigResource, ConfigSource};
 use millrace_client::{Client, Error};
@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 pub type Properties = BTreeMap<String, String>;
 
-/// What is set on `resource` itself, and does not come from elsewhere.
-pub async fn set_on(
+/// Returns the settings that are set on `resource` itself, excluding inherited values.
+pub async fn describe_overrides(
     client: &Client,
     resource: &ConfigResource,
     source: ConfigSource,
@@ -19,15 +19,15 @@ pub async fn set_on(
         .collect())
 }
 
-/// From what is there to what is wanted, and to nothing else.
-pub fn changes(there: &Properties, wanted: &Properties) -> Vec<AlterConfig> {
-    let set = wanted
+/// Returns the changes that turn `current` into exactly `desired`.
+pub fn changes(current: &Properties, desired: &Properties) -> Vec<AlterConfig> {
+    let set = desired
         .iter()
-        .filter(|(name, value)| there.get(*name) != Some(value))
+        .filter(|(name, value)| current.get(*name) != Some(value))
         .map(|(name, value)| AlterConfig::Set(name.clone(), value.clone()));
-    let gone = there
+    let deleted = current
         .keys()
-        .filter(|name| !wanted.contains_key(*name))
+        .filter(|name| !desired.contains_key(*name))
         .map(|name| AlterConfig::Delete(name.clone()));
-    set.chain(gone).collect()
+    set.chain(deleted).collect()
 }

@@ -1,7 +1,10 @@
-//! Which one of several operators works: the holder of a Lease, who renews it all the time.
+//! Leader election among operator replicas, using a Kubernetes Lease that the leader keeps
+//! renewing.
 //!
-//! **Invariant:** who may have lost the lease writes nothing. Everything that is written passes the [`Fence`], which is open only for as long as
-//! nobody else can have taken the lease, by this process' own clock; a process that was paused finds it closed when it goes on.
+//! **Invariant:** an operator that may have lost the lease writes nothing. Every write checks the
+//! [`Fence`], which stays open only as long as no other replica can have acquired the lease,
+//! measured on this process's own clock. A process that was paused finds the fence closed when it
+//! resumes.
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
@@ -10,30 +13,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// So long a holder that is not heard of keeps it.
-pub const DURATION: Duration = Duration::from_secs(5);
+/// How long the lease stays valid without being renewed.
+pub const LEASE_DURATION: Duration = Duration::from_secs(5);
 
-/// How often it is renewed.
-const INTERVAL: Duration = Duration::from_millis(1500);
+/// How often the leader renews the lease.
+const RENEW_INTERVAL: Duration = Duration::from_millis(1500);
 
-/// How often those who wait for it look at it.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a standby tries to acquire the lease.
+const ACQUIRE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Of one request.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for one request to the API server.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Says whether this process may write.
+/// Tracks whether this process is allowed to write.
 #[derive(Clone, Debug)]
 pub struct Fence {
-    began: Instant,
-    /// In milliseconds since `began`; 0 is closed.
+    created_at: Instant,
+    /// Milliseconds since `created_at`. 0 means closed.
     open_until_ms: Arc<AtomicU64>,
 }
 
 impl Fence {
     pub fn closed() -> Fence {
         Fence {
-            began: Instant::now(),
+            created_at: Instant::now(),
             open_until_ms: Arc::default(),
         }
     }
@@ -43,13 +46,14 @@ impl Fence {
     }
 
     fn is_open_at(&self, now: Instant) -> bool {
-        let now = now.duration_since(self.began).as_millis();
+        let now = now.duration_since(self.created_at).as_millis();
         now < u128::from(self.open_until_ms.load(Ordering::Acquire))
     }
 
-    /// The lease was asked for at `asked`, and given: others count from a later moment.
-    fn open(&self, asked: Instant) {
-        let until = asked.duration_since(self.began) + DURATION;
+    /// Opens the fence for one lease duration from `requested_at`, when the successful lease write
+    /// began. Other replicas start counting later, so the fence closes before they can take over.
+    fn open(&self, requested_at: Instant) {
+        let until = requested_at.duration_since(self.created_at) + LEASE_DURATION;
         let until = u64::try_from(until.as_millis()).unwrap_or(u64::MAX);
         self.open_until_ms.store(until, Ordering::Release);
     }
@@ -59,50 +63,50 @@ impl Fence {
     }
 }
 
-/// Where the lease is, and who asks for it.
+/// The name of the Lease and the identity under which this process competes for it.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     pub name: String,
-    /// Another one for each process that can run at the same time.
+    /// Must be unique among all processes that can run at the same time.
     pub identity: String,
 }
 
-pub struct Elector {
+pub struct LeaderElector {
     leases: Api<Lease>,
     candidate: Candidate,
     fence: Fence,
-    known: Option<Known>,
+    observed: Option<ObservedLease>,
 }
 
-/// The lease as it was last read or written, and since when it looks like that.
-struct Known {
+/// The Lease as last read or written, and when this version was first observed.
+struct ObservedLease {
     lease: Lease,
     since: Instant,
 }
 
-/// What a lease means to a candidate.
+/// The state of the lease from a candidate's point of view.
 #[derive(Debug, PartialEq, Eq)]
-enum Standing {
-    Mine,
+enum LeaseState {
+    HeldBySelf,
     Free,
-    Held,
+    HeldByOther,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Turn {
-    Leads,
-    Follows,
-    /// The lease was changed at the same time: it is to be read again.
-    Again,
+enum ElectionResult {
+    Leader,
+    Standby,
+    /// The write conflicted, but this process is still the holder. Try again.
+    Retry,
 }
 
-impl Elector {
-    pub fn new(leases: Api<Lease>, candidate: Candidate, fence: Fence) -> Elector {
-        Elector {
+impl LeaderElector {
+    pub fn new(leases: Api<Lease>, candidate: Candidate, fence: Fence) -> LeaderElector {
+        LeaderElector {
             leases,
             candidate,
             fence,
-            known: None,
+            observed: None,
         }
     }
 
@@ -110,47 +114,51 @@ impl Elector {
         &self.candidate.identity
     }
 
-    /// Whether the API server answers, and lets this process ask.
-    pub async fn look(&self) -> Result<(), Error> {
-        within(PATIENCE, self.leases.get_opt(&self.candidate.name)).await?;
+    /// Checks that the API server is reachable and allows reading the Lease.
+    pub async fn check_access(&self) -> Result<(), Error> {
+        with_timeout(REQUEST_TIMEOUT, self.leases.get_opt(&self.candidate.name)).await?;
         Ok(())
     }
 
-    /// Returns when this process holds the lease.
+    /// Waits until this process holds the lease.
     pub async fn acquire(&mut self) {
-        let mut is_said = false;
+        let mut has_logged = false;
         loop {
-            match self.turn().await {
-                Ok(Turn::Leads) => return,
-                Ok(Turn::Follows) if !is_said => {
-                    is_said = true;
+            match self.try_acquire_or_renew().await {
+                Ok(ElectionResult::Leader) => return,
+                Ok(ElectionResult::Standby) if !has_logged => {
+                    has_logged = true;
                     let (lease, holder) = (&self.candidate.name, self.holder());
-                    tracing::info!(lease, holder, "another operator leads; this one waits");
+                    tracing::info!(
+                        lease,
+                        holder,
+                        "another operator holds the lease; standing by"
+                    );
                 }
                 Ok(_) => {}
                 Err(error) => {
                     let lease = &self.candidate.name;
-                    tracing::warn!(lease, %error, "cannot ask for the lease");
+                    tracing::warn!(lease, %error, "cannot acquire the lease");
                 }
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(ACQUIRE_INTERVAL).await;
         }
     }
 
-    /// Renews the lease until somebody else has it.
-    pub async fn keep(&mut self) {
+    /// Keeps renewing the lease. Returns once another operator has acquired it.
+    pub async fn keep_renewing(&mut self) {
         let mut was_open = true;
         loop {
-            tokio::time::sleep(INTERVAL).await;
-            match self.turn().await {
-                Ok(Turn::Follows) => {
+            tokio::time::sleep(RENEW_INTERVAL).await;
+            match self.try_acquire_or_renew().await {
+                Ok(ElectionResult::Standby) => {
                     self.fence.close();
                     let (lease, holder) = (&self.candidate.name, self.holder());
-                    tracing::error!(lease, holder, "another operator has taken the lease");
+                    tracing::error!(lease, holder, "lost the lease to another operator");
                     return;
                 }
                 Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "the lease is not renewed"),
+                Err(error) => tracing::debug!(%error, "cannot renew the lease"),
             }
             let is_open = self.fence.is_open();
             let lease = &self.candidate.name;
@@ -158,20 +166,21 @@ impl Elector {
                 (true, false) => {
                     tracing::warn!(
                         lease,
-                        "the lease is not renewed in time: nothing is written"
+                        "the lease was not renewed in time; suspending writes"
                     );
                 }
-                (false, true) => tracing::info!(lease, "the lease is renewed again"),
+                (false, true) => tracing::info!(lease, "renewed the lease; resuming writes"),
                 _ => {}
             }
             was_open = is_open;
         }
     }
 
-    /// Lets the next one begin at once. Nothing may be under way any more.
+    /// Releases the lease so that a standby can take over immediately. No writes may be in
+    /// progress.
     pub async fn release(&mut self) {
         self.fence.close();
-        let Some(Known { mut lease, .. }) = self.known.take() else {
+        let Some(ObservedLease { mut lease, .. }) = self.observed.take() else {
             return;
         };
         let me = Some(self.candidate.identity.as_str());
@@ -180,74 +189,77 @@ impl Elector {
             _ => return,
         }
         if let Err(error) = self.write(&lease).await {
-            tracing::debug!(%error, "the lease is not given back; it ends by itself");
+            tracing::debug!(%error, "cannot release the lease; it will expire");
         }
     }
 
     fn holder(&self) -> Option<&str> {
-        let spec = self.known.as_ref()?.lease.spec.as_ref()?;
+        let spec = self.observed.as_ref()?.lease.spec.as_ref()?;
         spec.holder_identity.as_deref()
     }
 
-    async fn turn(&mut self) -> Result<Turn, Error> {
-        let asked = Instant::now();
-        // Who leads need not read what it wrote: if somebody has written since, the version does not match.
+    async fn try_acquire_or_renew(&mut self) -> Result<ElectionResult, Error> {
+        let requested_at = Instant::now();
+        // The leader can skip the read: if another process has written the Lease since, the
+        // resource version conflicts.
         if !self.fence.is_open() {
-            self.read(asked).await?;
+            self.read(requested_at).await?;
         }
         let me = &self.candidate.identity;
-        let next = match &self.known {
+        let next = match &self.observed {
             None => Lease {
                 metadata: ObjectMeta {
                     name: Some(self.candidate.name.clone()),
                     ..ObjectMeta::default()
                 },
-                spec: Some(claimed(&LeaseSpec::default(), me)),
+                spec: Some(claimed_spec(&LeaseSpec::default(), me)),
             },
-            Some(Known { lease, since }) => {
+            Some(ObservedLease { lease, since }) => {
                 let spec = lease.spec.clone().unwrap_or_default();
-                if standing(&spec, me, asked.duration_since(*since)) == Standing::Held {
-                    return Ok(Turn::Follows);
+                if lease_state(&spec, me, requested_at.duration_since(*since))
+                    == LeaseState::HeldByOther
+                {
+                    return Ok(ElectionResult::Standby);
                 }
                 Lease {
                     metadata: lease.metadata.clone(),
-                    spec: Some(claimed(&spec, me)),
+                    spec: Some(claimed_spec(&spec, me)),
                 }
             }
         };
         match self.write(&next).await {
             Ok(lease) => {
-                self.fence.open(asked);
-                self.known = Some(Known {
+                self.fence.open(requested_at);
+                self.observed = Some(ObservedLease {
                     lease,
-                    since: asked,
+                    since: requested_at,
                 });
-                Ok(Turn::Leads)
+                Ok(ElectionResult::Leader)
             }
             Err(Error::Api(kube::Error::Api(status)))
                 if status.is_conflict() || status.is_already_exists() =>
             {
-                self.read(asked).await?;
+                self.read(requested_at).await?;
                 match self.holder() == Some(&self.candidate.identity) {
-                    true => Ok(Turn::Again),
-                    false => Ok(Turn::Follows),
+                    true => Ok(ElectionResult::Retry),
+                    false => Ok(ElectionResult::Standby),
                 }
             }
             Err(error) => Err(error),
         }
     }
 
-    /// A lease that looks as it did keeps the moment since when it does.
+    /// Reads the Lease. Keeps the `since` time if its resource version is unchanged.
     async fn read(&mut self, now: Instant) -> Result<(), Error> {
         let read = self.leases.get_opt(&self.candidate.name);
-        let read = within(PATIENCE, read).await?;
-        self.known = read.map(|lease| {
-            let before = self.known.take();
+        let read = with_timeout(REQUEST_TIMEOUT, read).await?;
+        self.observed = read.map(|lease| {
+            let before = self.observed.take();
             let same = before.filter(|before| {
                 before.lease.metadata.resource_version == lease.metadata.resource_version
             });
             let since = same.map_or(now, |same| same.since);
-            Known { lease, since }
+            ObservedLease { lease, since }
         });
         Ok(())
     }
@@ -255,12 +267,12 @@ impl Elector {
     async fn write(&self, lease: &Lease) -> Result<Lease, Error> {
         let parameters = PostParams::default();
         match lease.metadata.resource_version {
-            None => within(PATIENCE, self.leases.create(&parameters, lease)).await,
+            None => with_timeout(REQUEST_TIMEOUT, self.leases.create(&parameters, lease)).await,
             Some(_) => {
                 let written = self
                     .leases
                     .replace(&self.candidate.name, &parameters, lease);
-                within(PATIENCE, written).await
+                with_timeout(REQUEST_TIMEOUT, written).await
             }
         }
     }
@@ -270,40 +282,41 @@ impl Elector {
 pub enum Error {
     #[error(transparent)]
     Api(#[from] kube::Error),
-    #[error("no answer within {0:?}")]
-    Late(Duration),
+    #[error("no response within {0:?}")]
+    TimedOut(Duration),
 }
 
-async fn within<T>(
-    patience: Duration,
+async fn with_timeout<T>(
+    timeout: Duration,
     request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Error> {
-    match tokio::time::timeout(patience, request).await {
-        Ok(answer) => Ok(answer?),
-        Err(_) => Err(Error::Late(patience)),
+    match tokio::time::timeout(timeout, request).await {
+        Ok(response) => Ok(response?),
+        Err(_) => Err(Error::TimedOut(timeout)),
     }
 }
 
-/// Clocks are not compared: what counts is how long it has looked the same to `me`.
-fn standing(spec: &LeaseSpec, me: &str, unchanged: Duration) -> Standing {
+/// Determines who holds the lease. Expiry depends only on how long this process has seen the Lease
+/// unchanged, so clocks are never compared across machines.
+fn lease_state(spec: &LeaseSpec, me: &str, unchanged: Duration) -> LeaseState {
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
-    let lasts = spec.lease_duration_seconds.unwrap_or_default();
-    let lasts = Duration::from_secs(u64::try_from(lasts).unwrap_or_default());
+    let duration = spec.lease_duration_seconds.unwrap_or_default();
+    let duration = Duration::from_secs(u64::try_from(duration).unwrap_or_default());
     match holder {
-        "" => Standing::Free,
-        holder if holder == me => Standing::Mine,
-        _ if unchanged > lasts => Standing::Free,
-        _ => Standing::Held,
+        "" => LeaseState::Free,
+        holder if holder == me => LeaseState::HeldBySelf,
+        _ if unchanged > duration => LeaseState::Free,
+        _ => LeaseState::HeldByOther,
     }
 }
 
-fn claimed(before: &LeaseSpec, me: &str) -> LeaseSpec {
+fn claimed_spec(before: &LeaseSpec, me: &str) -> LeaseSpec {
     let now = MicroTime(k8s_openapi::jiff::Timestamp::now());
     let is_mine = before.holder_identity.as_deref() == Some(me);
     let transitions = before.lease_transitions.unwrap_or_default();
     LeaseSpec {
         holder_identity: Some(me.to_owned()),
-        lease_duration_seconds: i32::try_from(DURATION.as_secs()).ok(),
+        lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
         acquire_time: match is_mine {
             true => before.acquire_time.clone(),
             false => Some(now.clone()),
@@ -328,35 +341,44 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_taken_when_nobody_renewed_it_for_as_long_as_it_lasts() {
+    fn lease_is_free_after_going_unrenewed_for_its_duration() {
         let lease = held_by("other");
-        let after = |seconds| standing(&lease, "me", Duration::from_secs(seconds));
-        assert_eq!(after(0), Standing::Held);
-        assert_eq!(after(5), Standing::Held);
-        assert_eq!(after(6), Standing::Free);
+        let after = |seconds| lease_state(&lease, "me", Duration::from_secs(seconds));
+        assert_eq!(after(0), LeaseState::HeldByOther);
+        assert_eq!(after(5), LeaseState::HeldByOther);
+        assert_eq!(after(6), LeaseState::Free);
         assert_eq!(
-            standing(&held_by("me"), "me", Duration::ZERO),
-            Standing::Mine
+            lease_state(&held_by("me"), "me", Duration::ZERO),
+            LeaseState::HeldBySelf
         );
-        assert_eq!(standing(&held_by(""), "me", Duration::ZERO), Standing::Free);
+        assert_eq!(
+            lease_state(&held_by(""), "me", Duration::ZERO),
+            LeaseState::Free
+        );
     }
 
     #[test]
-    fn a_new_holder_is_counted() {
-        assert_eq!(claimed(&held_by("other"), "me").lease_transitions, Some(4));
-        assert_eq!(claimed(&held_by("me"), "me").lease_transitions, Some(3));
+    fn new_holder_increments_lease_transitions() {
+        assert_eq!(
+            claimed_spec(&held_by("other"), "me").lease_transitions,
+            Some(4)
+        );
+        assert_eq!(
+            claimed_spec(&held_by("me"), "me").lease_transitions,
+            Some(3)
+        );
     }
 
     #[test]
-    fn the_fence_closes_by_itself_before_others_may_take_the_lease() {
+    fn fence_closes_before_another_replica_can_take_the_lease() {
         let fence = Fence::closed();
-        let asked = Instant::now();
-        assert!(!fence.is_open_at(asked));
-        fence.open(asked);
-        assert!(fence.is_open_at(asked + DURATION / 2));
-        assert!(!fence.is_open_at(asked + DURATION));
-        fence.open(asked);
+        let requested_at = Instant::now();
+        assert!(!fence.is_open_at(requested_at));
+        fence.open(requested_at);
+        assert!(fence.is_open_at(requested_at + LEASE_DURATION / 2));
+        assert!(!fence.is_open_at(requested_at + LEASE_DURATION));
+        fence.open(requested_at);
         fence.close();
-        assert!(!fence.is_open_at(asked));
+        assert!(!fence.is_open_at(requested_at));
     }
 }

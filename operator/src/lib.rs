@@ -1,19 +1,19 @@
-//! Millrace's Kubernetes operator. ARCHITECTURE.md has the map.
+//! Millrace's Kubernetes operator. See ARCHITECTURE.md for an overview.
 //!
-//! - [`api`]: what users write, and what the operator answers;
-//! - [`objects`]: from a KafkaCluster to the objects that it wants, without talking to anybody;
-//! - [`observed`]: what the API server has of them, kept by watches;
-//! - [`cluster`]: one pass after the other brings the second to the first;
-//! - [`topic`]: the same for topics, by Kafka's own protocol;
-//! - [`lease`]: which one of several operators does so, and the fence before everything it writes;
-//! - [`run`]: from its start to its end.
+//! - [`api`]: the custom resources, with their specs and statuses.
+//! - [`objects`]: pure functions that build the desired Kubernetes objects for a KafkaCluster.
+//! - [`observed`]: a cache of the existing objects, kept current by watches.
+//! - [`cluster`]: reconciles a KafkaCluster's existing objects with the desired ones.
+//! - [`topic`]: reconciles KafkaTopics through the Kafka protocol.
+//! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
+//! - [`run`]: startup and shutdown.
 
-// Two columns that `kubectl get` shows may well be of one type.
+// Two `kubectl get` printer columns can have the same type, which Clippy reports as a duplicated
+// attribute.
 #![allow(clippy::duplicated_attributes)]
 
 pub mod admin;
 pub mod api;
-pub mod checked;
 pub mod clients;
 pub mod cluster;
 pub mod controller;
@@ -21,15 +21,16 @@ pub mod events;
 pub mod kafka_settings;
 pub mod lease;
 pub mod metrics;
+pub mod object_key;
 pub mod objects;
 pub mod observed;
-pub mod place;
 pub mod quantity;
 pub mod report;
 pub mod retries;
 pub mod run;
+pub mod runtime;
 pub mod scope;
 pub mod settings;
 pub mod topic;
-pub mod watching;
-pub mod work;
+pub mod validation_cache;
+pub mod watch_errors;

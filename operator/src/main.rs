@@ -1,10 +1,11 @@
-//! The program `millrace-operator`. `MILLRACE_LOG` chooses what it logs, as in `MILLRACE_LOG=millrace_operator=debug`.
+//! The `millrace-operator` binary. `MILLRACE_LOG` sets the log filter, as in
+//! `MILLRACE_LOG=millrace_operator=debug`.
 
 use clap::{Parser, Subcommand};
 use futures_util::FutureExt as _;
 use millrace_operator::api::crds;
 use millrace_operator::run;
-use millrace_operator::settings::{Office, Settings};
+use millrace_operator::settings::{CommonSettings, Settings};
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
@@ -15,8 +16,8 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// It mostly waits; the second thread renews the lease whatever the first one is at.
-const THREADS: usize = 2;
+/// The operator is mostly idle. A second thread lets it renew the lease while the first is busy.
+const WORKER_THREADS: usize = 2;
 
 #[derive(Parser)]
 #[command(
@@ -33,34 +34,35 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Looks after KafkaClusters and KafkaTopics until SIGTERM or Ctrl-C; this is also done without a command
+    /// Reconcile KafkaClusters and KafkaTopics until SIGTERM or Ctrl-C (the default command)
     Run(Settings),
-    /// Lets go of all KafkaTopics, so that they can be deleted without an operator; waits until none works. `helm uninstall` does so
-    Release(Office),
-    /// Writes the definitions of the resources, as `kubectl apply -f -` takes them
+    /// Remove the finalizers from all KafkaTopics so that they can be deleted without an operator.
+    /// Waits until no operator holds the lease. Run by `helm uninstall`
+    Release(CommonSettings),
+    /// Print the CustomResourceDefinitions, for use with `kubectl apply -f -`
     Crds,
 }
 
 fn main() -> ExitCode {
     let Arguments { command, settings } = Arguments::parse();
-    if let Err(error) = log() {
+    if let Err(error) = init_logging() {
         eprintln!("millrace-operator: MILLRACE_LOG: {error}");
         return ExitCode::FAILURE;
     }
     let work = match command.unwrap_or(Command::Run(settings)) {
-        Command::Crds => return crds(),
+        Command::Crds => return print_crds(),
         Command::Run(settings) => run::run(settings).boxed_local(),
-        Command::Release(office) => run::release(office).boxed_local(),
+        Command::Release(common) => run::release(common).boxed_local(),
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(THREADS)
+        .worker_threads(WORKER_THREADS)
         .enable_all()
         .build();
-    let ended = match runtime {
+    let result = match runtime {
         Ok(runtime) => runtime.block_on(work),
         Err(error) => Err(error.into()),
     };
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("{error:#}");
@@ -69,7 +71,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn crds() -> ExitCode {
+fn print_crds() -> ExitCode {
     for definition in crds::all() {
         match definition.text() {
             Ok(text) => println!("---\n{text}"),
@@ -82,22 +84,26 @@ fn crds() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What a client of Kafka says of each attempt is told by who asked it, if it comes to nothing.
-const QUIET: &str = "millrace_client=error";
+/// Silences the Kafka client's per-attempt warnings. Callers report an operation's final failure.
+const KAFKA_CLIENT_LOG_FILTER: &str = "millrace_client=error";
 
-fn log() -> Result<(), tracing_subscriber::filter::FromEnvError> {
+fn init_logging() -> Result<(), tracing_subscriber::filter::FromEnvError> {
     let filter = EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
         .with_env_var("MILLRACE_LOG")
         .from_env()?
-        .add_directive(QUIET.parse().expect("it is a target and a level"));
+        .add_directive(
+            KAFKA_CLIENT_LOG_FILTER
+                .parse()
+                .expect("a valid filter directive"),
+        );
     let log = tracing_subscriber::registry().with(filter);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    // People read a terminal, programs what is written elsewhere.
+    // Use human-readable output on a terminal, and JSON otherwise.
     match std::io::stderr().is_terminal() {
         true => log.with(lines).init(),
         false => {
-            // Each line names its object; the spans of kube would say it twice more.
+            // Each line already names its object, which kube's spans would repeat twice.
             let lines = lines.json().flatten_event(true);
             let lines = lines.with_current_span(false).with_span_list(false);
             log.with(lines).init()

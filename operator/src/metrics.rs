@@ -1,4 +1,4 @@
-//! Everything that `/metrics` shows: the names, and what counts them.
+//! The Prometheus metrics that the operator serves at `/metrics`.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -9,29 +9,29 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::time::Duration;
 
-/// Of one pass over an object, in seconds.
-const BOUNDS: [f64; 8] = [0.005, 0.02, 0.05, 0.2, 0.5, 1.0, 5.0, 20.0];
+/// Histogram buckets for the reconcile duration, in seconds.
+const DURATION_BUCKETS: [f64; 8] = [0.005, 0.02, 0.05, 0.2, 0.5, 1.0, 5.0, 20.0];
 
-/// What became of a pass.
+/// The outcome of a reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ReconcileOutcome {
     Done,
     Failed,
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct Passes {
+struct ReconcileLabels {
     kind: String,
     outcome: &'static str,
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct OfKind {
+struct KindLabels {
     kind: String,
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct OfMethod {
+struct MethodLabels {
     method: &'static str,
 }
 
@@ -40,9 +40,9 @@ pub struct Metrics {
     registry: Registry,
     leader: Gauge,
     resident: Gauge,
-    passes: Family<Passes, Counter>,
-    durations: Family<OfKind, Histogram>,
-    writes: Family<OfMethod, Counter>,
+    reconciles: Family<ReconcileLabels, Counter>,
+    durations: Family<KindLabels, Histogram>,
+    writes: Family<MethodLabels, Counter>,
 }
 
 impl Default for Metrics {
@@ -51,32 +51,32 @@ impl Default for Metrics {
         let leader = Gauge::default();
         registry.register(
             "leader",
-            "1 while this operator holds the lease and works",
+            "1 while this operator holds the leader lease, 0 otherwise",
             leader.clone(),
         );
-        let passes = Family::default();
+        let reconciles = Family::default();
         registry.register(
             "reconciles",
-            "Passes over objects, by what became of them",
-            passes.clone(),
+            "Number of reconciles, by object kind and outcome",
+            reconciles.clone(),
         );
-        let durations = Family::new_with_constructor(of_passes as fn() -> Histogram);
+        let durations = Family::new_with_constructor(duration_histogram as fn() -> Histogram);
         registry.register_with_unit(
             "reconcile_duration",
-            "How long a pass over an object took",
+            "Time taken to reconcile an object",
             Unit::Seconds,
             durations.clone(),
         );
         let writes = Family::default();
         registry.register(
             "writes",
-            "Requests to the API server that may change something",
+            "Number of mutating requests sent to the API server",
             writes.clone(),
         );
         let resident = Gauge::default();
         registry.register_with_unit(
             "resident_memory",
-            "Memory of this process",
+            "Resident memory of the operator process",
             Unit::Bytes,
             resident.clone(),
         );
@@ -84,48 +84,50 @@ impl Default for Metrics {
             registry,
             leader,
             resident,
-            passes,
+            reconciles,
             durations,
             writes,
         }
     }
 }
 
-fn of_passes() -> Histogram {
-    Histogram::new(BOUNDS)
+fn duration_histogram() -> Histogram {
+    Histogram::new(DURATION_BUCKETS)
 }
 
 impl Metrics {
-    pub fn set_leader(&self, leads: bool) {
-        self.leader.set(i64::from(leads));
+    pub fn set_leader(&self, is_leader: bool) {
+        self.leader.set(i64::from(is_leader));
     }
 
-    pub fn passed(&self, kind: &str, outcome: Outcome, took: Duration) {
+    pub fn record_reconcile(&self, kind: &str, outcome: ReconcileOutcome, elapsed: Duration) {
         let outcome = match outcome {
-            Outcome::Done => "done",
-            Outcome::Failed => "failed",
+            ReconcileOutcome::Done => "done",
+            ReconcileOutcome::Failed => "failed",
         };
-        let passes = Passes {
+        let labels = ReconcileLabels {
             kind: kind.to_owned(),
             outcome,
         };
-        self.passes.get_or_create(&passes).inc();
-        let durations = self.durations.get_or_create(&OfKind { kind: passes.kind });
-        durations.observe(took.as_secs_f64());
+        self.reconciles.get_or_create(&labels).inc();
+        let durations = self
+            .durations
+            .get_or_create(&KindLabels { kind: labels.kind });
+        durations.observe(elapsed.as_secs_f64());
     }
 
-    pub fn wrote(&self, method: &str) {
+    pub fn record_write(&self, method: &str) {
         let method = match method {
             "DELETE" => "delete",
             "PATCH" => "patch",
             "POST" => "post",
             _ => "put",
         };
-        self.writes.get_or_create(&OfMethod { method }).inc();
+        self.writes.get_or_create(&MethodLabels { method }).inc();
     }
 
-    /// In the OpenMetrics format.
-    pub fn page(&self) -> Result<String, std::fmt::Error> {
+    /// Renders all metrics in the OpenMetrics text format.
+    pub fn render(&self) -> Result<String, std::fmt::Error> {
         if let Some(bytes) = resident_bytes() {
             self.resident.set(bytes);
         }
@@ -135,7 +137,7 @@ impl Metrics {
     }
 }
 
-/// `None` where the system is not Linux.
+/// Returns the resident set size, or `None` on systems other than Linux.
 fn resident_bytes() -> Option<i64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status
@@ -150,19 +152,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_names_what_is_counted() {
+    fn recorded_metrics_are_rendered() {
         let metrics = Metrics::default();
         metrics.set_leader(true);
-        metrics.passed("KafkaCluster", Outcome::Done, Duration::from_millis(7));
-        metrics.wrote("PATCH");
-        let page = metrics.page().expect("a page");
+        metrics.record_reconcile(
+            "KafkaCluster",
+            ReconcileOutcome::Done,
+            Duration::from_millis(7),
+        );
+        metrics.record_write("PATCH");
+        let page = metrics.render().expect("a page");
         for line in [
             "millrace_operator_leader 1",
             "millrace_operator_reconciles_total{kind=\"KafkaCluster\",outcome=\"done\"} 1",
             "millrace_operator_reconcile_duration_seconds_count{kind=\"KafkaCluster\"} 1",
             "millrace_operator_writes_total{method=\"patch\"} 1",
         ] {
-            assert!(page.lines().any(|have| have == line), "{line} in {page}");
+            assert!(
+                page.lines().any(|actual| actual == line),
+                "{line} in {page}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! How much a quantity of Kubernetes is, such as `10Gi`.
+//! Parses Kubernetes quantities such as `10Gi`.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
@@ -17,7 +17,8 @@ const UNITS: [(&str, u128); 12] = [
     ("E", 1_000_000_000_000_000_000),
 ];
 
-/// `None` where it is no whole number of bytes in the usual notation.
+/// Returns the quantity in bytes, rounded down. Returns `None` unless it is a decimal number with
+/// an optional binary or decimal suffix.
 pub fn bytes(quantity: &Quantity) -> Option<u128> {
     let text = quantity.0.trim();
     let unit = UNITS.iter().find(|(unit, _)| text.ends_with(unit));
@@ -25,10 +26,10 @@ pub fn bytes(quantity: &Quantity) -> Option<u128> {
         Some((unit, factor)) => (text.strip_suffix(unit)?, *factor),
         None => (text, 1),
     };
-    let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-    let tenths = 10u128.checked_pow(part.len().try_into().ok()?)?;
-    let digits: u128 = format!("{whole}{part}").parse().ok()?;
-    Some(digits.checked_mul(factor)? / tenths)
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let divisor = 10u128.checked_pow(fraction.len().try_into().ok()?)?;
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    Some(digits.checked_mul(factor)? / divisor)
 }
 
 #[cfg(test)]
@@ -36,12 +37,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_are_read_as_kubernetes_writes_them() {
-        let of = |text: &str| bytes(&Quantity(text.to_owned()));
-        assert_eq!(of("10Gi"), Some(10 << 30));
-        assert_eq!(of("1.5Gi"), Some(3 << 29));
-        assert_eq!(of("2T"), Some(2_000_000_000_000));
-        assert_eq!(of("1024"), Some(1024));
-        assert_eq!(of("much"), None);
+    fn parses_binary_and_decimal_suffixes() {
+        let parse = |text: &str| bytes(&Quantity(text.to_owned()));
+        assert_eq!(parse("10Gi"), Some(10 << 30));
+        assert_eq!(parse("1.5Gi"), Some(3 << 29));
+        assert_eq!(parse("2T"), Some(2_000_000_000_000));
+        assert_eq!(parse("1024"), Some(1024));
+        assert_eq!(parse("much"), None);
     }
 }

@@ -1,9 +1,9 @@
-//! Writes what an object's status says, if it is new, and tells of it in an event.
+//! Writes an object's status when it has changed, and publishes an event for the change.
 
 use crate::api::conditions::Condition;
-use crate::events::{Events, Happening};
+use crate::events::{EventInfo, EventPublisher};
+use crate::object_key::ObjectKey;
 use crate::objects::names;
-use crate::place::Place;
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Resource};
@@ -17,22 +17,23 @@ pub trait HasConditions {
 }
 
 #[derive(Clone)]
-pub struct Reporter {
+pub struct StatusReporter {
     client: Client,
-    pub events: Events,
+    pub events: EventPublisher,
 }
 
-impl Reporter {
-    pub fn new(client: Client, events: Events) -> Reporter {
-        Reporter { client, events }
+impl StatusReporter {
+    pub fn new(client: Client, events: EventPublisher) -> StatusReporter {
+        StatusReporter { client, events }
     }
 
-    /// With `version` it is written only if `object` is still of that version.
+    /// Writes the status if it differs from `before`. With `version`, the write succeeds only if
+    /// the object still has that resource version.
     pub async fn report<K, S>(
         &self,
         object: &K,
         before: Option<&S>,
-        now: &S,
+        status: &S,
         version: Option<String>,
     ) -> Result<(), kube::Error>
     where
@@ -42,31 +43,29 @@ impl Reporter {
             + DeserializeOwned,
         S: HasConditions + PartialEq + Serialize,
     {
-        if before == Some(now) {
+        if before == Some(status) {
             return Ok(());
         }
-        let place = Place::of(object);
+        let key = ObjectKey::of(object);
         let mut patch = json!({
             "apiVersion": K::api_version(&()),
             "kind": K::kind(&()),
-            "metadata": { "name": place.name },
-            "status": now,
+            "metadata": { "name": key.name },
+            "status": status,
         });
         if let Some(version) = version {
             patch["metadata"]["resourceVersion"] = json!(version);
         }
-        let api: Api<K> = Api::namespaced(self.client.clone(), &place.namespace);
+        let api: Api<K> = Api::namespaced(self.client.clone(), &key.namespace);
         let parameters = PatchParams::apply(names::MANAGER).force();
-        api.patch_status(&place.name, &parameters, &Patch::Apply(&patch))
+        api.patch_status(&key.name, &parameters, &Patch::Apply(&patch))
             .await?;
         let before = before.map_or(&[][..], HasConditions::conditions);
-        if let Some(happening) = Happening::between(before, now.conditions()) {
+        if let Some(event) = EventInfo::from_transition(before, status.conditions()) {
             let kind = K::kind(&());
-            let Happening { reason, note, .. } = &happening;
-            tracing::info!(%kind, object = %place, reason, "{note}");
-            self.events
-                .publish(&object.object_ref(&()), &happening)
-                .await;
+            let EventInfo { reason, note, .. } = &event;
+            tracing::info!(%kind, object = %key, reason, "{note}");
+            self.events.publish(&object.object_ref(&()), &event).await;
         }
         Ok(())
     }

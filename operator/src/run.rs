@@ -1,17 +1,17 @@
-//! The operator from its start to its end: probes first, then the lease, then the work.
+//! Operator startup and shutdown: serve probes, acquire the lease, then run the controllers.
 
-use crate::admin::Admin;
-use crate::clients::Clients;
+use crate::admin::AdminServer;
+use crate::clients::KafkaClients;
 use crate::cluster;
-use crate::events::Events;
-use crate::lease::{Candidate, Elector, Fence};
+use crate::events::EventPublisher;
+use crate::lease::{Candidate, Fence, LeaderElector};
 use crate::metrics::Metrics;
-use crate::observed::Changed;
-use crate::report::Reporter;
-use crate::scope::Scope;
-use crate::settings::{Office, Settings};
+use crate::observed::TriggerQueue;
+use crate::report::StatusReporter;
+use crate::runtime::ControllerRuntime;
+use crate::scope::WatchScope;
+use crate::settings::{CommonSettings, Settings};
 use crate::topic;
-use crate::work::Work;
 use anyhow::{Context as _, bail};
 use axum::http::{Method, Request};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -28,154 +28,179 @@ use tokio_util::task::TaskTracker;
 use tower::BoxError;
 use tower::filter::FilterLayer;
 
-/// How long what is under way may take to end.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long running reconciles get to finish during shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long an operator may take to end after it was uninstalled: its pod has 10 s, and its lease lasts for 5.
-const END: Duration = Duration::from_secs(60);
+/// How long `release` waits for an uninstalled operator to stop. Its pod has a 10 s grace period
+/// and its lease lasts 5 s.
+const RELEASE_LEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Between two attempts to reach the API server.
-const AGAIN: Duration = Duration::from_secs(1);
+/// The delay between attempts to reach the API server.
+const CONNECT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A write that came when another operator may be at work.
+/// The error for a write attempted while another operator may be the leader.
 #[derive(Debug, thiserror::Error)]
-#[error("this operator does not hold the lease, and writes nothing")]
-struct Fenced;
+#[error("write blocked: this operator does not hold the lease")]
+struct FencedError;
 
-/// Returns after SIGTERM or Ctrl-C, and fails when another operator has taken its place.
+/// Runs the operator until SIGTERM or Ctrl-C. Fails if another operator takes over the lease.
 pub async fn run(settings: Settings) -> anyhow::Result<()> {
-    let admin = Admin::default();
+    let admin = AdminServer::default();
     let stop = CancellationToken::new();
     let mut terminate = signal(SignalKind::terminate()).context("listen for signals")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
-    let asked = stop.clone();
+    let stop_on_signal = stop.clone();
     tokio::spawn(async move {
         tokio::select! {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        tracing::info!("stopping");
-        asked.cancel();
+        tracing::info!("shutting down");
+        stop_on_signal.cancel();
     });
-    let served = admin.clone().serve(settings.admin_listener, stop.clone());
+    let server = admin.clone().serve(settings.admin_listener, stop.clone());
     tokio::select! {
-        worked = work(&settings, &admin, &stop) => worked,
-        // It ends by itself only when it cannot listen, and with `stop` a moment before the work does.
-        Err(error) = served => {
-            Err(error).with_context(|| format!("listen at {}", settings.admin_listener))
+        result = lead(&settings, &admin, &stop) => result,
+        // The server fails only if it cannot listen. On `stop` it returns `Ok` slightly before the
+        // controllers finish, which must not end this select.
+        Err(error) = server => {
+            Err(error).with_context(|| format!("listen on {}", settings.admin_listener))
         }
     }
 }
 
-async fn work(settings: &Settings, admin: &Admin, stop: &CancellationToken) -> anyhow::Result<()> {
+async fn lead(
+    settings: &Settings,
+    admin: &AdminServer,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
     let config = Config::infer().await.context("find the API server")?;
     let fence = Fence::closed();
-    let mut elector = elector(&settings.office, &config, fence.clone())?;
+    let mut elector = new_elector(&settings.common, &config, fence.clone())?;
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
-        () = reach(&elector) => admin.set_ready(),
+        () = wait_for_api_server(&elector) => admin.set_ready(),
     }
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = elector.acquire() => {}
     }
-    tracing::info!(identity = elector.identity(), "this operator leads");
+    tracing::info!(
+        identity = elector.identity(),
+        "acquired the lease; this operator is the leader"
+    );
     admin.metrics.set_leader(true);
-    let client = fenced(config, fence.clone(), admin.metrics.clone())?;
-    let events = Events::new(client.clone(), elector.identity());
+    let client = fenced_client(config, fence.clone(), admin.metrics.clone())?;
+    let events = EventPublisher::new(client.clone(), elector.identity());
     let tasks = TaskTracker::new();
-    let working = stop.child_token();
-    let work = Work {
-        reporter: Reporter::new(client.clone(), events),
-        scope: Scope {
+    let controllers_stop = stop.child_token();
+    let runtime = ControllerRuntime {
+        reporter: StatusReporter::new(client.clone(), events),
+        scope: WatchScope {
             client,
-            namespace: settings.office.namespace.clone(),
+            namespace: settings.common.namespace.clone(),
         },
-        clients: Arc::new(Clients::new(fence)),
+        clients: Arc::new(KafkaClients::new(fence)),
         metrics: admin.metrics.clone(),
         tasks: tasks.clone(),
-        stop: working.clone(),
+        stop: controllers_stop.clone(),
     };
     let (clusters, writer) = reflector::store();
-    let for_topics = Changed::default();
+    let topic_triggers = TriggerQueue::default();
     tasks.spawn(cluster::run(
-        work.clone(),
+        runtime.clone(),
         writer,
-        for_topics.clone(),
+        topic_triggers.clone(),
         settings.broker_image.clone(),
     ));
-    tasks.spawn(topic::run(work, clusters, for_topics));
-    let is_lost = tokio::select! {
-        () = elector.keep() => true,
+    tasks.spawn(topic::run(runtime, clusters, topic_triggers));
+    let lost_lease = tokio::select! {
+        () = elector.keep_renewing() => true,
         () = stop.cancelled() => false,
     };
-    working.cancel();
+    controllers_stop.cancel();
     tasks.close();
-    if tokio::time::timeout(PATIENCE, tasks.wait()).await.is_err() {
-        tracing::warn!("what was under way does not end; the end of the process ends it");
+    if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
+        .await
+        .is_err()
+    {
+        tracing::warn!("running reconciles did not finish in time; exiting anyway");
     }
     admin.metrics.set_leader(false);
-    if is_lost {
-        bail!("another operator leads now");
+    if lost_lease {
+        bail!("lost the lease to another operator");
     }
     elector.release().await;
     Ok(())
 }
 
-/// For an operator that is uninstalled: once it has ended, lets go of all that waits for one.
-pub async fn release(office: Office) -> anyhow::Result<()> {
+/// Cleans up after an uninstall: waits for the operator to stop, and then removes its finalizers
+/// from all KafkaTopics.
+pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     let config = Config::infer().await.context("find the API server")?;
     let fence = Fence::closed();
-    let mut elector = elector(&office, &config, fence.clone())?;
-    if tokio::time::timeout(END, elector.acquire()).await.is_err() {
-        bail!("an operator still works after {END:?}; uninstall it first");
+    let mut elector = new_elector(&common, &config, fence.clone())?;
+    if tokio::time::timeout(RELEASE_LEASE_TIMEOUT, elector.acquire())
+        .await
+        .is_err()
+    {
+        bail!(
+            "an operator still holds the lease after {RELEASE_LEASE_TIMEOUT:?}; uninstall it first"
+        );
     }
-    let scope = Scope {
-        client: fenced(config, fence, Arc::default())?,
-        namespace: office.namespace,
+    let scope = WatchScope {
+        client: fenced_client(config, fence, Arc::default())?,
+        namespace: common.namespace,
     };
     let released = tokio::select! {
-        () = elector.keep() => bail!("an operator works again"),
+        () = elector.keep_renewing() => bail!("an operator has acquired the lease again"),
         released = topic::release::release(&scope) => released,
     };
     elector.release().await;
-    let topics = released.context("let go of KafkaTopics")?;
-    tracing::info!(topics, "no KafkaTopic waits for an operator any more");
+    let topics = released.context("remove the finalizers from KafkaTopics")?;
+    tracing::info!(
+        topics,
+        "removed the operator's finalizer from all KafkaTopics"
+    );
     Ok(())
 }
 
-/// The lease is asked for by a client of its own, which the fence does not hold back.
-fn elector(office: &Office, config: &Config, fence: Fence) -> anyhow::Result<Elector> {
-    let namespace = office.lease_namespace.as_deref();
+/// Creates the leader elector. It has its own client, because lease writes must bypass the fence.
+fn new_elector(
+    common: &CommonSettings,
+    config: &Config,
+    fence: Fence,
+) -> anyhow::Result<LeaderElector> {
+    let namespace = common.lease_namespace.as_deref();
     let namespace = namespace.unwrap_or(&config.default_namespace);
     let client = Client::try_from(config.clone()).context("connect to the API server")?;
-    let identity = office.identity.clone();
+    let identity = common.identity.clone();
     let candidate = Candidate {
-        name: office.lease_name.clone(),
+        name: common.lease_name.clone(),
         identity: identity
             .unwrap_or_else(|| format!("millrace-operator-{}", uuid::to_text(uuid::random()))),
     };
     let leases: Api<Lease> = Api::namespaced(client, namespace);
-    Ok(Elector::new(leases, candidate, fence))
+    Ok(LeaderElector::new(leases, candidate, fence))
 }
 
-async fn reach(elector: &Elector) {
-    while let Err(error) = elector.look().await {
-        tracing::warn!(%error, "the API server does not answer yet");
-        tokio::time::sleep(AGAIN).await;
+async fn wait_for_api_server(elector: &LeaderElector) {
+    while let Err(error) = elector.check_access().await {
+        tracing::warn!(%error, "the API server is not reachable yet");
+        tokio::time::sleep(CONNECT_RETRY_INTERVAL).await;
     }
 }
 
-/// A client whose writes pass only while the lease is held.
-fn fenced(config: Config, fence: Fence, metrics: Arc<Metrics>) -> anyhow::Result<Client> {
+/// Creates a client that rejects writes unless this operator holds the lease.
+fn fenced_client(config: Config, fence: Fence, metrics: Arc<Metrics>) -> anyhow::Result<Client> {
     let allow = move |request: Request<Body>| -> Result<Request<Body>, BoxError> {
         if request.method() == Method::GET {
             return Ok(request);
         }
         if !fence.is_open() {
-            return Err(Fenced.into());
+            return Err(FencedError.into());
         }
-        metrics.wrote(request.method().as_str());
+        metrics.record_write(request.method().as_str());
         Ok(request)
     };
     let builder = ClientBuilder::try_from(config).context("connect to the API server")?;

@@ -1,17 +1,17 @@
-//! Which namespaces the operator looks after.
+//! The namespaces that the operator watches.
 
 use kube::api::{Api, ApiResource};
 use kube::core::{DynamicResourceScope, NamespaceResourceScope};
 use kube::{Client, Resource};
 
 #[derive(Clone)]
-pub struct Scope {
+pub struct WatchScope {
     pub client: Client,
-    /// `None` is all of them.
+    /// `None` means all namespaces.
     pub namespace: Option<String>,
 }
 
-impl Scope {
+impl WatchScope {
     pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,

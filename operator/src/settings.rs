@@ -1,23 +1,25 @@
-//! What the operator is started with. The chart sets all of it; each has a default that works.
+//! The operator's command-line settings. The Helm chart sets all of them, and each has a usable
+//! default.
 
 use std::net::SocketAddr;
 
-/// The release of the brokers that belongs to this operator.
+/// The broker image that matches this operator's release.
 pub const BROKER_IMAGE: &str = concat!("millrace/broker:", env!("CARGO_PKG_VERSION"));
 
-/// What an operator looks after, and how it knows that no other one does.
+/// Settings shared by `run` and `release`: the watched namespace and leader election.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Office {
-    /// Look after the resources of this namespace only; without it, of all namespaces
+pub struct CommonSettings {
+    /// Watch only this namespace. Defaults to all namespaces
     #[arg(long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
-    /// The Lease that says which one of several operators works
+    /// Name of the Lease used for leader election
     #[arg(long, value_name = "NAME", default_value = "millrace-operator")]
     pub lease_name: String,
-    /// Where that Lease is; without it, the operator's own namespace
+    /// Namespace of the Lease. Defaults to the operator's own namespace
     #[arg(long, value_name = "NAMESPACE")]
     pub lease_namespace: Option<String>,
-    /// Who this operator is in the Lease: the name of its pod. Without it, a name that no other process has
+    /// This operator's identity in the Lease, usually its pod name. Defaults to a random unique
+    /// name
     #[arg(long, value_name = "NAME")]
     pub identity: Option<String>,
 }
@@ -25,11 +27,11 @@ pub struct Office {
 #[derive(Clone, Debug, clap::Args)]
 pub struct Settings {
     #[command(flatten)]
-    pub office: Office,
-    /// The image of the brokers of clusters that name none
+    pub common: CommonSettings,
+    /// Broker image for clusters that do not set spec.image
     #[arg(long, value_name = "IMAGE", default_value = BROKER_IMAGE)]
     pub broker_image: String,
-    /// Where /metrics, /livez and /readyz are served
+    /// Address on which to serve /metrics, /livez and /readyz
     #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:8080")]
     pub admin_listener: SocketAddr,
 }

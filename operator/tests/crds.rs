@@ -1,16 +1,18 @@
-//! `crds/` has what the types say. To write it anew: `UPDATE_EXPECT=1 cargo test -p millrace-operator --test crds`.
+//! Checks that `crds/` matches the types. Regenerate it with `UPDATE_EXPECT=1 cargo test -p
+//! millrace-operator --test crds`.
 
 use expect_test::{ExpectFile, expect_file};
 use millrace_operator::api::crds::{self, Definition};
 
-/// `kubectl apply` keeps a copy in an annotation, which Kubernetes ends at 256 KiB.
-const LARGEST: usize = 200_000;
+/// `kubectl apply` stores a copy in an annotation, which Kubernetes limits to 256 KiB.
+const MAX_CRD_BYTES: usize = 200_000;
 
-/// Once for `kubectl apply -f crds`, and once in the chart, because helm complains of links.
+/// Checks both copies: one for `kubectl apply -f crds`, and one in the chart, because Helm warns
+/// about symbolic links.
 fn check(definition: &Definition, committed: [ExpectFile; 2]) {
     let text = definition.text().expect("a definition is YAML");
     assert!(
-        text.len() < LARGEST,
+        text.len() < MAX_CRD_BYTES,
         "{}: {} bytes",
         definition.file,
         text.len()
@@ -21,7 +23,7 @@ fn check(definition: &Definition, committed: [ExpectFile; 2]) {
 }
 
 #[test]
-fn the_committed_definitions_are_those_of_the_types() {
+fn committed_crds_match_the_types() {
     let clusters = [
         expect_file!["../../crds/kafkaclusters.yaml"],
         expect_file!["../../charts/millrace/files/crds/kafkaclusters.yaml"],

@@ -1,32 +1,36 @@
-//! AddRaftVoter: a broker gets a vote on the metadata by hand (KIP-853).
+//! AddRaftVoter: manually adds a broker to the voters of the metadata quorum (KIP-853).
 //!
-//! It answers when that is committed, also who would be content with less (`AckWhenCommitted`): nobody is kept from committing it by waiting. Where the new
-//! voter is reached it says itself when it starts.
+//! The response is always sent after the change commits, even if `AckWhenCommitted` is false,
+//! because waiting here cannot block the commit. The listeners in the request are only validated:
+//! the new voter announces its own address when it starts.
 
-use super::refusal::Refused;
-use super::{Call, Reply, voters};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, voters};
 use millrace_cluster::VoterChange;
 use millrace_wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
-pub async fn handle(call: &Call, request: AddRaftVoterRequest) -> Reply<AddRaftVoterResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: AddRaftVoterRequest,
+) -> Reply<AddRaftVoterResponse> {
     let mut response = AddRaftVoterResponse::default();
-    (response.error_code, response.error_message) = voters::answer(add(call, &request).await);
-    Reply::Answer(response)
+    (response.error_code, response.error_message) = voters::error_fields(add(ctx, &request).await);
+    Reply::Response(response)
 }
 
-async fn add(call: &Call, request: &AddRaftVoterRequest) -> Result<(), Refused> {
-    let broker = &call.broker;
+async fn add(ctx: &RequestContext, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
+    let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
     let (id, directory) = (request.voter_id, request.voter_directory_id);
-    let new = voters::key(broker, cluster_id, id, directory)?;
+    let voter = voters::voter_key(broker, cluster_id, id, directory)?;
     let listeners = request.listeners.iter();
-    voters::endpoint(
+    voters::peer_endpoint(
         broker,
-        listeners.map(|one| (&one.name, &one.host, one.port)),
+        listeners.map(|listener| (&listener.name, &listener.host, listener.port)),
     )?;
     let cluster = broker.replicas.cluster();
-    let deadline = call.deadline(request.timeout_ms);
+    let deadline = ctx.deadline(request.timeout_ms);
     Ok(cluster
-        .change_voters(VoterChange::Add(new), deadline)
+        .change_voters(VoterChange::Add(voter), deadline)
         .await?)
 }

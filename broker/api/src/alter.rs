@@ -1,10 +1,13 @@
-//! Changing settings while the cluster runs: what IncrementalAlterConfigs and AlterConfigs have in common.
+//! Dynamic config changes, shared by IncrementalAlterConfigs and AlterConfigs.
 
-use super::refusal::Refused;
-use super::topics::repeated;
-use super::{Call, loggers};
-use millrace_config::{Change, ClientMetricsError, ClientMetricsSettings, DynamicError, DynamicSettings, GroupSettings, Level, TopicError, TopicSettings, topic_name};
-use millrace_metadata::{Command, Resource};
+use super::api_error::ApiError;
+use super::topics::duplicates;
+use super::{RequestContext, loggers};
+use millrace_config::{
+    ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
+    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, topic_name,
+};
+use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,196 +21,227 @@ pub mod resource {
     pub const GROUP: i8 = 32;
 }
 
-/// A resource whose settings are to be changed.
+/// The requested config changes for one resource.
 #[derive(Clone, Debug)]
-pub struct Alteration {
+pub struct ConfigAlteration {
     pub kind: i8,
     pub name: StrBytes,
-    pub changes: Changes,
+    pub changes: ConfigChanges,
 }
 
 #[derive(Clone, Debug)]
-pub enum Changes {
-    /// Of these names; the others stay as they are.
-    Some(Vec<(StrBytes, Change)>),
-    /// Names and values of all that is to be set afterwards.
-    All(Vec<(StrBytes, Change)>),
+pub enum ConfigChanges {
+    /// Changes the listed configs and leaves the others unchanged.
+    Incremental(Vec<(StrBytes, ConfigChange)>),
+    /// Replaces the resource's entire config with the listed values.
+    Replace(Vec<(StrBytes, ConfigChange)>),
 }
 
-impl Changes {
-    fn list(&self) -> impl Iterator<Item = (&str, &Change)> {
-        let (Changes::Some(list) | Changes::All(list)) = self;
+impl ConfigChanges {
+    fn list(&self) -> impl Iterator<Item = (&str, &ConfigChange)> {
+        let (ConfigChanges::Incremental(list) | ConfigChanges::Replace(list)) = self;
         list.iter().map(|(name, change)| (&**name, change))
     }
 
-    fn is_all(&self) -> bool {
-        matches!(self, Changes::All(_))
+    fn is_replace(&self) -> bool {
+        matches!(self, ConfigChanges::Replace(_))
     }
 }
 
-type Stored = BTreeMap<String, String>;
+type ConfigMap = BTreeMap<String, String>;
 
-/// What becomes of each of them, in their order. One that could not be read is its refusal already.
+/// Applies the alterations and returns one result per resource, in request order. A resource that
+/// failed to parse is passed in as its error.
 pub async fn alter(
-    call: &Call,
-    asked: Vec<(i8, StrBytes, Result<Alteration, Refused>)>,
+    ctx: &RequestContext,
+    requested: Vec<(i8, StrBytes, Result<ConfigAlteration, ApiError>)>,
     validate_only: bool,
-) -> Vec<(i8, StrBytes, Result<(), Refused>)> {
-    let twice: BTreeSet<(i8, StrBytes)> =
-        repeated(asked.iter().map(|(kind, name, _)| (*kind, name.clone())));
-    // One after the other: what is changed is read, changed and written.
-    let turn = call.broker.alterations.lock().await;
-    call.broker.news().await;
-    let mut done = Vec::with_capacity(asked.len());
-    for (kind, name, alteration) in asked {
+) -> Vec<(i8, StrBytes, Result<(), ApiError>)> {
+    let duplicated: BTreeSet<(i8, StrBytes)> = duplicates(
+        requested
+            .iter()
+            .map(|(kind, name, _)| (*kind, name.clone())),
+    );
+    // A config change is a read-modify-write, so changes are serialized.
+    let guard = ctx.broker.config_lock.lock().await;
+    ctx.broker.metadata_barrier().await;
+    let mut results = Vec::with_capacity(requested.len());
+    for (kind, name, alteration) in requested {
         let result = match alteration {
-            _ if twice.contains(&(kind, name.clone())) => {
-                let why = "Each resource must appear at most once.";
-                Err(Refused::new(ErrorCode::InvalidRequest, why))
+            _ if duplicated.contains(&(kind, name.clone())) => {
+                let reason = "The request lists this resource more than once; list it only once.";
+                Err(ApiError::new(ErrorCode::InvalidRequest, reason))
             }
-            Ok(alteration) => one(call, &alteration, validate_only).await,
-            Err(refused) => Err(refused),
+            Ok(alteration) => alter_resource(ctx, &alteration, validate_only).await,
+            Err(api_error) => Err(api_error),
         };
-        done.push((kind, name, result));
+        results.push((kind, name, result));
     }
-    drop(turn);
+    drop(guard);
     if !validate_only {
-        call.broker.await_replicas().await;
+        ctx.broker.await_replicas().await;
     }
-    done
+    results
 }
 
-async fn one(call: &Call, alteration: &Alteration, validate_only: bool) -> Result<(), Refused> {
+async fn alter_resource(
+    ctx: &RequestContext,
+    alteration: &ConfigAlteration,
+    validate_only: bool,
+) -> Result<(), ApiError> {
     let names = alteration.changes.list().map(|(name, _)| name);
-    if !repeated(names).is_empty() {
-        return Err(invalid_request("Error due to duplicate config keys"));
+    if !duplicates(names).is_empty() {
+        return Err(invalid_request(
+            "The request repeats a config key for this resource; list each key only once.",
+        ));
     }
     let (resource, before, after) = match alteration.kind {
-        resource::TOPIC => of_topic(call, alteration)?,
-        resource::BROKER => of_broker(call, alteration)?,
-        resource::BROKER_LOGGER if !alteration.changes.is_all() => {
+        resource::TOPIC => plan_topic(ctx, alteration)?,
+        resource::BROKER => plan_broker(ctx, alteration)?,
+        resource::BROKER_LOGGER if !alteration.changes.is_replace() => {
             return loggers::alter(
-                call,
+                ctx,
                 &alteration.name,
                 alteration.changes.list(),
                 validate_only,
             );
         }
-        resource::GROUP => of_group(call, alteration)?,
-        resource::CLIENT_METRICS => of_client_metrics(call, alteration)?,
-        other => return Err(invalid_request(&format!("Unknown resource type {other}"))),
+        resource::GROUP => plan_group(ctx, alteration)?,
+        resource::CLIENT_METRICS => plan_client_metrics(ctx, alteration)?,
+        other => {
+            return Err(invalid_request(&format!(
+                "Resource type {other} is not supported by this API."
+            )));
+        }
     };
     let changes = difference(&before, &after, &alteration.changes);
     if validate_only || changes.is_empty() {
         return Ok(());
     }
     let names: Vec<&String> = changes.keys().collect();
-    tracing::info!(?resource, ?names, "settings change");
-    let command = Command::ChangeConfigs { resource, changes };
-    call.broker.metadata.submit(command).await?;
+    tracing::info!(?resource, ?names, "altering configs");
+    let command = MetadataCommand::ChangeConfigs { resource, changes };
+    ctx.broker.metadata.submit(command).await?;
     Ok(())
 }
 
-fn of_topic(call: &Call, alteration: &Alteration) -> Result<(Resource, Stored, Stored), Refused> {
+fn plan_topic(
+    ctx: &RequestContext,
+    alteration: &ConfigAlteration,
+) -> Result<(ConfigResource, ConfigMap, ConfigMap), ApiError> {
     let name = &*alteration.name;
     if name.is_empty() {
-        return Err(invalid_request("Default topic resources are not allowed."));
+        return Err(invalid_request(
+            "The topic name is empty; topic configs must name a topic.",
+        ));
     }
     topic_name::check(name)
-        .map_err(|error| Refused::new(ErrorCode::InvalidTopicException, error.to_string()))?;
-    let image = call.broker.metadata.image();
-    let config = call.broker.config();
+        .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+    let image = ctx.broker.metadata.image();
+    let config = ctx.broker.config();
     let topic = image.topic(name);
     let before = topic.map(|topic| topic.configs.clone()).unwrap_or_default();
-    let settings = match alteration.changes.is_all() {
+    let settings = match alteration.changes.is_replace() {
         true => TopicSettings::default(),
         false => TopicSettings::from_stored(pairs(&before)).0,
     };
     let altered = settings
         .alter(alteration.changes.list(), &config)
-        .map_err(of_topic_error)?;
+        .map_err(topic_config_error)?;
     let topic = topic.ok_or_else(|| {
-        let why = format!("The topic '{name}' does not exist.");
-        Refused::new(ErrorCode::UnknownTopicOrPartition, why)
+        let reason = format!("Cannot alter configs: topic '{name}' does not exist.");
+        ApiError::new(ErrorCode::UnknownTopicOrPartition, reason)
     })?;
     let after = owned(altered.iter());
-    Ok((Resource::Topic(topic.id), before, after))
+    Ok((ConfigResource::Topic(topic.id), before, after))
 }
 
-fn of_broker(call: &Call, alteration: &Alteration) -> Result<(Resource, Stored, Stored), Refused> {
+fn plan_broker(
+    ctx: &RequestContext,
+    alteration: &ConfigAlteration,
+) -> Result<(ConfigResource, ConfigMap, ConfigMap), ApiError> {
     let (resource, level) = match &*alteration.name {
-        "" => (Resource::AllBrokers, Level::Cluster),
+        "" => (ConfigResource::AllBrokers, DynamicLevel::Cluster),
         name => {
-            let node_id = call.broker.id();
+            let node_id = ctx.broker.id();
             let id: i32 = name.parse().map_err(|_| {
-                invalid_request(&format!("Node id must be an integer, but it is: {name}"))
+                invalid_request(&format!(
+                    "Broker resource name '{name}' is not a numeric broker ID."
+                ))
             })?;
             if id != node_id {
                 return Err(invalid_request(&format!(
-                    "Unexpected broker id, expected {node_id}, but received {name}"
+                    "This is broker {node_id}; send config changes for broker {name} to that broker."
                 )));
             }
-            (Resource::Broker(id), Level::Broker)
+            (ConfigResource::Broker(id), DynamicLevel::Broker)
         }
     };
-    let image = call.broker.metadata.image();
+    let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_all() {
+    let settings = match alteration.changes.is_replace() {
         true => DynamicSettings::default(),
         false => DynamicSettings::from_stored(pairs(&before), level).0,
     };
     let altered = settings
         .alter(alteration.changes.list(), level)
-        .map_err(of_broker_error)?;
+        .map_err(broker_config_error)?;
     altered
-        .check(&call.broker.started_with)
-        .map_err(of_broker_error)?;
+        .check(&ctx.broker.static_config)
+        .map_err(broker_config_error)?;
     let after = owned(altered.iter());
     Ok((resource, before, after))
 }
 
-fn of_group(call: &Call, alteration: &Alteration) -> Result<(Resource, Stored, Stored), Refused> {
+fn plan_group(
+    ctx: &RequestContext,
+    alteration: &ConfigAlteration,
+) -> Result<(ConfigResource, ConfigMap, ConfigMap), ApiError> {
     let name = &*alteration.name;
     if name.is_empty() {
-        return Err(invalid_request("Default group resources are not allowed."));
+        return Err(invalid_request(
+            "The group name is empty; group configs must name a group.",
+        ));
     }
-    let resource = Resource::Group(name.to_owned());
-    let image = call.broker.metadata.image();
+    let resource = ConfigResource::Group(name.to_owned());
+    let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_all() {
+    let settings = match alteration.changes.is_replace() {
         true => GroupSettings::default(),
         false => GroupSettings::from_stored(pairs(&before)).0,
     };
     let altered = settings
-        .alter(alteration.changes.list(), &call.broker.config())
-        .map_err(|error| Refused::new(ErrorCode::InvalidConfig, error.to_string()))?;
+        .alter(alteration.changes.list(), &ctx.broker.config())
+        .map_err(|error| ApiError::new(ErrorCode::InvalidConfig, error.to_string()))?;
     let after = owned(altered.iter());
     Ok((resource, before, after))
 }
 
-fn of_client_metrics(
-    call: &Call,
-    alteration: &Alteration,
-) -> Result<(Resource, Stored, Stored), Refused> {
+fn plan_client_metrics(
+    ctx: &RequestContext,
+    alteration: &ConfigAlteration,
+) -> Result<(ConfigResource, ConfigMap, ConfigMap), ApiError> {
     let name = &*alteration.name;
     if name.is_empty() {
-        return Err(invalid_request("Subscription name can't be empty"));
+        return Err(invalid_request(
+            "The subscription name is empty; client metrics configs must name a subscription.",
+        ));
     }
-    let resource = Resource::ClientMetrics(name.to_owned());
-    let image = call.broker.metadata.image();
+    let resource = ConfigResource::ClientMetrics(name.to_owned());
+    let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_all() {
+    let settings = match alteration.changes.is_replace() {
         true => ClientMetricsSettings::default(),
         false => ClientMetricsSettings::from_stored(pairs(&before)),
     };
     let altered = settings
         .alter(alteration.changes.list())
-        .map_err(of_client_metrics_error)?;
+        .map_err(client_metrics_error)?;
     let after = owned(altered.iter());
     Ok((resource, before, after))
 }
 
-fn of_client_metrics_error(error: ClientMetricsError) -> Refused {
+fn client_metrics_error(error: ClientMetricsError) -> ApiError {
     let code = match &error {
         ClientMetricsError::Unknown(_) | ClientMetricsError::Interval(_) => {
             ErrorCode::InvalidRequest
@@ -216,36 +250,37 @@ fn of_client_metrics_error(error: ClientMetricsError) -> Refused {
         | ClientMetricsError::Pattern(_)
         | ClientMetricsError::NotAList { .. } => ErrorCode::InvalidConfig,
     };
-    Refused::new(code, error.to_string())
+    ApiError::new(code, error.to_string())
 }
 
-fn of_topic_error(error: TopicError) -> Refused {
-    Refused::new(ErrorCode::InvalidConfig, error.to_string())
+fn topic_config_error(error: TopicConfigError) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, error.to_string())
 }
 
-fn of_broker_error(error: DynamicError) -> Refused {
+fn broker_config_error(error: DynamicConfigError) -> ApiError {
     let code = match &error {
-        DynamicError::NotAList { .. } => ErrorCode::InvalidConfig,
-        DynamicError::Unknown { .. }
-        | DynamicError::ReadOnly { .. }
-        | DynamicError::OfOneBroker { .. }
-        | DynamicError::OfCertificates { .. }
-        | DynamicError::Invalid(_)
-        | DynamicError::TooSmall { .. }
-        | DynamicError::TooLarge { .. }
-        | DynamicError::Refused { .. } => ErrorCode::InvalidRequest,
+        DynamicConfigError::NotAList { .. } => ErrorCode::InvalidConfig,
+        DynamicConfigError::Unknown { .. }
+        | DynamicConfigError::ReadOnly { .. }
+        | DynamicConfigError::PerBrokerOnly { .. }
+        | DynamicConfigError::TlsSetting { .. }
+        | DynamicConfigError::Invalid(_)
+        | DynamicConfigError::TooSmall { .. }
+        | DynamicConfigError::TooLarge { .. }
+        | DynamicConfigError::Unsupported { .. } => ErrorCode::InvalidRequest,
     };
-    Refused::new(code, error.to_string())
+    ApiError::new(code, error.to_string())
 }
 
-/// Of the names that were asked for only: what somebody else changes at the same time stays.
+/// Computes the changes to submit. Only the keys that the request covers are included, so
+/// concurrent changes to other keys are preserved.
 fn difference(
-    before: &Stored,
-    after: &Stored,
-    asked: &Changes,
+    before: &ConfigMap,
+    after: &ConfigMap,
+    requested: &ConfigChanges,
 ) -> BTreeMap<String, Option<String>> {
-    let mut names: BTreeSet<&str> = asked.list().map(|(name, _)| name).collect();
-    if asked.is_all() {
+    let mut names: BTreeSet<&str> = requested.list().map(|(name, _)| name).collect();
+    if requested.is_replace() {
         names.extend(before.keys().map(String::as_str));
     }
     let changed = names
@@ -256,34 +291,34 @@ fn difference(
         .collect()
 }
 
-fn pairs(stored: &Stored) -> impl Iterator<Item = (&str, &str)> {
+fn pairs(stored: &ConfigMap) -> impl Iterator<Item = (&str, &str)> {
     stored
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
 }
 
-fn owned<'a, 'b>(pairs: impl Iterator<Item = (&'a str, &'b str)>) -> Stored {
+fn owned<'a, 'b>(pairs: impl Iterator<Item = (&'a str, &'b str)>) -> ConfigMap {
     pairs
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }
 
-pub(super) fn invalid_request(why: &str) -> Refused {
-    Refused::new(ErrorCode::InvalidRequest, why)
+pub(super) fn invalid_request(reason: &str) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, reason)
 }
 
-/// The answer's rows. Both APIs have the same fields, under a type each.
+/// Builds the per-resource responses. The two APIs use distinct types with the same fields.
 macro_rules! rows {
     ($row:ty, $done:expr) => {
         $done
             .into_iter()
             .map(|(kind, name, result)| {
-                let refused = result.err();
+                let error = result.err();
                 let mut row = <$row>::default();
                 row.resource_type = kind;
                 row.resource_name = name;
-                row.error_code = refused.as_ref().map_or(0, |r| $crate::code(r.code));
-                row.error_message = refused.map(|r| $crate::text(r.message));
+                row.error_code = error.as_ref().map_or(0, |r| $crate::code(r.code));
+                row.error_message = error.map(|r| $crate::text(r.message));
                 row
             })
             .collect()
@@ -291,10 +326,10 @@ macro_rules! rows {
 }
 pub(super) use rows;
 
-/// Kafka's refusal of names whose value is null.
-pub fn null_values(names: &[&str]) -> Refused {
+/// Returns the error for configs whose value is null.
+pub fn null_values_error(names: &[&str]) -> ApiError {
     invalid_request(&format!(
-        "Null value not supported for : {}",
+        "These configs need a non-null value: {}",
         names.join(", ")
     ))
 }
@@ -304,26 +339,30 @@ mod tests {
     use super::*;
     use crate::text;
 
-    fn stored(pairs: &[(&str, &str)]) -> Stored {
+    fn stored(pairs: &[(&str, &str)]) -> ConfigMap {
         owned(pairs.iter().copied())
     }
 
-    fn set(names: &[&'static str]) -> Vec<(StrBytes, Change)> {
-        let set = |name: &&'static str| (text(*name), Change::Set("1".to_owned()));
+    fn set(names: &[&'static str]) -> Vec<(StrBytes, ConfigChange)> {
+        let set = |name: &&'static str| (text(*name), ConfigChange::Set("1".to_owned()));
         names.iter().map(set).collect()
     }
 
     #[test]
-    fn only_what_was_asked_for_is_changed() {
+    fn only_requested_keys_are_changed() {
         let before = stored(&[("a", "0"), ("b", "0"), ("c", "1")]);
         let after = stored(&[("a", "1"), ("c", "1")]);
-        let some = difference(&before, &after, &Changes::Some(set(&["a", "c"])));
+        let incremental = difference(
+            &before,
+            &after,
+            &ConfigChanges::Incremental(set(&["a", "c"])),
+        );
         assert_eq!(
-            some,
+            incremental,
             BTreeMap::from([("a".to_owned(), Some("1".to_owned()))])
         );
-        let all = difference(&before, &after, &Changes::All(set(&["a", "c"])));
-        assert_eq!(all.get("b"), Some(&None));
-        assert_eq!(all.len(), 2);
+        let replaced = difference(&before, &after, &ConfigChanges::Replace(set(&["a", "c"])));
+        assert_eq!(replaced.get("b"), Some(&None));
+        assert_eq!(replaced.len(), 2);
     }
 }

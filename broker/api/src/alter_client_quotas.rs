@@ -1,114 +1,119 @@
-//! AlterClientQuotas: sets quotas, and takes them away (KIP-546).
+//! AlterClientQuotas: sets and removes client quotas (KIP-546).
 
-use super::refusal::Refused;
-use super::{Call, Reply, code, text};
-use millrace_metadata::{Command, QuotaAlteration};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
+use millrace_metadata::{MetadataCommand, QuotaAlteration};
 use millrace_quota::rules;
 use millrace_wire::ErrorCode;
-use millrace_wire::messages::alter_client_quotas_request::{self as asked, OpData};
+use millrace_wire::messages::alter_client_quotas_request::{self as request, OpData};
 use millrace_wire::messages::alter_client_quotas_response::{EntityData, EntryData};
 use millrace_wire::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, StrBytes};
 use std::collections::BTreeMap;
 
-/// Kinds and names as a client has given them; of a kind that is there twice the last counts, as in Kafka.
-type Named = BTreeMap<StrBytes, Option<StrBytes>>;
+/// A quota entity as sent by the client: entity type to name. If a type is repeated, the last name
+/// wins, as in Kafka.
+type EntityNames = BTreeMap<StrBytes, Option<StrBytes>>;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: AlterClientQuotasRequest,
 ) -> Reply<AlterClientQuotasResponse> {
-    let (alterations, mut results) = check(request.entries);
+    let (alterations, mut results) = validate(request.entries);
     if !request.validate_only && !alterations.is_empty() {
-        let change = Command::ChangeQuotas(alterations);
-        match call.broker.change(change, call.deadline(0)).await {
-            // The watcher would do so, a moment later.
+        let change = MetadataCommand::ChangeQuotas(alterations);
+        match ctx.broker.change_metadata(change, ctx.deadline(0)).await {
+            // Apply the new quotas now instead of waiting for the metadata watcher.
             Ok(_) => {
-                let quotas = call.broker.metadata.image().quotas.clone();
-                call.broker.quotas.limiter.follow(&quotas);
+                let quotas = ctx.broker.metadata.image().quotas.clone();
+                ctx.broker.quotas.limiter.update(&quotas);
             }
-            Err(refused) => {
+            Err(api_error) => {
                 for (_, result) in results.iter_mut().filter(|(_, result)| result.is_ok()) {
-                    *result = Err(refused.clone());
+                    *result = Err(api_error.clone());
                 }
             }
         }
     }
     let mut response = AlterClientQuotasResponse::default();
     response.entries = results.into_iter().map(entry).collect();
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-type Results = Vec<(Named, Result<(), Refused>)>;
+type Results = Vec<(EntityNames, Result<(), ApiError>)>;
 
-/// What is to be changed, and an answer for each entity. All of an entity is changed, or nothing.
-fn check(entries: Vec<asked::EntryData>) -> (Vec<QuotaAlteration>, Results) {
+/// Validates the entries and returns the changes to apply, plus a result per entity. An entity's
+/// changes are applied atomically.
+fn validate(entries: Vec<request::EntryData>) -> (Vec<QuotaAlteration>, Results) {
     let mut alterations = Vec::new();
-    let mut places: BTreeMap<Named, usize> = BTreeMap::new();
+    let mut positions: BTreeMap<EntityNames, usize> = BTreeMap::new();
     let mut results: Results = Vec::new();
     for entry in entries {
         let parts = entry.entity.into_iter();
-        let named: Named = parts
+        let names: EntityNames = parts
             .map(|part| (part.entity_type, part.entity_name))
             .collect();
-        // What Kafka says of an entity that is there again, although the first of them was done.
-        if let Some(place) = places.get(&named) {
-            results[*place].1 = Err(duplicate(&named));
+        // As in Kafka, a repeated entity is reported as an error, although its first entry is still
+        // applied.
+        if let Some(position) = positions.get(&names) {
+            results[*position].1 = Err(duplicate_error(&names));
             continue;
         }
-        places.insert(named.clone(), results.len());
-        let result = match alteration(&named, entry.ops) {
+        positions.insert(names.clone(), results.len());
+        let result = match alteration(&names, entry.ops) {
             Ok(alteration) => {
                 alterations.push(alteration);
                 Ok(())
             }
-            Err(refused) => Err(refused),
+            Err(api_error) => Err(api_error),
         };
-        results.push((named, result));
+        results.push((names, result));
     }
     (alterations, results)
 }
 
-fn alteration(named: &Named, ops: Vec<OpData>) -> Result<QuotaAlteration, Refused> {
+fn alteration(names: &EntityNames, ops: Vec<OpData>) -> Result<QuotaAlteration, ApiError> {
     let mut changes = BTreeMap::new();
     for op in ops {
         let value = (!op.remove).then_some(op.value);
         if changes.insert(op.key.to_string(), value).is_some() {
-            // Kafka's words for a key that is there twice: it takes the entity for one that it has seen.
-            return Err(duplicate(named));
+            // As in Kafka, a repeated key is reported as a duplicate entity.
+            return Err(duplicate_error(names));
         }
     }
-    let parts = named.iter().map(|(kind, name)| (&**kind, name.as_deref()));
-    let invalid = |why| Refused::new(ErrorCode::InvalidRequest, why);
-    let entity = rules::entity(parts).map_err(invalid)?;
+    let parts = names.iter().map(|(kind, name)| (&**kind, name.as_deref()));
+    let invalid = |reason| ApiError::new(ErrorCode::InvalidRequest, reason);
+    let entity = rules::parse_entity(parts).map_err(invalid)?;
     for (key, value) in &changes {
-        // What is taken away may be anything.
+        // Removals are not validated.
         if let Some(value) = value {
-            rules::value(&entity, key, *value).map_err(invalid)?;
+            rules::validate_value(&entity, key, *value).map_err(invalid)?;
         }
     }
     Ok(QuotaAlteration { entity, changes })
 }
 
-fn duplicate(named: &Named) -> Refused {
-    let parts: Vec<String> = named
+fn duplicate_error(names: &EntityNames) -> ApiError {
+    let parts: Vec<String> = names
         .iter()
         .map(|(kind, name)| format!("{}={}", &**kind, name.as_deref().unwrap_or("null")))
         .collect();
-    let entity = format!("ClientQuotaEntity(entries={{{}}})", parts.join(", "));
-    Refused::new(
+    let entity = format!("{{{}}}", parts.join(", "));
+    ApiError::new(
         ErrorCode::InvalidRequest,
-        format!("Ignoring duplicate entity {entity}"),
+        format!(
+            "Entity {entity}, or one of its quota keys, appears more than once in the request."
+        ),
     )
 }
 
-fn entry((named, result): (Named, Result<(), Refused>)) -> EntryData {
+fn entry((names, result): (EntityNames, Result<(), ApiError>)) -> EntryData {
     let mut entry = EntryData::default();
     entry.error_message = None;
-    if let Err(refused) = result {
-        entry.error_code = code(refused.code);
-        entry.error_message = Some(text(refused.message));
+    if let Err(api_error) = result {
+        entry.error_code = code(api_error.code);
+        entry.error_message = Some(text(api_error.message));
     }
-    let parts = named.into_iter().map(|(kind, name)| {
+    let parts = names.into_iter().map(|(kind, name)| {
         let mut part = EntityData::default();
         part.entity_type = kind;
         part.entity_name = name;

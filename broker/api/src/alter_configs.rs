@@ -1,37 +1,44 @@
-//! AlterConfigs: sets all settings of topics and brokers anew; what it does not name is taken away. Old admins send it.
+//! AlterConfigs: replaces a resource's entire config, removing any key that the request omits.
+//! Older admin clients use it.
 
-use super::alter::{Alteration, Changes, alter, null_values, rows};
-use super::refusal::Refused;
-use super::{Call, Reply};
-use millrace_config::Change;
+use super::alter::{ConfigAlteration, ConfigChanges, alter, null_values_error, rows};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext};
+use millrace_config::ConfigChange;
 use millrace_wire::messages::alter_configs_request::AlterConfigsResource;
 use millrace_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use millrace_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
-pub async fn handle(call: &Call, request: AlterConfigsRequest) -> Reply<AlterConfigsResponse> {
-    let asked = request.resources.into_iter().map(|asked| {
-        let alteration = alteration(&asked);
-        (asked.resource_type, asked.resource_name, alteration)
+pub async fn handle(
+    ctx: &RequestContext,
+    request: AlterConfigsRequest,
+) -> Reply<AlterConfigsResponse> {
+    let requested = request.resources.into_iter().map(|requested| {
+        let alteration = parse_alteration(&requested);
+        (requested.resource_type, requested.resource_name, alteration)
     });
-    let done = alter(call, asked.collect(), request.validate_only).await;
+    let results = alter(ctx, requested.collect(), request.validate_only).await;
     let mut response = AlterConfigsResponse::default();
-    response.responses = rows!(AlterConfigsResourceResponse, done);
-    Reply::Answer(response)
+    response.responses = rows!(AlterConfigsResourceResponse, results);
+    Reply::Response(response)
 }
 
-fn alteration(asked: &AlterConfigsResource) -> Result<Alteration, Refused> {
-    let null = asked.configs.iter().filter(|config| config.value.is_none());
+fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration, ApiError> {
+    let null = requested
+        .configs
+        .iter()
+        .filter(|config| config.value.is_none());
     let null: Vec<&str> = null.map(|config| &*config.name).collect();
     if !null.is_empty() {
-        return Err(null_values(&null));
+        return Err(null_values_error(&null));
     }
-    let set = asked.configs.iter().filter_map(|config| {
+    let set = requested.configs.iter().filter_map(|config| {
         let value = config.value.as_ref()?.to_string();
-        Some((config.name.clone(), Change::Set(value)))
+        Some((config.name.clone(), ConfigChange::Set(value)))
     });
-    Ok(Alteration {
-        kind: asked.resource_type,
-        name: asked.resource_name.clone(),
-        changes: Changes::All(set.collect()),
+    Ok(ConfigAlteration {
+        kind: requested.resource_type,
+        name: requested.resource_name.clone(),
+        changes: ConfigChanges::Replace(set.collect()),
     })
 }

@@ -1,10 +1,12 @@
-//! AlterPartitionReassignments: which brokers have the replicas of a partition. What is asked for is written down at once and done in the
-//! background: new replicas are filled first, then they vote, then the old ones go.
+//! AlterPartitionReassignments: moves a partition's replicas to other brokers.
+//!
+//! The target assignment is recorded in the metadata immediately and carried out in the background:
+//! new replicas catch up, then become voters, and then the old replicas are removed.
 
-use super::refusal::Refused;
-use super::{Call, Reply, code, text};
-use millrace_metadata::{Command, Image, Partition, check_assignment};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_metadata::{MetadataCommand, MetadataImage, Partition, check_assignment};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -20,148 +22,157 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How long a new partition may take to be made, and a reassignment that is given up to be gone.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum wait for a new partition to be created, or for a canceled reassignment to be rolled
+/// back.
+const MAX_PARTITION_WAIT: Duration = Duration::from_secs(10);
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> Reply<AlterPartitionReassignmentsResponse> {
     let mut response = AlterPartitionReassignmentsResponse::default();
     if request.topics.is_empty() {
-        return Reply::Answer(response);
+        return Reply::Response(response);
     }
     let may_change_factor = request.allow_replication_factor_change;
     response.allow_replication_factor_change = may_change_factor;
     response.error_message = None;
-    let deadline = call.deadline(request.timeout_ms);
+    let deadline = ctx.deadline(request.timeout_ms);
     let topics = request.topics.into_iter();
-    let answers = topics.map(|topic| of_topic(call, topic, may_change_factor, deadline));
-    response.responses = join_all(answers).await;
-    Reply::Answer(response)
+    let responses = topics.map(|topic| reassign_topic(ctx, topic, may_change_factor, deadline));
+    response.responses = join_all(responses).await;
+    Reply::Response(response)
 }
 
-async fn of_topic(
-    call: &Call,
-    asked: ReassignableTopic,
+async fn reassign_topic(
+    ctx: &RequestContext,
+    requested: ReassignableTopic,
     may_change_factor: bool,
     deadline: Instant,
 ) -> ReassignableTopicResponse {
-    let answer = async |one: &ReassignablePartition| {
-        let mut answer = ReassignablePartitionResponse::default();
-        answer.partition_index = one.partition_index;
-        answer.error_message = None;
-        let done = of_partition(call, &asked.name, one, may_change_factor, deadline).await;
-        if let Err(refused) = done {
-            answer.error_code = code(refused.code);
-            answer.error_message = Some(refused.message)
-                .filter(|words| !words.is_empty())
+    let reassign = async |partition: &ReassignablePartition| {
+        let mut result_entry = ReassignablePartitionResponse::default();
+        result_entry.partition_index = partition.partition_index;
+        result_entry.error_message = None;
+        let result =
+            reassign_partition(ctx, &requested.name, partition, may_change_factor, deadline).await;
+        if let Err(api_error) = result {
+            result_entry.error_code = code(api_error.code);
+            result_entry.error_message = Some(api_error.message)
+                .filter(|message| !message.is_empty())
                 .map(text);
         }
-        answer
+        result_entry
     };
     let mut response = ReassignableTopicResponse::default();
-    response.partitions = join_all(asked.partitions.iter().map(answer)).await;
-    response.name = asked.name.clone();
+    response.partitions = join_all(requested.partitions.iter().map(reassign)).await;
+    response.name = requested.name.clone();
     response
 }
 
-async fn of_partition(
-    call: &Call,
+async fn reassign_partition(
+    ctx: &RequestContext,
     topic: &str,
-    asked: &ReassignablePartition,
+    requested: &ReassignablePartition,
     may_change_factor: bool,
     deadline: Instant,
-) -> Result<(), Refused> {
-    let image = call.broker.metadata.image();
-    let partition = find(&image, topic, asked.partition_index)?;
-    let replicas = wanted(
+) -> Result<(), ApiError> {
+    let image = ctx.broker.metadata.image();
+    let partition = find_partition(&image, topic, requested.partition_index)?;
+    let replicas = target_replicas(
         &image,
         partition,
-        asked.replicas.as_deref(),
+        requested.replicas.as_deref(),
         may_change_factor,
     )?;
     let id = image.topic(topic).map(|topic| topic.id).unwrap_or_default();
-    let command = Command::Reassign {
+    let command = MetadataCommand::Reassign {
         id,
-        partition: asked.partition_index.unsigned_abs(),
+        partition: requested.partition_index.unsigned_abs(),
         replicas,
     };
-    let gives_up = asked.replicas.is_none();
-    let index = asked.partition_index;
-    wait(call, &id, index, deadline, Partition::can_be_reassigned).await;
-    call.broker.change(command, deadline).await?;
-    if gives_up {
-        // In Kafka that is so at once.
-        let is_settled = |partition: &Partition| !partition.is_reassigned();
-        wait(call, &id, index, deadline, is_settled).await;
+    let is_cancellation = requested.replicas.is_none();
+    let index = requested.partition_index;
+    wait_for_partition(ctx, &id, index, deadline, Partition::can_be_reassigned).await;
+    ctx.broker.change_metadata(command, deadline).await?;
+    if is_cancellation {
+        // Cancellation is immediate in Kafka, so wait for it before responding.
+        let is_settled = |partition: &Partition| !partition.is_reassigning();
+        wait_for_partition(ctx, &id, index, deadline, is_settled).await;
     }
     Ok(())
 }
 
-/// Returns when a partition is gone or `is_so`. Who waits for a replica that is not there goes on all the same.
-async fn wait(
-    call: &Call,
+/// Waits until the partition satisfies `condition` or is deleted. A timeout is not an error, since
+/// the wait may depend on a replica that is down.
+async fn wait_for_partition(
+    ctx: &RequestContext,
     id: &Uuid,
     index: i32,
     deadline: Instant,
-    is_so: impl Fn(&Partition) -> bool,
+    condition: impl Fn(&Partition) -> bool,
 ) {
-    let is_over = |image: &Arc<Image>| {
+    let is_done = |image: &Arc<MetadataImage>| {
         let partitions = image.topic_by_id(id).map(|topic| &topic.partitions);
         let partition = partitions.and_then(|all| all.get(usize::try_from(index).ok()?));
-        partition.is_none_or(&is_so)
+        partition.is_none_or(&condition)
     };
-    let mut images = call.broker.metadata.watch();
-    let deadline = deadline.min(Instant::now() + PATIENCE);
-    let _ = tokio::time::timeout_at(deadline, images.wait_for(is_over)).await;
+    let mut images = ctx.broker.metadata.watch();
+    let deadline = deadline.min(Instant::now() + MAX_PARTITION_WAIT);
+    let _ = tokio::time::timeout_at(deadline, images.wait_for(is_done)).await;
 }
 
-fn find<'a>(image: &'a Image, topic: &str, index: i32) -> Result<&'a Partition, Refused> {
-    let unknown = |why: String| Refused::new(ErrorCode::UnknownTopicOrPartition, why);
+fn find_partition<'a>(
+    image: &'a MetadataImage,
+    topic: &str,
+    index: i32,
+) -> Result<&'a Partition, ApiError> {
+    let unknown = |reason: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, reason);
     let known = image
         .topic(topic)
-        .ok_or_else(|| unknown(format!("Unable to find a topic named {topic}.")))?;
+        .ok_or_else(|| unknown(format!("Topic '{topic}' does not exist.")))?;
     usize::try_from(index)
         .ok()
         .and_then(|index| known.partitions.get(index))
-        .ok_or_else(|| unknown(format!("Unable to find partition {topic}:{index}.")))
+        .ok_or_else(|| unknown(format!("Topic '{topic}' has no partition {index}.")))
 }
 
-/// Where the replicas are to be; `None` gives up what is under way.
-fn wanted(
-    image: &Image,
+/// Validates and returns the target replicas. `None` cancels the reassignment in progress.
+fn target_replicas(
+    image: &MetadataImage,
     partition: &Partition,
     replicas: Option<&[BrokerId]>,
     may_change_factor: bool,
-) -> Result<Option<Vec<i32>>, Refused> {
+) -> Result<Option<Vec<i32>>, ApiError> {
     let Some(replicas) = replicas else {
-        // Kafka has no words for it here.
-        let none = || Refused::new(ErrorCode::NoReassignmentInProgress, "");
-        let is_under_way = !partition.adding.is_empty();
-        return is_under_way.then_some(None).ok_or_else(none);
+        // Kafka sends no error message in this case.
+        let none = || ApiError::new(ErrorCode::NoReassignmentInProgress, "");
+        let in_progress = !partition.adding.is_empty();
+        return in_progress.then_some(None).ok_or_else(none);
     };
-    let wanted: Vec<i32> = replicas.iter().map(|id| id.0).collect();
-    check_assignment(image, &wanted).map_err(|refusal| {
-        Refused::new(ErrorCode::InvalidReplicaAssignment, refusal.to_string())
+    let target: Vec<i32> = replicas.iter().map(|id| id.0).collect();
+    check_assignment(image, &target).map_err(|rejection| {
+        ApiError::new(ErrorCode::InvalidReplicaAssignment, rejection.to_string())
     })?;
-    let (before, after) = (partition.before().len(), wanted.len());
+    let (before, after) = (partition.original_replicas().len(), target.len());
     if before != after && !may_change_factor {
-        let why = format!("The replication factor is changed from {before} to {after}");
-        return Err(Refused::new(ErrorCode::InvalidReplicationFactor, why));
+        let reason = format!(
+            "This assignment would change the replication factor from {before} to {after}, which the request does not allow."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, reason));
     }
-    Ok(Some(wanted))
+    Ok(Some(target))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_metadata::Broker;
     use millrace_common::ports::GroupId;
+    use millrace_metadata::Broker;
 
     #[test]
-    fn replicas_go_to_brokers_that_are_known_and_as_many_as_there_were() {
-        let mut image = Image::default();
+    fn target_requires_known_brokers_and_same_replication_factor() {
+        let mut image = MetadataImage::default();
         for id in [1, 2] {
             let broker = Broker {
                 id,
@@ -181,22 +192,25 @@ mod tests {
             is_original: true,
             group: GroupId(1),
             replicas: vec![1],
-            made: vec![1],
+            created: vec![1],
         };
-        let asked = |replicas: Option<&[i32]>, may_change_factor: bool| {
+        let validate = |replicas: Option<&[i32]>, may_change_factor: bool| {
             let replicas: Option<Vec<BrokerId>> =
                 replicas.map(|ids| ids.iter().map(|id| BrokerId(*id)).collect());
-            wanted(&image, &partition, replicas.as_deref(), may_change_factor)
-                .map_err(|refused| refused.code)
+            target_replicas(&image, &partition, replicas.as_deref(), may_change_factor)
+                .map_err(|api_error| api_error.code)
         };
-        assert_eq!(asked(Some(&[2]), false), Ok(Some(vec![2])));
-        assert_eq!(asked(Some(&[2, 1]), true), Ok(Some(vec![2, 1])));
+        assert_eq!(validate(Some(&[2]), false), Ok(Some(vec![2])));
+        assert_eq!(validate(Some(&[2, 1]), true), Ok(Some(vec![2, 1])));
         let invalid = Err(ErrorCode::InvalidReplicaAssignment);
         for replicas in [&[][..], &[1, 1], &[3], &[-1]] {
-            assert_eq!(asked(Some(replicas), true), invalid, "{replicas:?}");
+            assert_eq!(validate(Some(replicas), true), invalid, "{replicas:?}");
         }
         let factor = Err(ErrorCode::InvalidReplicationFactor);
-        assert_eq!(asked(Some(&[1, 2]), false), factor);
-        assert_eq!(asked(None, true), Err(ErrorCode::NoReassignmentInProgress));
+        assert_eq!(validate(Some(&[1, 2]), false), factor);
+        assert_eq!(
+            validate(None, true),
+            Err(ErrorCode::NoReassignmentInProgress)
+        );
     }
 }

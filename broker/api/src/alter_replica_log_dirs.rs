@@ -1,8 +1,10 @@
-//! AlterReplicaLogDirs: in which directory of this broker a replica is to lie (KIP-113). The answer says whether it goes there; it
-//! does so in the background, and DescribeLogDirs tells how far it is. The directory that it is in ends a move.
+//! AlterReplicaLogDirs: moves a replica to another log directory on this broker (KIP-113).
+//!
+//! The response reports whether the move was accepted. The move runs in the background, and
+//! DescribeLogDirs shows its progress. Naming the replica's current directory cancels a move.
 
-use super::{Broker, Call, Reply, code, text};
-use millrace_cluster::reconcile::Hosting;
+use super::{Broker, Reply, RequestContext, code, text};
+use millrace_cluster::reconcile::HostedTopics;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -12,66 +14,67 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> Reply<AlterReplicaLogDirsResponse> {
-    // Of a replica that is sent to two directories the last counts, as in Kafka.
-    let mut wanted: BTreeMap<String, BTreeMap<i32, String>> = BTreeMap::new();
+    // If a replica is listed under two directories, the last one wins, as in Kafka.
+    let mut target: BTreeMap<String, BTreeMap<i32, String>> = BTreeMap::new();
     for directory in &request.dirs {
         for topic in &directory.topics {
-            let of_topic = wanted.entry(topic.name.to_string()).or_default();
+            let topic_targets = target.entry(topic.name.to_string()).or_default();
             let partitions = topic.partitions.iter();
-            of_topic.extend(partitions.map(|index| (*index, directory.path.to_string())));
+            topic_targets.extend(partitions.map(|index| (*index, directory.path.to_string())));
         }
     }
-    let broker = call.broker.clone();
-    // A move that is to end is waited for.
-    let work = tokio::task::spawn_blocking(move || place_all(&broker, wanted));
+    let broker = ctx.broker.clone();
+    // Canceling a move blocks until the move has stopped.
+    let work = tokio::task::spawn_blocking(move || move_replicas(&broker, target));
     let mut response = AlterReplicaLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,
-        Err(error) => tracing::error!(%error, "cannot move replicas"),
+        Err(error) => tracing::error!(%error, "failed to move replicas between log directories"),
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-fn place_all(
+fn move_replicas(
     broker: &Broker,
-    wanted: BTreeMap<String, BTreeMap<i32, String>>,
+    target: BTreeMap<String, BTreeMap<i32, String>>,
 ) -> Vec<AlterReplicaLogDirTopicResult> {
-    let places = Places::now(broker);
-    let hosting = broker.replicas.hosting();
-    let of_topic = |(topic, partitions): (String, BTreeMap<i32, String>)| {
-        let place = |(index, path): (i32, String)| {
+    let log_dirs = LogDirPaths::snapshot(broker);
+    let hosting = broker.replicas.hosted();
+    let move_topic = |(topic, partitions): (String, BTreeMap<i32, String>)| {
+        let move_partition = |(index, path): (i32, String)| {
             let mut result = AlterReplicaLogDirPartitionResult::default();
             result.partition_index = index;
-            if let Err(error) = place(broker, &hosting, &places, &topic, index, &path) {
+            if let Err(error) = move_replica(broker, &hosting, &log_dirs, &topic, index, &path) {
                 tracing::info!(
                     topic,
                     index,
                     path,
                     error = error.name(),
-                    "a replica stays where it is"
+                    "replica move rejected"
                 );
                 result.error_code = code(error);
             }
             result
         };
         let mut result = AlterReplicaLogDirTopicResult::default();
-        result.partitions = partitions.into_iter().map(place).collect();
+        result.partitions = partitions.into_iter().map(move_partition).collect();
         result.topic_name = TopicName(text(topic));
         result
     };
-    wanted.into_iter().map(of_topic).collect()
+    target.into_iter().map(move_topic).collect()
 }
 
-/// The directories of this broker: as clients name them, as the engine does, and whether they can be written to.
-struct Places(Vec<(PathBuf, String, bool)>);
+/// This broker's log directories: the absolute path that clients use, the name that the engine
+/// uses, and whether the directory is online.
+struct LogDirPaths(Vec<(PathBuf, String, bool)>);
 
-impl Places {
-    fn now(broker: &Broker) -> Places {
+impl LogDirPaths {
+    fn snapshot(broker: &Broker) -> LogDirPaths {
         let open = broker.replicas.engine().directories();
-        let place = |path: &PathBuf| {
+        let describe = |path: &PathBuf| {
             let name = path.display().to_string();
             let is_online = open
                 .iter()
@@ -79,10 +82,10 @@ impl Places {
             let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             (absolute, name, is_online)
         };
-        Places(broker.started_with.log_dirs.iter().map(place).collect())
+        LogDirPaths(broker.static_config.log_dirs.iter().map(describe).collect())
     }
 
-    /// The engine's name of a directory that a client names.
+    /// Resolves a client's path to the engine's name for that directory.
     fn find(&self, path: &str) -> Result<&str, ErrorCode> {
         let path = Path::new(path);
         let found = self.0.iter().find(|(absolute, ..)| absolute == path);
@@ -94,18 +97,20 @@ impl Places {
     }
 }
 
-fn place(
+fn move_replica(
     broker: &Broker,
-    hosting: &Hosting,
-    places: &Places,
+    hosting: &HostedTopics,
+    log_dirs: &LogDirPaths,
     topic: &str,
     index: i32,
     path: &str,
 ) -> Result<(), ErrorCode> {
-    let wanted = places.find(path)?;
-    let topic = hosting.topic(topic).filter(|topic| topic.has(index));
+    let target = log_dirs.find(path)?;
+    let topic = hosting
+        .topic(topic)
+        .filter(|topic| topic.has_partition(index));
     let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    // As Kafka says it here still, for clients that know no other word for it.
+    // Kafka still returns this code here, for compatibility with older clients.
     let replica = topic
         .partition(index)
         .ok_or(ErrorCode::ReplicaNotAvailable)?;
@@ -113,8 +118,8 @@ fn place(
         return Err(ErrorCode::KafkaStorageError);
     }
     let engine = broker.replicas.engine();
-    engine.move_to(replica.group(), wanted).map_err(|error| {
-        tracing::info!(%error, "a replica cannot be moved");
+    engine.move_to(replica.group(), target).map_err(|error| {
+        tracing::info!(%error, "failed to start replica move");
         ErrorCode::ReplicaNotAvailable
     })
 }

@@ -1,21 +1,21 @@
-//! What all requests share.
+//! Broker state shared by all request handlers.
 
-use super::fetch::Sessions;
+use super::api_error::ApiError;
+use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
-use super::produce::Inspection;
+use super::produce::ValidationPool;
 use super::push_telemetry;
-use super::refusal::Refused;
 use super::throttle::Quotas;
-use millrace_common::budget::Budget;
-use millrace_common::complaints::Complaints;
-use millrace_config::BrokerConfig;
-use millrace_coordinator::Groups;
+use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
+use millrace_common::budget::MemoryBudget;
 use millrace_common::log_filter::LogFilter;
-use millrace_metadata::{self as metadata, Command, NewTopic, Output, Placement};
+use millrace_common::log_limiter::LogLimiter;
 use millrace_common::metrics::Metrics;
-use millrace_quota::{Limiter, Windows};
-use millrace_cluster::reconcile::{Effective, Replicas};
+use millrace_config::BrokerConfig;
+use millrace_coordinator::GroupCoordinators;
+use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
 use millrace_quota::telemetry::Telemetry;
+use millrace_quota::{QuotaLimiter, QuotaWindows};
 use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,47 +23,49 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How long a request waits at most for what other brokers have been told before it.
-const NEWS_PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum time that a request waits for the metadata read barrier.
+const METADATA_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The components from which a [`Broker`] is built.
 pub struct BrokerParts {
     pub config: Arc<BrokerConfig>,
-    /// `None` where the process's log is somebody else's.
+    /// `None` if the embedding process controls logging.
     pub log_filter: Option<LogFilter>,
     pub cluster_id: String,
-    pub metadata: metadata::Handle,
+    pub metadata: metadata::MetadataHandle,
     pub replicas: Replicas,
-    pub groups: Arc<Groups>,
+    pub groups: Arc<GroupCoordinators>,
     pub metrics: Arc<Metrics>,
-    /// For records on their way to clients.
-    pub reads: Budget,
-    /// Ends what waits.
+    /// Memory budget for records being sent to clients.
+    pub read_budget: MemoryBudget,
+    /// Canceled at shutdown, to end waiting requests.
     pub stopping: CancellationToken,
 }
 
+/// The state that request handlers share.
 pub struct Broker {
-    /// As it was started; see [`Broker::config`].
-    pub started_with: Arc<BrokerConfig>,
+    /// The config at startup. See [`Broker::config`] for the current one.
+    pub static_config: Arc<BrokerConfig>,
     pub log_filter: Option<LogFilter>,
-    effective: Mutex<Effective>,
+    effective: Mutex<EffectiveConfig>,
     pub cluster_id: String,
-    pub metadata: metadata::Handle,
+    pub metadata: metadata::MetadataHandle,
     pub replicas: Replicas,
-    pub groups: Arc<Groups>,
+    pub groups: Arc<GroupCoordinators>,
     pub metrics: Arc<Metrics>,
-    pub reads: Budget,
+    pub read_budget: MemoryBudget,
     pub quotas: Quotas,
-    /// About slow requests.
-    pub(super) complaints: Complaints,
-    pub sessions: Sessions,
+    /// Rate-limits log lines about slow requests.
+    pub(super) log_limiter: LogLimiter,
+    pub sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
-    /// Of records that clients send.
-    pub(super) inspection: Inspection,
-    /// Clients' own metrics.
+    /// Bounds the work of validating produced records.
+    pub(super) validation: ValidationPool,
+    /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
-    pub(super) telemetry_turns: tokio::sync::Semaphore,
-    /// Held by who changes settings: they are read, changed and written.
-    pub(super) alterations: tokio::sync::Mutex<()>,
+    pub(super) telemetry_permits: tokio::sync::Semaphore,
+    /// Serializes config changes, which are read-modify-write.
+    pub(super) config_lock: tokio::sync::Mutex<()>,
     pub stopping: CancellationToken,
 }
 
@@ -71,44 +73,49 @@ impl Broker {
     pub fn new(parts: BrokerParts) -> Broker {
         let slots = parts.config.max_incremental_fetch_session_cache_slots;
         let config = &parts.config;
-        let windows = Windows::new(config.quota_window_num, config.quota_window_size_seconds);
-        let controller_windows = Windows::new(
+        let windows = QuotaWindows::new(config.quota_window_num, config.quota_window_size_seconds);
+        let controller_windows = QuotaWindows::new(
             config.controller_quota_window_num,
             config.controller_quota_window_size_seconds,
         );
         Broker {
-            quotas: Quotas::new(Limiter::new(windows, controller_windows)),
-            effective: Mutex::new(Effective::new(parts.config.clone())),
-            started_with: parts.config,
+            quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows)),
+            effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
+            static_config: parts.config,
             log_filter: parts.log_filter,
             cluster_id: parts.cluster_id,
             metadata: parts.metadata,
             replicas: parts.replicas,
             groups: parts.groups,
             metrics: parts.metrics,
-            reads: parts.reads,
+            read_budget: parts.read_budget,
             stopping: parts.stopping,
-            complaints: Complaints::default(),
-            sessions: Sessions::new(usize::try_from(slots).unwrap_or(0)),
+            log_limiter: LogLimiter::default(),
+            sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0)),
             producer_ids: ProducerIds::default(),
-            inspection: Inspection::default(),
+            validation: ValidationPool::default(),
             telemetry: Telemetry::default(),
-            telemetry_turns: tokio::sync::Semaphore::new(push_telemetry::AT_ONCE),
-            alterations: tokio::sync::Mutex::default(),
+            telemetry_permits: tokio::sync::Semaphore::new(push_telemetry::MAX_CONCURRENT_PUSHES),
+            config_lock: tokio::sync::Mutex::default(),
         }
     }
 
     pub fn id(&self) -> metadata::BrokerId {
-        self.started_with.node_id
+        self.static_config.node_id
     }
 
-    /// Changes the metadata for a client that waits until `deadline`. What was begun goes on without it.
-    pub async fn change(&self, mut command: Command, deadline: Instant) -> Result<Output, Refused> {
+    /// Submits a metadata command and waits for it until `deadline`. A command that times out may
+    /// still take effect.
+    pub async fn change_metadata(
+        &self,
+        mut command: MetadataCommand,
+        deadline: Instant,
+    ) -> Result<MetadataOutput, ApiError> {
         match &mut command {
-            Command::CreateTopic(NewTopic { placement, .. })
-            | Command::AddPartitions { placement, .. } => {
+            MetadataCommand::CreateTopic(NewTopic { placement, .. })
+            | MetadataCommand::AddPartitions { placement, .. } => {
                 self.check_placement(placement)?;
-                self.pass_over_absent(placement);
+                self.exclude_down_brokers(placement);
             }
             _ => {}
         }
@@ -118,40 +125,43 @@ impl Broker {
         }
     }
 
-    /// What other brokers have told their clients is known here, too, on return: each decides by its own image. When nobody answers for a while, it is left at
-    /// that.
-    pub async fn news(&self) {
-        // Answered by who leads the metadata when all before it is committed, and then when this image is as new.
-        let nothing = Command::ChangeConfigs {
-            resource: metadata::Resource::AllBrokers,
+    /// Read barrier: waits until the local image includes all committed metadata, or times out.
+    ///
+    /// Each broker validates requests against its own image, so without the barrier it could miss a
+    /// change that another broker has already acknowledged.
+    pub async fn metadata_barrier(&self) {
+        // An empty command completes once the active controller has committed everything before it
+        // and the local image has caught up.
+        let noop = MetadataCommand::ChangeConfigs {
+            resource: metadata::ConfigResource::AllBrokers,
             changes: BTreeMap::new(),
         };
-        let _ = tokio::time::timeout(NEWS_PATIENCE, self.metadata.submit(nothing)).await;
+        let _ = tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.metadata.submit(noop)).await;
     }
 
-    /// Somebody must be there to make the replicas of a partition that a client has placed.
-    fn check_placement(&self, placement: &Placement) -> Result<(), Refused> {
+    /// Checks that each manually assigned partition has at least one live broker to create it.
+    fn check_placement(&self, placement: &Placement) -> Result<(), ApiError> {
         let Placement::Manual(assignment) = placement else {
             return Ok(());
         };
         let cluster = self.replicas.cluster();
         let image = self.metadata.image();
-        let is_away = |id: &i32| image.brokers.contains_key(id) && !cluster.may_be_up(*id);
-        let lost = |brokers: &Vec<i32>| !brokers.is_empty() && brokers.iter().all(is_away);
-        match assignment.iter().position(lost) {
+        let is_down = |id: &i32| image.brokers.contains_key(id) && !cluster.may_be_up(*id);
+        let all_down = |brokers: &Vec<i32>| !brokers.is_empty() && brokers.iter().all(is_down);
+        match assignment.iter().position(all_down) {
             None => Ok(()),
-            Some(partition) => Err(Refused::new(
+            Some(partition) => Err(ApiError::new(
                 ErrorCode::InvalidReplicaAssignment,
                 format!(
-                    "All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
+                    "Every broker assigned to partition {partition} is down; assign at least one running broker."
                 ),
             )),
         }
     }
 
-    /// New replicas are to be where somebody can make them, as far as this broker sees.
-    fn pass_over_absent(&self, placement: &mut Placement) {
-        if let Placement::Automatic { away, .. } = placement {
+    /// Excludes brokers that appear to be down from automatic replica placement.
+    fn exclude_down_brokers(&self, placement: &mut Placement) {
+        if let Placement::Automatic { down: away, .. } = placement {
             let cluster = self.replicas.cluster();
             let image = self.metadata.image();
             let brokers = image.brokers.keys().copied();
@@ -159,26 +169,28 @@ impl Broker {
         }
     }
 
-    /// Whether the cluster is at a level that has groups of the consumer protocol (KIP-848).
-    pub fn has_consumer_groups(&self) -> Result<(), Refused> {
+    /// Checks that the cluster's feature level enables the consumer group protocol (KIP-848).
+    pub fn check_consumer_protocol_enabled(&self) -> Result<(), ApiError> {
         let feature = metadata::features::GROUP_VERSION.name;
         match self.metadata.image().level(feature) {
             0 => {
-                let why = format!("{feature} is 0, groups of the consumer protocol need 1");
-                Err(Refused::new(ErrorCode::UnsupportedVersion, why))
+                let reason = format!(
+                    "The consumer group protocol requires feature {feature} at level 1, but it is at level 0."
+                );
+                Err(ApiError::new(ErrorCode::UnsupportedVersion, reason))
             }
             _ => Ok(()),
         }
     }
 
-    /// The configuration in effect, with what was set while the broker runs.
+    /// Returns the effective config, including dynamic overrides.
     pub fn config(&self) -> Arc<BrokerConfig> {
         let image = self.metadata.image();
         let mut effective = self
             .effective
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        effective.follow(&image);
-        effective.now().clone()
+        effective.update(&image);
+        effective.current().clone()
     }
 }

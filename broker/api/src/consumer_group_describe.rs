@@ -1,9 +1,10 @@
-//! ConsumerGroupDescribe: who is in consumer groups, what they read, and what they are to read.
+//! ConsumerGroupDescribe: reports the members of consumer groups, with their current and target
+//! assignments.
 
-use super::groups::{OPERATIONS, message, string};
-use super::{Call, Reply, code, text};
-use millrace_group::Refusal;
-use millrace_group::catalog::Catalog;
+use super::groups::{GROUP_OPERATIONS, message, string};
+use super::{Reply, RequestContext, code, text};
+use millrace_group::GroupRejection;
+use millrace_group::catalog::TopicCatalog;
 use millrace_group::consumer::{DescribedConsumer, DescribedConsumerGroup, Partitions};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_describe_response::{
@@ -13,62 +14,71 @@ use millrace_wire::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName,
 };
 
-/// From here on it is said which protocol a member speaks.
-const WITH_TYPE: i16 = 1;
+/// The first version that reports each member's protocol type.
+const FIRST_VERSION_WITH_MEMBER_TYPE: i16 = 1;
 
-const SPEAKS_CLASSIC: i8 = 0;
-const SPEAKS_CONSUMER: i8 = 1;
+const MEMBER_TYPE_CLASSIC: i8 = 0;
+const MEMBER_TYPE_CONSUMER: i8 = 1;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: ConsumerGroupDescribeRequest,
 ) -> Reply<ConsumerGroupDescribeResponse> {
     let mut response = ConsumerGroupDescribeResponse::default();
-    let catalog = call.broker.groups.catalog();
+    let catalog = ctx.broker.groups.catalog();
     for id in request.group_ids {
-        let mut group = match describe(call, &id).await {
-            Ok(described) => entry(described, &catalog, call.version),
-            Err(refusal) => {
+        let mut group = match describe(ctx, &id).await {
+            Ok(described) => entry(described, &catalog, ctx.version),
+            Err(rejection) => {
                 let mut group = DescribedGroup::default();
-                group.error_code = code(refusal.code);
-                group.error_message = message(refusal);
+                group.error_code = code(rejection.code);
+                group.error_message = message(rejection);
                 group
             }
         };
         if request.include_authorized_operations && group.error_code == 0 {
-            group.authorized_operations = OPERATIONS;
+            group.authorized_operations = GROUP_OPERATIONS;
         }
         group.group_id = id;
         response.groups.push(group);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn describe(call: &Call, group: &str) -> Result<DescribedConsumerGroup, Refusal> {
-    call.broker
-        .has_consumer_groups()
-        .map_err(|refused| Refusal::new(refused.code, refused.message))?;
+async fn describe(
+    ctx: &RequestContext,
+    group: &str,
+) -> Result<DescribedConsumerGroup, GroupRejection> {
+    ctx.broker
+        .check_consumer_protocol_enabled()
+        .map_err(|api_error| GroupRejection::new(api_error.code, api_error.message))?;
     if group.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    let coordinator = call.broker.groups.of(group).await?;
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator
-        .read(|machine| machine.describe_consumer(group))
+        .read(|state_machine| state_machine.describe_consumer(group))
         .await?
 }
 
-fn entry(described: DescribedConsumerGroup, catalog: &Catalog, version: i16) -> DescribedGroup {
+fn entry(
+    described: DescribedConsumerGroup,
+    catalog: &TopicCatalog,
+    version: i16,
+) -> DescribedGroup {
     let mut group = DescribedGroup::default();
     group.group_state = text(described.state.name());
     group.group_epoch = described.epoch;
     group.assignment_epoch = described.target_epoch;
     group.assignor_name = text(described.assignor);
     let members = described.members.into_iter();
-    group.members = members.map(|one| member(one, catalog, version)).collect();
+    group.members = members
+        .map(|consumer| member(consumer, catalog, version))
+        .collect();
     group
 }
 
-fn member(described: DescribedConsumer, catalog: &Catalog, version: i16) -> Member {
+fn member(described: DescribedConsumer, catalog: &TopicCatalog, version: i16) -> Member {
     let mut member = Member::default();
     member.member_id = string(&described.id);
     member.instance_id = described.instance_id.as_ref().map(string);
@@ -82,19 +92,19 @@ fn member(described: DescribedConsumer, catalog: &Catalog, version: i16) -> Memb
     member.subscribed_topic_regex = Some(pattern.unwrap_or_default());
     member.assignment = assignment(&described.assignment, catalog);
     member.target_assignment = assignment(&described.target, catalog);
-    if version >= WITH_TYPE {
+    if version >= FIRST_VERSION_WITH_MEMBER_TYPE {
         member.member_type = match described.is_classic {
-            true => SPEAKS_CLASSIC,
-            false => SPEAKS_CONSUMER,
+            true => MEMBER_TYPE_CLASSIC,
+            false => MEMBER_TYPE_CONSUMER,
         };
     }
     member
 }
 
-/// Topics that are no more have no name, and are passed over.
-fn assignment(partitions: &Partitions, catalog: &Catalog) -> Assignment {
+/// Converts an assignment for the response. Deleted topics have no name and are skipped.
+fn assignment(partitions: &Partitions, catalog: &TopicCatalog) -> Assignment {
     let topics = partitions.iter().filter_map(|(id, partitions)| {
-        let topic = catalog.with_id(id)?;
+        let topic = catalog.topic_by_id(id)?;
         let mut entry = TopicPartitions::default();
         entry.topic_id = *id;
         entry.topic_name = TopicName(string(&topic.name));

@@ -1,108 +1,122 @@
-//! ConsumerGroupHeartbeat: all that a member of a consumer group has to say, and all that it is told (KIP-848).
+//! ConsumerGroupHeartbeat: the single RPC with which a member joins or leaves a consumer group and
+//! receives its assignment (KIP-848).
 
-use super::groups::{client, message, name, optional, string};
-use super::{Call, Reply, code};
-use millrace_group::consumer::{Beat, Heartbeat, JOINS, LEAVES, LEAVES_FOR_NOW, Leave, Partitions};
-use millrace_group::{Name, Refusal};
+use super::groups::{client, message, name, optional_name, string};
+use super::{Reply, RequestContext, code};
+use millrace_group::consumer::{
+    HeartbeatParams, HeartbeatResult, JOIN_EPOCH, LEAVE_EPOCH, LeaveParams, Partitions,
+    STATIC_LEAVE_EPOCH,
+};
+use millrace_group::{GroupRejection, Name};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use millrace_wire::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, StrBytes,
 };
 
-/// From here on a client makes its id itself (KIP-1082).
-const OWN_ID: i16 = 1;
+/// The first version in which clients generate their own member ID (KIP-1082).
+const FIRST_VERSION_WITH_CLIENT_MEMBER_ID: i16 = 1;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: ConsumerGroupHeartbeatRequest,
 ) -> Reply<ConsumerGroupHeartbeatResponse> {
-    Reply::Answer(match beat(call, &request).await {
-        Ok(beat) => response(beat),
-        Err(refusal) => {
+    Reply::Response(match process(ctx, &request).await {
+        Ok(result) => response(result),
+        Err(rejection) => {
             let mut response = ConsumerGroupHeartbeatResponse::default();
-            response.error_code = code(refusal.code);
-            response.error_message = message(refusal);
+            response.error_code = code(rejection.code);
+            response.error_message = message(rejection);
             response
         }
     })
 }
 
-async fn beat(call: &Call, request: &ConsumerGroupHeartbeatRequest) -> Result<Beat, Refusal> {
-    let protocols = &call
+async fn process(
+    ctx: &RequestContext,
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Result<HeartbeatResult, GroupRejection> {
+    let protocols = &ctx
         .broker
-        .started_with
+        .static_config
         .group_coordinator_rebalance_protocols;
     if !protocols.iter().any(|protocol| protocol == "consumer") {
-        let message = "group.coordinator.rebalance.protocols of this broker does not have consumer";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        let message = "The consumer group protocol is disabled on this broker; add 'consumer' to group.coordinator.rebalance.protocols.";
+        return Err(GroupRejection::new(ErrorCode::UnsupportedVersion, message));
     }
-    call.broker
-        .has_consumer_groups()
-        .map_err(|refused| Refusal::new(refused.code, refused.message))?;
-    check(request, call.version).map_err(|wrong| Refusal::new(ErrorCode::InvalidRequest, wrong))?;
+    ctx.broker
+        .check_consumer_protocol_enabled()
+        .map_err(|api_error| GroupRejection::new(api_error.code, api_error.message))?;
+    validate(request, ctx.version)
+        .map_err(|reason| GroupRejection::new(ErrorCode::InvalidRequest, reason))?;
     let group = request.group_id.as_str();
-    let coordinator = call.broker.groups.of(group).await?;
-    if request.member_epoch < JOINS {
-        let leave = Leave {
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    if request.member_epoch < JOIN_EPOCH {
+        let leave = LeaveParams {
             member_id: name(&request.member_id),
-            instance_id: optional(request.instance_id.as_ref()),
+            instance_id: optional_name(request.instance_id.as_ref()),
             epoch: request.member_epoch,
         };
-        let left = coordinator
-            .step(|machine, now, effects| machine.consumer_leave(now, effects, group, &leave));
+        let left = coordinator.step(|state_machine, now, effects| {
+            state_machine.consumer_leave(now, effects, group, &leave)
+        });
         return left.await?;
     }
-    let beat = heartbeat(call, request);
-    let beaten = coordinator
-        .step(|machine, now, effects| machine.consumer_heartbeat(now, effects, group, &beat));
-    beaten.await?
+    let input = heartbeat(ctx, request);
+    let result = coordinator.step(|state_machine, now, effects| {
+        state_machine.consumer_heartbeat(now, effects, group, &input)
+    });
+    result.await?
 }
 
-/// What does not go together, whatever the group's state.
-fn check(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
+/// Rejects requests that are invalid regardless of the group's state.
+fn validate(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
     let is_empty = |text: &Option<StrBytes>| text.as_ref().is_some_and(|text| text.is_empty());
     let epoch = request.member_epoch;
-    let needs_id = version >= OWN_ID || epoch > JOINS || epoch == LEAVES;
+    let needs_id = version >= FIRST_VERSION_WITH_CLIENT_MEMBER_ID
+        || epoch > JOIN_EPOCH
+        || epoch == LEAVE_EPOCH;
     if needs_id && request.member_id.is_empty() {
-        return Err("MemberId can't be empty.");
+        return Err("This request requires a non-empty MemberId.");
     }
     if request.group_id.is_empty() {
-        return Err("GroupId can't be empty.");
+        return Err("This request requires a non-empty GroupId.");
     }
     if is_empty(&request.instance_id) {
-        return Err("InstanceId can't be empty.");
+        return Err("InstanceId is an empty string; send a name or null.");
     }
     if is_empty(&request.rack_id) {
-        return Err("RackId can't be empty.");
+        return Err("RackId is an empty string; send a name or null.");
     }
     match epoch {
-        JOINS if request.rebalance_timeout_ms == -1 => {
-            Err("RebalanceTimeoutMs must be provided in first request.")
+        JOIN_EPOCH if request.rebalance_timeout_ms == -1 => {
+            Err("A joining member must set RebalanceTimeoutMs.")
         }
-        JOINS
+        JOIN_EPOCH
             if request
                 .topic_partitions
                 .as_ref()
                 .is_none_or(|owned| !owned.is_empty()) =>
         {
-            Err("TopicPartitions must be empty when (re-)joining.")
+            Err(
+                "A joining member owns no partitions, so it must send an empty TopicPartitions list.",
+            )
         }
-        JOINS
+        JOIN_EPOCH
             if request.subscribed_topic_names.is_none()
                 && request.subscribed_topic_regex.is_none() =>
         {
-            Err(
-                "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
-            )
+            Err("A joining member must set SubscribedTopicNames or SubscribedTopicRegex.")
         }
-        LEAVES_FOR_NOW if request.instance_id.is_none() => Err("InstanceId can't be null."),
-        ..LEAVES_FOR_NOW => Err("MemberEpoch is invalid."),
+        STATIC_LEAVE_EPOCH if request.instance_id.is_none() => {
+            Err("Only static members can leave temporarily (epoch -2), so InstanceId is required.")
+        }
+        ..STATIC_LEAVE_EPOCH => Err("MemberEpoch must be -2 or greater."),
         _ => Ok(()),
     }
 }
 
-fn heartbeat(call: &Call, request: &ConsumerGroupHeartbeatRequest) -> Heartbeat {
+fn heartbeat(ctx: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> HeartbeatParams {
     let member_id = match request.member_id.as_str() {
         "" => uuid::Uuid::new_v4().to_string().into(),
         id => Name::from(id),
@@ -116,26 +130,27 @@ fn heartbeat(call: &Call, request: &ConsumerGroupHeartbeatRequest) -> Heartbeat 
         }
         partitions
     });
-    Heartbeat {
+    HeartbeatParams {
         member_id,
         epoch: request.member_epoch,
-        client: client(call),
-        instance_id: optional(request.instance_id.as_ref()),
-        rack_id: optional(request.rack_id.as_ref()),
+        client: client(ctx),
+        instance_id: optional_name(request.instance_id.as_ref()),
+        rack_id: optional_name(request.rack_id.as_ref()),
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1),
         topics: topics.map(|topics| topics.iter().map(|topic| name(topic)).collect()),
-        pattern: optional(request.subscribed_topic_regex.as_ref()),
-        assignor: optional(request.server_assignor.as_ref()),
+        pattern: optional_name(request.subscribed_topic_regex.as_ref()),
+        assignor: optional_name(request.server_assignor.as_ref()),
         owned,
     }
 }
 
-fn response(beat: Beat) -> ConsumerGroupHeartbeatResponse {
+fn response(result: HeartbeatResult) -> ConsumerGroupHeartbeatResponse {
     let mut response = ConsumerGroupHeartbeatResponse::default();
-    response.member_id = Some(string(&beat.member_id));
-    response.member_epoch = beat.epoch;
-    response.heartbeat_interval_ms = i32::try_from(beat.heartbeat_interval_ms).unwrap_or(i32::MAX);
-    response.assignment = beat.assignment.map(|assignment| {
+    response.member_id = Some(string(&result.member_id));
+    response.member_epoch = result.epoch;
+    response.heartbeat_interval_ms =
+        i32::try_from(result.heartbeat_interval_ms).unwrap_or(i32::MAX);
+    response.assignment = result.assignment.map(|assignment| {
         let topics = assignment.into_iter().map(|(topic, partitions)| {
             TopicPartitions::default()
                 .with_topic_id(topic)
@@ -164,8 +179,8 @@ mod tests {
     }
 
     #[test]
-    fn who_joins_says_everything_and_owns_nothing() {
-        assert_eq!(check(&joining(), 1), Ok(()));
+    fn join_requires_all_fields_and_no_owned_partitions() {
+        assert_eq!(validate(&joining(), 1), Ok(()));
         for (bad, part) in [
             (
                 joining().with_rebalance_timeout_ms(-1),
@@ -176,22 +191,25 @@ mod tests {
                 joining()
                     .with_subscribed_topic_names(None)
                     .with_subscribed_topic_regex(None),
-                "Either",
+                "SubscribedTopicNames or SubscribedTopicRegex",
             ),
             (joining().with_member_id(StrBytes::default()), "MemberId"),
             (joining().with_rack_id(Some(StrBytes::default())), "RackId"),
-            (joining().with_member_epoch(LEAVES_FOR_NOW), "InstanceId"),
+            (
+                joining().with_member_epoch(STATIC_LEAVE_EPOCH),
+                "InstanceId",
+            ),
             (joining().with_member_epoch(-3), "MemberEpoch"),
         ] {
-            let wrong = check(&bad, 1).expect_err(part);
-            assert!(wrong.contains(part), "{wrong}");
+            let reason = validate(&bad, 1).expect_err(part);
+            assert!(reason.contains(part), "{reason}");
         }
     }
 
     #[test]
-    fn before_clients_made_their_ids_the_first_request_had_none() {
+    fn version_0_join_may_omit_member_id() {
         let request = joining().with_member_id(StrBytes::default());
-        assert_eq!(check(&request, 0), Ok(()));
-        assert!(check(&request.with_member_epoch(1), 0).is_err());
+        assert_eq!(validate(&request, 0), Ok(()));
+        assert!(validate(&request.with_member_epoch(1), 0).is_err());
     }
 }

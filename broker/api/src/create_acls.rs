@@ -1,15 +1,17 @@
-//! CreateAcls: see [`super::describe_acls`].
+//! CreateAcls: always fails with SECURITY_DISABLED. See [`super::describe_acls`].
 
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::create_acls_response::AclCreationResult;
 use millrace_wire::messages::{CreateAclsRequest, CreateAclsResponse};
 
-pub async fn handle(_: &Call, request: CreateAclsRequest) -> Reply<CreateAclsResponse> {
-    let mut refused = AclCreationResult::default();
-    refused.error_code = code(ErrorCode::SecurityDisabled);
-    refused.error_message = Some(text("No Authorizer is configured."));
+pub async fn handle(_: &RequestContext, request: CreateAclsRequest) -> Reply<CreateAclsResponse> {
+    let mut result = AclCreationResult::default();
+    result.error_code = code(ErrorCode::SecurityDisabled);
+    result.error_message = Some(text(
+        "ACLs cannot be created because this broker has no authorizer.",
+    ));
     let mut response = CreateAclsResponse::default();
-    response.results = vec![refused; request.creations.len()];
-    Reply::Answer(response)
+    response.results = vec![result; request.creations.len()];
+    Reply::Response(response)
 }

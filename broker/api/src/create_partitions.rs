@@ -1,11 +1,13 @@
-//! CreatePartitions: more partitions for topics that are there.
+//! CreatePartitions: adds partitions to existing topics.
 
-use super::refusal::Refused;
-use super::topics::{MAX_PARTITIONS_PER_REQUEST, repeated};
-use super::{Call, Reply, code, text};
-use millrace_metadata::{self as metadata, BrokerId, Command, Image, Placement, Refusal};
-use millrace_quota::Kind;
+use super::api_error::ApiError;
+use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
+use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_metadata::{
+    self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataRejection, Placement,
+};
+use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use millrace_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -14,73 +16,73 @@ use millrace_wire::uuid;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
-/// The first version that can say that a topic must wait for its client's quota (KIP-599).
-const STRICT_SINCE: i16 = 3;
+/// The first version that can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+const FIRST_STRICT_QUOTA_VERSION: i16 = 3;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: CreatePartitionsRequest,
 ) -> Reply<CreatePartitionsResponse> {
-    let deadline = call.deadline(request.timeout_ms);
+    let deadline = ctx.deadline(request.timeout_ms);
     let mut response = CreatePartitionsResponse::default();
-    let twice: BTreeSet<TopicName> =
-        repeated(request.topics.iter().map(|topic| topic.name.clone()));
-    let asked: Vec<&CreatePartitionsTopic> = request
+    let duplicated: BTreeSet<TopicName> =
+        duplicates(request.topics.iter().map(|topic| topic.name.clone()));
+    let requested: Vec<&CreatePartitionsTopic> = request
         .topics
         .iter()
-        .filter(|topic| !twice.contains(&topic.name))
+        .filter(|topic| !duplicated.contains(&topic.name))
         .collect();
-    let image = call.broker.metadata.image();
-    if additional(&image, &asked) > MAX_PARTITIONS_PER_REQUEST {
-        let why = "Excessively large number of additional partitions per request.";
-        let refused = Refused::new(ErrorCode::PolicyViolation, why);
+    let image = ctx.broker.metadata.image();
+    if count_new_partitions(&image, &requested) > MAX_PARTITIONS_PER_REQUEST {
+        let reason = "The request adds too many partitions; split it into smaller requests.";
+        let api_error = ApiError::new(ErrorCode::PolicyViolation, reason);
         let topics = request.topics.into_iter();
         response.results = topics
-            .map(|topic| result(topic.name, Err(refused.clone())))
+            .map(|topic| result(topic.name, Err(api_error.clone())))
             .collect();
-        return Reply::Answer(response);
+        return Reply::Response(response);
     }
-    let duplicates = twice.into_iter().map(|name| {
-        let why = "Duplicate topic name.";
-        result(name, Err(Refused::new(ErrorCode::InvalidRequest, why)))
+    let duplicates = duplicated.into_iter().map(|name| {
+        let reason = "The request lists this topic more than once; list it only once.";
+        result(name, Err(ApiError::new(ErrorCode::InvalidRequest, reason)))
     });
     response.results = duplicates.collect();
-    let work = asked.iter().map(|topic| async {
-        let added = add(call, &image, topic, request.validate_only, deadline).await;
+    let work = requested.iter().map(|topic| async {
+        let added = add(ctx, &image, topic, request.validate_only, deadline).await;
         result(topic.name.clone(), added)
     });
     response.results.extend(join_all(work).await);
     if !request.validate_only {
-        let names: Vec<&str> = asked.iter().map(|topic| topic.name.as_str()).collect();
-        call.broker.await_made(names, deadline).await;
+        let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
+        ctx.broker.await_created(names, deadline).await;
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// How many partitions it would make.
-fn additional(image: &Image, topics: &[&CreatePartitionsTopic]) -> u64 {
-    let of_one = |topic: &&CreatePartitionsTopic| {
-        let there = image.topic(&topic.name)?.partitions.len() as u64;
-        u64::try_from(topic.count).ok()?.checked_sub(there)
+/// Returns the total number of partitions that the request would add.
+fn count_new_partitions(image: &MetadataImage, topics: &[&CreatePartitionsTopic]) -> u64 {
+    let count_for_topic = |topic: &&CreatePartitionsTopic| {
+        let current = image.topic(&topic.name)?.partitions.len() as u64;
+        u64::try_from(topic.count).ok()?.checked_sub(current)
     };
-    topics.iter().filter_map(of_one).sum()
+    topics.iter().filter_map(count_for_topic).sum()
 }
 
 async fn add(
-    call: &Call,
-    image: &Image,
+    ctx: &RequestContext,
+    image: &MetadataImage,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(), Refused> {
+) -> Result<(), ApiError> {
     let Some(known) = image.topic(&topic.name) else {
-        // Kafka has no words for it here.
-        return Err(Refused::new(ErrorCode::UnknownTopicOrPartition, ""));
+        // Kafka sends no error message in this case.
+        return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, ""));
     };
-    let there = known.partitions.len();
+    let current = known.partitions.len();
     let Ok(total) = u32::try_from(topic.count) else {
-        return Err(Refusal::InvalidPartitions(format!(
-            "The topic {} currently has {there} partition(s); {} would not be an increase.",
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "Topic '{}' currently has {current} partition(s); the new count must be higher, but is {}.",
             known.name, topic.count
         ))
         .into());
@@ -97,31 +99,38 @@ async fn add(
             Placement::automatic(replicas as u16, uuid::random().as_u128() as u64)
         }
     };
-    let command = Command::AddPartitions {
+    let command = MetadataCommand::AddPartitions {
         id: known.id,
         total,
         placement,
     };
-    if call.is_limited(Kind::ControllerMutation) {
-        // Only what would be done counts.
+    if ctx.has_quota(QuotaKind::ControllerMutation) {
+        // Validate first, so that only valid changes count against the quota.
         metadata::preview(image, command.clone())?;
-        call.mutate((total as usize).saturating_sub(there), STRICT_SINCE)?;
+        ctx.charge_mutations(
+            (total as usize).saturating_sub(current),
+            FIRST_STRICT_QUOTA_VERSION,
+        )?;
     }
     match validate_only {
         true => metadata::preview(image, command)
             .map(drop)
-            .map_err(Refused::from),
-        false => call.broker.change(command, deadline).await.map(drop),
+            .map_err(ApiError::from),
+        false => ctx
+            .broker
+            .change_metadata(command, deadline)
+            .await
+            .map(drop),
     }
 }
 
-fn result(name: TopicName, added: Result<(), Refused>) -> CreatePartitionsTopicResult {
+fn result(name: TopicName, added: Result<(), ApiError>) -> CreatePartitionsTopicResult {
     let mut result = CreatePartitionsTopicResult::default();
     result.name = name;
     result.error_message = None;
-    if let Err(refused) = added {
-        result.error_code = code(refused.code);
-        result.error_message = Some(refused.message)
+    if let Err(api_error) = added {
+        result.error_code = code(api_error.code);
+        result.error_message = Some(api_error.message)
             .filter(|message| !message.is_empty())
             .map(text);
     }

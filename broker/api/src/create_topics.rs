@@ -1,12 +1,15 @@
-//! CreateTopics: makes topics, or says what making them would come to.
+//! CreateTopics: creates topics, or only validates the request.
 
-use super::refusal::Refused;
-use super::topics::{MAX_PARTITIONS_PER_REQUEST, repeated};
-use super::{Call, Reply, code, text};
-use millrace_config::{BrokerConfig, TopicSettings, topic_name};
-use millrace_metadata::{self as metadata, BrokerId, Command, Image, NewTopic, Output, Placement, Refusal, Topic};
-use millrace_quota::Kind;
+use super::api_error::ApiError;
+use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
+use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_config::{BrokerConfig, TopicSettings, topic_name};
+use millrace_metadata::{
+    self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataOutput, MetadataRejection,
+    NewTopic, Placement, Topic,
+};
+use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
@@ -20,126 +23,128 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The first version that can say that a topic must wait for its client's quota (KIP-599).
-const STRICT_SINCE: i16 = 6;
+/// The first version that can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+const FIRST_STRICT_QUOTA_VERSION: i16 = 6;
 
-pub async fn handle(call: &Call, request: CreateTopicsRequest) -> Reply<CreateTopicsResponse> {
-    let deadline = call.deadline(request.timeout_ms);
-    let config = call.broker.config();
+pub async fn handle(
+    ctx: &RequestContext,
+    request: CreateTopicsRequest,
+) -> Reply<CreateTopicsResponse> {
+    let deadline = ctx.deadline(request.timeout_ms);
+    let config = ctx.broker.config();
     let mut response = CreateTopicsResponse::default();
-    let twice = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
-    let once = |topic: &&CreatableTopic| !twice.contains(topic.name.as_str());
-    let (reserved, asked): (Vec<&CreatableTopic>, Vec<&CreatableTopic>) = request
+    let duplicated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
+    let is_unique = |topic: &&CreatableTopic| !duplicated.contains(topic.name.as_str());
+    let (reserved, requested): (Vec<&CreatableTopic>, Vec<&CreatableTopic>) = request
         .topics
         .iter()
-        .filter(once)
+        .filter(is_unique)
         .partition(|topic| &**topic.name == metadata::TOPIC);
-    if partitions(&asked, &config) > MAX_PARTITIONS_PER_REQUEST {
-        let why = "Excessively large number of partitions per request.";
-        let refused = Refused::new(ErrorCode::PolicyViolation, why);
+    if count_partitions(&requested, &config) > MAX_PARTITIONS_PER_REQUEST {
+        let reason = "The request creates too many partitions; split it into smaller requests.";
+        let error = ApiError::new(ErrorCode::PolicyViolation, reason);
         let all = request.topics.iter();
         response.topics = all
-            .map(|topic| failed(&topic.name, refused.clone()))
+            .map(|topic| error_result(&topic.name, error.clone()))
             .collect();
-        return Reply::Answer(response);
+        return Reply::Response(response);
     }
-    let image = call.broker.metadata.image();
-    let work = asked.iter().map(|topic| async {
-        let made = create(
-            call,
-            &image,
-            &config,
-            topic,
-            request.validate_only,
-            deadline,
-        );
-        match made.await {
-            Ok((topic, settings)) => made_so(&config, &topic, &settings),
-            Err(refused) => failed(&topic.name, refused),
+    let image = ctx.broker.metadata.image();
+    let work = requested.iter().map(|topic| async {
+        let created = create(ctx, &image, &config, topic, request.validate_only, deadline);
+        match created.await {
+            Ok((topic, settings)) => success_result(&config, &topic, &settings),
+            Err(error) => error_result(&topic.name, error),
         }
     });
     response.topics = join_all(work).await;
     if !request.validate_only {
-        let names: Vec<&str> = asked.iter().map(|topic| topic.name.as_str()).collect();
-        call.broker.await_made(names, deadline).await;
+        let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
+        ctx.broker.await_created(names, deadline).await;
     }
-    let refuse =
-        |name: &TopicName, why: &str| failed(name, Refused::new(ErrorCode::InvalidRequest, why));
+    let reject = |name: &TopicName, reason: &str| {
+        error_result(name, ApiError::new(ErrorCode::InvalidRequest, reason))
+    };
     let names: BTreeSet<&TopicName> = request.topics.iter().map(|topic| &topic.name).collect();
     let names = names
         .into_iter()
-        .filter(|name| twice.contains(name.as_str()));
-    response
-        .topics
-        .extend(names.map(|name| refuse(name, "Duplicate topic name.")));
-    response.topics.extend(reserved.into_iter().map(|topic| {
-        refuse(
-            &topic.name,
-            "Creation of internal topic __cluster_metadata is prohibited.",
+        .filter(|name| duplicated.contains(name.as_str()));
+    response.topics.extend(names.map(|name| {
+        reject(
+            name,
+            "The request lists this topic more than once; list it only once.",
         )
     }));
-    Reply::Answer(response)
+    response.topics.extend(reserved.into_iter().map(|topic| {
+        reject(
+            &topic.name,
+            "The name __cluster_metadata is reserved for the metadata log; choose another name.",
+        )
+    }));
+    Reply::Response(response)
 }
 
-/// How many partitions they would have.
-fn partitions(topics: &[&CreatableTopic], config: &BrokerConfig) -> u64 {
-    let of_one = |topic: &&CreatableTopic| match topic.assignments.len() {
+/// Returns the total number of partitions that the topics would have.
+fn count_partitions(topics: &[&CreatableTopic], config: &BrokerConfig) -> u64 {
+    let count_for_topic = |topic: &&CreatableTopic| match topic.assignments.len() {
         0 if topic.num_partitions == -1 => u64::try_from(config.num_partitions).unwrap_or(0),
         0 => u64::try_from(topic.num_partitions).unwrap_or(0),
         assigned => assigned as u64,
     };
-    topics.iter().map(of_one).sum()
+    topics.iter().map(count_for_topic).sum()
 }
 
 async fn create(
-    call: &Call,
-    image: &Image,
+    ctx: &RequestContext,
+    image: &MetadataImage,
     config: &BrokerConfig,
     topic: &CreatableTopic,
     validate_only: bool,
     deadline: Instant,
-) -> Result<(Arc<Topic>, TopicSettings), Refused> {
+) -> Result<(Arc<Topic>, TopicSettings), ApiError> {
     let (new, settings) = new_topic(image, config, topic)?;
     let partitions = new.partitions as usize;
-    let command = Command::CreateTopic(new);
-    if call.is_limited(Kind::ControllerMutation) {
-        // Only what would be done counts.
+    let command = MetadataCommand::CreateTopic(new);
+    if ctx.has_quota(QuotaKind::ControllerMutation) {
+        // Validate first, so that only valid changes count against the quota.
         metadata::preview(image, command.clone())?;
-        call.mutate(partitions, STRICT_SINCE)?;
+        ctx.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     }
     let output = match validate_only {
-        true => metadata::preview(image, command).map_err(Refused::from)?,
-        false => call.broker.change(command, deadline).await?,
+        true => metadata::preview(image, command).map_err(ApiError::from)?,
+        false => ctx.broker.change_metadata(command, deadline).await?,
     };
     match output {
-        Output::Topic(topic) => {
+        MetadataOutput::Topic(topic) => {
             if !validate_only && topic.partitions.iter().any(|p| p.replicas.len() == 2) {
                 tracing::warn!(
                     topic = topic.name,
-                    "a topic with two replicas takes no records while one of them is lost; three bear the loss of one"
+                    "topic has replication factor 2 and rejects writes while either replica is down; use 3 to tolerate one failure"
                 );
             }
             Ok((topic, settings))
         }
-        Output::Done | Output::ProducerIds(_) => Err(ErrorCode::UnknownServerError.into()),
+        MetadataOutput::Done | MetadataOutput::ProducerIds(_) => {
+            Err(ErrorCode::UnknownServerError.into())
+        }
     }
 }
 
-/// What is asked for, checked in Kafka's order: the name, the settings, the replicas.
+/// Validates a requested topic in the same order as Kafka: name, configs, then replicas.
 fn new_topic(
-    image: &Image,
+    image: &MetadataImage,
     config: &BrokerConfig,
     topic: &CreatableTopic,
-) -> Result<(NewTopic, TopicSettings), Refused> {
+) -> Result<(NewTopic, TopicSettings), ApiError> {
     let name = &**topic.name;
     topic_name::check(name)
-        .map_err(|error| Refused::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
     if image.topic(name).is_some() {
-        return Err(Refusal::TopicExists(name.to_owned()).into());
+        return Err(MetadataRejection::TopicExists(name.to_owned()).into());
     }
     if let Some(other) = image.colliding(name) {
         let (name, other) = (name.to_owned(), other.to_owned());
-        return Err(Refusal::TopicCollides { name, other }.into());
+        return Err(MetadataRejection::TopicCollides { name, other }.into());
     }
     let settings = settings(&topic.configs, config)?;
     let (partitions, placement) = placement(config, topic)?;
@@ -159,14 +164,14 @@ fn new_topic(
 fn settings(
     configs: &[CreatableTopicConfig],
     broker: &BrokerConfig,
-) -> Result<TopicSettings, Refused> {
-    let invalid = |why: String| Refused::new(ErrorCode::InvalidConfig, why);
+) -> Result<TopicSettings, ApiError> {
+    let invalid = |reason: String| ApiError::new(ErrorCode::InvalidConfig, reason);
     let null = configs.iter().filter(|config| config.value.is_none());
     let null: Vec<&str> = null.map(|config| &*config.name).collect();
     if !null.is_empty() {
         let names = null.join(",");
         return Err(invalid(format!(
-            "Null value not supported for topic configs: {names}"
+            "These topic configs need a non-null value: {names}"
         )));
     }
     let pairs = configs
@@ -175,22 +180,22 @@ fn settings(
     TopicSettings::new(pairs, broker).map_err(|error| invalid(error.to_string()))
 }
 
-fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Placement), Refused> {
-    let refuse = |code, why: &str| Err(Refused::new(code, why));
+fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Placement), ApiError> {
+    let reject = |code, reason: &str| Err(ApiError::new(code, reason));
     if !topic.assignments.is_empty() {
         if topic.replication_factor != -1 {
-            return refuse(
+            return reject(
                 ErrorCode::InvalidRequest,
-                "A manual partition assignment was specified, but replication factor was not set to -1.",
+                "The replication factor must be -1 when replicas are assigned manually.",
             );
         }
         if topic.num_partitions != -1 {
-            return refuse(
+            return reject(
                 ErrorCode::InvalidRequest,
-                "A manual partition assignment was specified, but numPartitions was not set to -1.",
+                "The partition count must be -1 when replicas are assigned manually.",
             );
         }
-        let assigned = assigned(&topic.assignments)?;
+        let assigned = parse_assignments(&topic.assignments)?;
         return Ok((assigned.len() as u32, Placement::Manual(assigned)));
     }
     let replicas = match topic.replication_factor {
@@ -198,9 +203,9 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
         factor => u16::try_from(factor).unwrap_or(0),
     };
     if replicas == 0 {
-        return refuse(
+        return reject(
             ErrorCode::InvalidReplicationFactor,
-            "Replication factor must be larger than 0, or -1 to use the default value.",
+            "Invalid replication factor: use 1 or more, or -1 for the broker's default.",
         );
     }
     let partitions = match topic.num_partitions {
@@ -208,25 +213,27 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
         partitions => u32::try_from(partitions).unwrap_or(0),
     };
     if partitions == 0 {
-        return refuse(
+        return reject(
             ErrorCode::InvalidPartitions,
-            "Number of partitions was set to an invalid non-positive value.",
+            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
         );
     }
     let seed = uuid::random().as_u128() as u64;
     Ok((partitions, Placement::automatic(replicas, seed)))
 }
 
-/// The replicas of each partition, in the order of partitions.
-fn assigned(assignments: &[CreatableReplicaAssignment]) -> Result<Vec<Vec<BrokerId>>, Refused> {
-    let invalid = |why: String| Refused::new(ErrorCode::InvalidReplicaAssignment, why);
+/// Returns the replicas of each partition, ordered by partition index.
+fn parse_assignments(
+    assignments: &[CreatableReplicaAssignment],
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    let invalid = |reason: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, reason);
     let mut by_partition = BTreeMap::new();
     for assignment in assignments {
         let partition = assignment.partition_index;
         let brokers: Vec<BrokerId> = assignment.broker_ids.iter().map(|id| id.0).collect();
         if by_partition.insert(partition, brokers).is_some() {
             return Err(invalid(format!(
-                "Found multiple manual partition assignments for partition {partition}"
+                "Partition {partition} appears more than once in the replica assignment."
             )));
         }
     }
@@ -235,13 +242,17 @@ fn assigned(assignments: &[CreatableReplicaAssignment]) -> Result<Vec<Vec<Broker
         .copied()
         .eq(0..by_partition.len() as i32)
     {
-        let why = "partitions should be a consecutive 0-based integer sequence";
-        return Err(invalid(why.to_owned()));
+        let reason = "The replica assignment must number its partitions from 0 without gaps.";
+        return Err(invalid(reason.to_owned()));
     }
     Ok(by_partition.into_values().collect())
 }
 
-fn made_so(config: &BrokerConfig, topic: &Topic, settings: &TopicSettings) -> CreatableTopicResult {
+fn success_result(
+    config: &BrokerConfig,
+    topic: &Topic,
+    settings: &TopicSettings,
+) -> CreatableTopicResult {
     let mut result = CreatableTopicResult::default();
     result.name = TopicName(text(&*topic.name));
     result.topic_id = topic.id;
@@ -265,11 +276,11 @@ fn made_so(config: &BrokerConfig, topic: &Topic, settings: &TopicSettings) -> Cr
     result
 }
 
-fn failed(name: &TopicName, refused: Refused) -> CreatableTopicResult {
+fn error_result(name: &TopicName, error: ApiError) -> CreatableTopicResult {
     let mut result = CreatableTopicResult::default();
     result.name = name.clone();
-    result.error_code = code(refused.code);
-    result.error_message = Some(text(refused.message));
+    result.error_code = code(error.code);
+    result.error_message = Some(text(error.message));
     result
 }
 
@@ -286,24 +297,25 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_may_name_partitions_in_any_order() {
+    fn assignment_may_list_partitions_in_any_order() {
         let given = [assignment(1, &[5, 6]), assignment(0, &[6, 5])];
-        assert_eq!(assigned(&given).unwrap(), [vec![6, 5], vec![5, 6]]);
+        assert_eq!(parse_assignments(&given).unwrap(), [vec![6, 5], vec![5, 6]]);
     }
 
     #[test]
-    fn an_assignment_with_gaps_or_repetitions_is_refused() {
-        let refused = |given: &[CreatableReplicaAssignment]| assigned(given).unwrap_err().message;
-        let gap = refused(&[assignment(0, &[1]), assignment(2, &[1])]);
+    fn assignment_with_gaps_or_duplicates_is_rejected() {
+        let error_message =
+            |given: &[CreatableReplicaAssignment]| parse_assignments(given).unwrap_err().message;
+        let gap = error_message(&[assignment(0, &[1]), assignment(2, &[1])]);
         assert_eq!(
             gap,
-            "partitions should be a consecutive 0-based integer sequence"
+            "The replica assignment must number its partitions from 0 without gaps."
         );
-        let twice = refused(&[assignment(0, &[1]), assignment(0, &[1])]);
+        let duplicated = error_message(&[assignment(0, &[1]), assignment(0, &[1])]);
         assert_eq!(
-            twice,
-            "Found multiple manual partition assignments for partition 0"
+            duplicated,
+            "Partition 0 appears more than once in the replica assignment."
         );
-        refused(&[assignment(-1, &[1])]);
+        error_message(&[assignment(-1, &[1])]);
     }
 }

@@ -1,15 +1,17 @@
-//! DeleteAcls: see [`super::describe_acls`].
+//! DeleteAcls: always fails with SECURITY_DISABLED. See [`super::describe_acls`].
 
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_acls_response::DeleteAclsFilterResult;
 use millrace_wire::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
-pub async fn handle(_: &Call, request: DeleteAclsRequest) -> Reply<DeleteAclsResponse> {
-    let mut refused = DeleteAclsFilterResult::default();
-    refused.error_code = code(ErrorCode::SecurityDisabled);
-    refused.error_message = Some(text("No Authorizer is configured."));
+pub async fn handle(_: &RequestContext, request: DeleteAclsRequest) -> Reply<DeleteAclsResponse> {
+    let mut result = DeleteAclsFilterResult::default();
+    result.error_code = code(ErrorCode::SecurityDisabled);
+    result.error_message = Some(text(
+        "ACLs cannot be deleted because this broker has no authorizer.",
+    ));
     let mut response = DeleteAclsResponse::default();
-    response.filter_results = vec![refused; request.filters.len()];
-    Reply::Answer(response)
+    response.filter_results = vec![result; request.filters.len()];
+    Reply::Response(response)
 }

@@ -1,32 +1,35 @@
-//! DeleteGroups: groups that nobody is in go, with their offsets.
+//! DeleteGroups: deletes empty groups and their committed offsets.
 
-use super::{Call, Reply, text};
+use super::{Reply, RequestContext, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_groups_response::DeletableGroupResult;
 use millrace_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
-/// From here on an error has words.
-const WITH_MESSAGE: i16 = 3;
+/// The first version that includes error messages.
+const FIRST_VERSION_WITH_ERROR_MESSAGE: i16 = 3;
 
-pub async fn handle(call: &Call, request: DeleteGroupsRequest) -> Reply<DeleteGroupsResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DeleteGroupsRequest,
+) -> Reply<DeleteGroupsResponse> {
     let mut response = DeleteGroupsResponse::default();
     for id in request.groups_names {
         let mut result = DeletableGroupResult::default();
-        if let Err(error) = delete(call, &id).await {
+        if let Err(error) = delete(ctx, &id).await {
             result.error_code = error.code();
-            if call.version >= WITH_MESSAGE {
+            if ctx.version >= FIRST_VERSION_WITH_ERROR_MESSAGE {
                 result.error_message = Some(text(error.message()));
             }
         }
         result.group_id = id;
         response.results.push(result);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn delete(call: &Call, id: &GroupId) -> Result<(), ErrorCode> {
-    let coordinator = call.broker.groups.of(id).await?;
+async fn delete(ctx: &RequestContext, id: &GroupId) -> Result<(), ErrorCode> {
+    let coordinator = ctx.broker.groups.coordinator_for(id).await?;
     coordinator
-        .step(|machine, _, effects| machine.delete(effects, id))
+        .step(|state_machine, _, effects| state_machine.delete(effects, id))
         .await?
 }

@@ -1,11 +1,11 @@
-//! DeleteRecords: moves the log start up, so that what lies below is gone.
+//! DeleteRecords: advances a partition's log start offset, deleting the records below it.
 
-use super::refusal::Refused;
-use super::topics::{self, Held};
-use super::{Call, Reply, code};
-use millrace_metadata::is_internal;
-use millrace_common::ids::Offset;
+use super::api_error::ApiError;
+use super::topics::{self, LocalReplica};
+use super::{Reply, RequestContext, code};
 use futures_util::future::join_all;
+use millrace_common::ids::Offset;
+use millrace_metadata::is_internal;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::DeleteRecordsPartition;
 use millrace_wire::messages::delete_records_response::{
@@ -14,64 +14,68 @@ use millrace_wire::messages::delete_records_response::{
 use millrace_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use tokio::time::Instant;
 
-/// Everything there is.
+/// The offset that requests deletion up to the high watermark.
 const HIGH_WATERMARK: i64 = -1;
-/// Of a partition of which nothing was deleted.
+/// The low watermark reported for a partition whose deletion failed.
 const NO_LOW_WATERMARK: i64 = -1;
 
-pub async fn handle(call: &Call, request: DeleteRecordsRequest) -> Reply<DeleteRecordsResponse> {
-    let deadline = call.deadline(request.timeout_ms);
-    let hosting = call.broker.replicas.hosting();
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DeleteRecordsRequest,
+) -> Reply<DeleteRecordsResponse> {
+    let deadline = ctx.deadline(request.timeout_ms);
+    let hosting = ctx.broker.replicas.hosted();
     let mut response = DeleteRecordsResponse::default();
     for topic in request.topics {
         let found = topics::find(&hosting, &topic.name, &Default::default(), false);
         let work = topic.partitions.iter().map(|partition| {
-            let led = found.and_then(|topic| topics::led(topic, partition.partition_index, -1));
-            delete(led, partition, deadline)
+            let leader = found
+                .and_then(|topic| topics::leader_replica(topic, partition.partition_index, -1));
+            delete(leader, partition, deadline)
         });
         let results = join_all(work).await;
-        let answers = topic.partitions.iter().zip(results);
-        let mut answer = DeleteRecordsTopicResult::default();
-        answer.partitions = answers
-            .map(|(asked, result)| entry(asked, result))
+        let outcomes = topic.partitions.iter().zip(results);
+        let mut topic_result = DeleteRecordsTopicResult::default();
+        topic_result.partitions = outcomes
+            .map(|(requested, result)| entry(requested, result))
             .collect();
-        answer.name = topic.name;
-        response.topics.push(answer);
+        topic_result.name = topic.name;
+        response.topics.push(topic_result);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 async fn delete(
-    led: Result<Held, ErrorCode>,
-    asked: &DeleteRecordsPartition,
+    leader: Result<LocalReplica, ErrorCode>,
+    requested: &DeleteRecordsPartition,
     deadline: Instant,
-) -> Result<Offset, Refused> {
-    let led = led?;
-    let name = &led.topic.topic.name;
+) -> Result<Offset, ApiError> {
+    let leader = leader?;
+    let name = &leader.topic.topic.name;
     if is_internal(name) {
-        let why = format!("Cannot delete records of internal topic {name}");
-        return Err(Refused::new(ErrorCode::InvalidTopicException, why));
+        let reason = format!("Topic '{name}' is internal, so its records cannot be deleted.");
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, reason));
     }
-    let before = match asked.offset {
+    let before = match requested.offset {
         HIGH_WATERMARK => None,
         offset if offset < 0 => return Err(ErrorCode::OffsetOutOfRange.into()),
         offset => Some(Offset(offset)),
     };
-    let deleted = tokio::time::timeout_at(deadline, led.handle.delete_records(before)).await;
+    let deleted = tokio::time::timeout_at(deadline, leader.handle.delete_records(before)).await;
     Ok(deleted.map_err(|_| ErrorCode::RequestTimedOut)??)
 }
 
 fn entry(
-    asked: &DeleteRecordsPartition,
-    result: Result<Offset, Refused>,
+    requested: &DeleteRecordsPartition,
+    result: Result<Offset, ApiError>,
 ) -> DeleteRecordsPartitionResult {
     let mut entry = DeleteRecordsPartitionResult::default();
-    entry.partition_index = asked.partition_index;
+    entry.partition_index = requested.partition_index;
     match result {
         Ok(log_start) => entry.low_watermark = log_start.0,
-        Err(refused) => {
+        Err(api_error) => {
             entry.low_watermark = NO_LOW_WATERMARK;
-            entry.error_code = code(refused.code);
+            entry.error_code = code(api_error.code);
         }
     }
     entry

@@ -1,10 +1,10 @@
-//! DeleteTopics: by name, and since version 6 by id, too.
+//! DeleteTopics: deletes topics by name or, since version 6, by ID.
 
-use super::refusal::Refused;
-use super::topics::repeated;
-use super::{Call, Reply, code, text};
-use millrace_metadata::Command;
+use super::api_error::ApiError;
+use super::topics::duplicates;
+use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_metadata::MetadataCommand;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_topics_request::DeleteTopicState;
 use millrace_wire::messages::delete_topics_response::DeletableTopicResult;
@@ -12,87 +12,100 @@ use millrace_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicNa
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
-/// The first version that can say that deletion is switched off.
-const SAYS_DISABLED: i16 = 3;
+/// The first version that can return TOPIC_DELETION_DISABLED.
+const FIRST_VERSION_WITH_DISABLED_ERROR: i16 = 3;
 
-/// The first version that can say that a topic must wait for its client's quota (KIP-599).
-const STRICT_SINCE: i16 = 5;
+/// The first version that can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+const FIRST_STRICT_QUOTA_VERSION: i16 = 5;
 
-pub async fn handle(call: &Call, request: DeleteTopicsRequest) -> Reply<DeleteTopicsResponse> {
-    let deadline = call.deadline(request.timeout_ms);
-    let mut asked = request.topics;
-    asked.extend(request.topic_names.into_iter().map(|name| {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DeleteTopicsRequest,
+) -> Reply<DeleteTopicsResponse> {
+    let deadline = ctx.deadline(request.timeout_ms);
+    let mut requested = request.topics;
+    requested.extend(request.topic_names.into_iter().map(|name| {
         let mut topic = DeleteTopicState::default();
         topic.name = Some(name);
         topic
     }));
     let mut response = DeleteTopicsResponse::default();
-    if !call.broker.config().delete_topic_enable {
-        let error = match call.version >= SAYS_DISABLED {
+    if !ctx.broker.config().delete_topic_enable {
+        let error = match ctx.version >= FIRST_VERSION_WITH_DISABLED_ERROR {
             true => ErrorCode::TopicDeletionDisabled,
             false => ErrorCode::InvalidRequest,
         };
-        let refused = |topic| result(topic, Err(Refused::new(error, ""))).with_error_message(None);
-        response.responses = asked.into_iter().map(refused).collect();
-        return Reply::Answer(response);
+        let reject = |topic| result(topic, Err(ApiError::new(error, ""))).with_error_message(None);
+        response.responses = requested.into_iter().map(reject).collect();
+        return Reply::Response(response);
     }
-    let (found, mut refused) = look_up(call, asked);
+    let (found, mut rejected) = resolve_topics(ctx, requested);
     let deletions = found.into_iter().map(|(id, name)| async move {
-        let deleted = delete(call, id, deadline).await;
+        let deleted = delete(ctx, id, deadline).await;
         if deleted.is_ok() {
             tracing::info!(topic = &**name, "topic deleted");
         }
-        result(named(Some(name), id), deleted)
+        result(topic_state(Some(name), id), deleted)
     });
     response.responses = join_all(deletions).await;
-    response.responses.append(&mut refused);
-    call.broker.await_replicas_until(deadline).await;
-    Reply::Answer(response)
+    response.responses.append(&mut rejected);
+    ctx.broker.await_replicas_until(deadline).await;
+    Reply::Response(response)
 }
 
-async fn delete(call: &Call, id: Uuid, deadline: Instant) -> Result<(), Refused> {
-    let image = call.broker.metadata.image();
+async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(), ApiError> {
+    let image = ctx.broker.metadata.image();
     let partitions = image.topic_by_id(&id).map(|topic| topic.partitions.len());
-    call.mutate(partitions.unwrap_or(0), STRICT_SINCE)?;
-    let deleted = call.broker.change(Command::DeleteTopic(id), deadline).await;
+    ctx.charge_mutations(partitions.unwrap_or(0), FIRST_STRICT_QUOTA_VERSION)?;
+    let deleted = ctx
+        .broker
+        .change_metadata(MetadataCommand::DeleteTopic(id), deadline)
+        .await;
     deleted.map(drop)
 }
 
-/// The topics that are to be deleted, and answers for what names none, or one twice.
-fn look_up(
-    call: &Call,
-    asked: Vec<DeleteTopicState>,
+/// Returns the topics to delete, and error results for entries that are invalid, unknown or
+/// duplicated.
+fn resolve_topics(
+    ctx: &RequestContext,
+    requested: Vec<DeleteTopicState>,
 ) -> (BTreeMap<Uuid, TopicName>, Vec<DeletableTopicResult>) {
-    let image = call.broker.metadata.image();
-    let names = || asked.iter().filter_map(|topic| topic.name.as_ref());
-    let ids = || asked.iter().filter(|topic| topic.name.is_none());
-    let names_twice: BTreeSet<TopicName> = repeated(names().cloned());
-    let ids_twice: BTreeSet<Uuid> = repeated(ids().map(|topic| topic.topic_id));
-    let invalid = |why: &str| Err(Refused::new(ErrorCode::InvalidRequest, why));
+    let image = ctx.broker.metadata.image();
+    let names = || requested.iter().filter_map(|topic| topic.name.as_ref());
+    let ids = || requested.iter().filter(|topic| topic.name.is_none());
+    let duplicate_names: BTreeSet<TopicName> = duplicates(names().cloned());
+    let duplicate_ids: BTreeSet<Uuid> = duplicates(ids().map(|topic| topic.topic_id));
+    let invalid = |reason: &str| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     let mut found: BTreeMap<Uuid, TopicName> = BTreeMap::new();
-    let mut refused = Vec::new();
-    let mut said = BTreeSet::new();
-    for topic in asked {
+    let mut rejected = Vec::new();
+    let mut reported = BTreeSet::new();
+    for topic in requested {
         let id = topic.topic_id;
-        let refusal = match &topic.name {
-            Some(_) if !id.is_nil() => invalid("You may not specify both topic name and topic id."),
-            None if id.is_nil() => invalid("Neither topic name nor id were specified."),
-            Some(name) if names_twice.contains(name) => {
-                if !said.insert((Some(name.clone()), id)) {
-                    continue;
-                }
-                invalid("Duplicate topic name.")
+        let failure = match &topic.name {
+            Some(_) if !id.is_nil() => {
+                invalid("The entry has both a topic name and a topic ID; set only one.")
             }
-            None if ids_twice.contains(&id) => {
-                if !said.insert((None, id)) {
+            None if id.is_nil() => {
+                invalid("The entry has no topic name and no topic ID; set one of them.")
+            }
+            Some(name) if duplicate_names.contains(name) => {
+                if !reported.insert((Some(name.clone()), id)) {
                     continue;
                 }
-                invalid("Duplicate topic id.")
+                invalid("The request lists this topic name more than once; list it only once.")
+            }
+            None if duplicate_ids.contains(&id) => {
+                if !reported.insert((None, id)) {
+                    continue;
+                }
+                invalid("The request lists this topic ID more than once; list it only once.")
             }
             Some(name) => match image.topic(name) {
                 Some(known) if found.contains_key(&known.id) => {
                     found.remove(&known.id);
-                    invalid("The provided topic name maps to an ID that was already supplied.")
+                    invalid(
+                        "The request lists this topic both by name and by ID; list it only once.",
+                    )
                 }
                 Some(known) => {
                     found.insert(known.id, name.clone());
@@ -104,8 +117,9 @@ fn look_up(
                 Some(known) if found.contains_key(&id) => {
                     found.remove(&id);
                     let name = TopicName(text(&*known.name));
-                    let why = "The provided topic name maps to an ID that was already supplied.";
-                    refused.push(result(named(Some(name), id), invalid(why)));
+                    let reason =
+                        "The request lists this topic both by name and by ID; list it only once.";
+                    rejected.push(result(topic_state(Some(name), id), invalid(reason)));
                     continue;
                 }
                 Some(known) => {
@@ -115,26 +129,26 @@ fn look_up(
                 None => Err(ErrorCode::UnknownTopicId.into()),
             },
         };
-        refused.push(result(topic, refusal));
+        rejected.push(result(topic, failure));
     }
-    (found, refused)
+    (found, rejected)
 }
 
-fn named(name: Option<TopicName>, id: Uuid) -> DeleteTopicState {
+fn topic_state(name: Option<TopicName>, id: Uuid) -> DeleteTopicState {
     let mut topic = DeleteTopicState::default();
     topic.name = name;
     topic.topic_id = id;
     topic
 }
 
-fn result(topic: DeleteTopicState, deleted: Result<(), Refused>) -> DeletableTopicResult {
+fn result(topic: DeleteTopicState, deleted: Result<(), ApiError>) -> DeletableTopicResult {
     let mut result = DeletableTopicResult::default();
     result.name = topic.name;
     result.topic_id = topic.topic_id;
     result.error_message = None;
-    if let Err(refused) = deleted {
-        result.error_code = code(refused.code);
-        result.error_message = Some(text(refused.message));
+    if let Err(error) = deleted {
+        result.error_code = code(error.code);
+        result.error_message = Some(text(error.message));
     }
     result
 }

@@ -1,7 +1,7 @@
-//! DescribeClientQuotas: what is set, for the entities that a filter finds (KIP-546).
+//! DescribeClientQuotas: returns the quotas of the entities that match a filter (KIP-546).
 
-use super::refusal::Refused;
-use super::{Call, Reply, code, text};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
 use millrace_metadata::{QuotaEntity, QuotaName, QuotaValues};
 use millrace_quota::rules::{CLIENT_ID, IP, USER};
 use millrace_wire::ErrorCode;
@@ -9,125 +9,132 @@ use millrace_wire::messages::describe_client_quotas_request::ComponentData;
 use millrace_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use millrace_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 
-/// How a component names those it means.
-mod matching {
+/// The match types of a filter component.
+mod match_type {
     pub const EXACT: i8 = 0;
     pub const DEFAULT: i8 = 1;
     pub const SPECIFIED: i8 = 2;
 }
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeClientQuotasRequest,
 ) -> Reply<DescribeClientQuotasResponse> {
     let mut response = DescribeClientQuotasResponse::default();
-    // Kafka leaves it empty, not out.
+    // Kafka sends an empty string rather than null.
     response.error_message = Some(text(""));
-    match Filter::of(&request) {
+    match QuotaFilter::from_request(&request) {
         Ok(filter) => {
-            let quotas = call.broker.metadata.image().quotas.clone();
-            let found = quotas.iter().filter(|(entity, _)| filter.finds(entity));
+            let quotas = ctx.broker.metadata.image().quotas.clone();
+            let found = quotas.iter().filter(|(entity, _)| filter.matches(entity));
             response.entries = Some(found.map(entry).collect());
         }
-        Err(refused) => {
+        Err(api_error) => {
             response.entries = None;
-            response.error_code = code(refused.code);
-            response.error_message = Some(text(refused.message));
+            response.error_code = code(api_error.code);
+            response.error_message = Some(text(api_error.message));
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// What an entity must have of a kind.
+/// The condition on an entity's name for one entity type.
 #[derive(Debug)]
-enum Wanted {
-    This(QuotaName),
-    /// The default is one of them.
+enum NameMatcher {
+    Exact(QuotaName),
+    /// Matches any name, including the default.
     Any,
 }
 
-impl Wanted {
-    fn is(&self, name: &Option<QuotaName>) -> bool {
+impl NameMatcher {
+    fn matches(&self, name: &Option<QuotaName>) -> bool {
         match self {
-            Wanted::This(wanted) => name.as_ref() == Some(wanted),
-            Wanted::Any => name.is_some(),
+            NameMatcher::Exact(expected) => name.as_ref() == Some(expected),
+            NameMatcher::Any => name.is_some(),
         }
     }
 }
 
 #[derive(Debug, Default)]
-struct Filter {
-    user: Option<Wanted>,
-    client_id: Option<Wanted>,
-    ip: Option<Wanted>,
-    /// Entities of no other kinds.
+struct QuotaFilter {
+    user: Option<NameMatcher>,
+    client_id: Option<NameMatcher>,
+    ip: Option<NameMatcher>,
+    /// Excludes entities that have a type which the filter does not list.
     is_strict: bool,
 }
 
-impl Filter {
-    fn of(request: &DescribeClientQuotasRequest) -> Result<Filter, Refused> {
-        let invalid = |why: &str| Err(Refused::new(ErrorCode::InvalidRequest, why));
-        let mut filter = Filter {
+impl QuotaFilter {
+    fn from_request(request: &DescribeClientQuotasRequest) -> Result<QuotaFilter, ApiError> {
+        let invalid = |reason: &str| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+        let mut filter = QuotaFilter {
             is_strict: request.strict,
-            ..Filter::default()
+            ..QuotaFilter::default()
         };
         for component in &request.components {
             let kind = &*component.entity_type;
-            let place = match kind {
-                "" => return invalid("Invalid empty entity type."),
+            let slot = match kind {
+                "" => {
+                    return invalid(
+                        "A filter component has an empty entity type; use user, client-id or ip.",
+                    );
+                }
                 USER => &mut filter.user,
                 CLIENT_ID => &mut filter.client_id,
                 IP => &mut filter.ip,
                 other => {
-                    let why = format!("Unsupported entity type {other}");
-                    return Err(Refused::new(ErrorCode::UnsupportedVersion, why));
+                    let reason = format!(
+                        "Entity type '{other}' is not supported; use user, client-id or ip."
+                    );
+                    return Err(ApiError::new(ErrorCode::UnsupportedVersion, reason));
                 }
             };
-            if place.is_some() {
+            if slot.is_some() {
                 return invalid(&format!(
-                    "Entity type {kind} cannot appear more than once in the filter."
+                    "The filter repeats entity type '{kind}'; list each type only once."
                 ));
             }
-            *place = Some(wanted(component)?);
+            *slot = Some(parse_matcher(component)?);
         }
         if filter.ip.is_some() && (filter.user.is_some() || filter.client_id.is_some()) {
             return invalid(
-                "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
+                "A filter on ip cannot be combined with a filter on user or client-id.",
             );
         }
         Ok(filter)
     }
 
-    fn finds(&self, entity: &QuotaEntity) -> bool {
+    fn matches(&self, entity: &QuotaEntity) -> bool {
         let kinds = [
             (&self.user, &entity.user),
             (&self.client_id, &entity.client_id),
             (&self.ip, &entity.ip),
         ];
-        kinds.into_iter().all(|(wanted, name)| match wanted {
-            Some(wanted) => wanted.is(name),
+        kinds.into_iter().all(|(matcher, name)| match matcher {
+            Some(matcher) => matcher.matches(name),
             None => !self.is_strict || name.is_none(),
         })
     }
 }
 
-fn wanted(component: &ComponentData) -> Result<Wanted, Refused> {
-    let invalid = |why: String| Err(Refused::new(ErrorCode::InvalidRequest, why));
-    let also = |kind: &str| {
-        invalid(format!(
-            "Request specified {kind}, but also specified a match string."
-        ))
-    };
+fn parse_matcher(component: &ComponentData) -> Result<NameMatcher, ApiError> {
+    let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+    let unexpected_match_string =
+        |kind: &str| invalid(format!("The match string must be null for {kind}."));
     match (component.match_type, component._match.as_deref()) {
-        (matching::EXACT, Some(name)) => Ok(Wanted::This(QuotaName::Of(name.to_owned()))),
-        (matching::EXACT, None) => {
-            invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned())
+        (match_type::EXACT, Some(name)) => {
+            Ok(NameMatcher::Exact(QuotaName::Named(name.to_owned())))
         }
-        (matching::DEFAULT, None) => Ok(Wanted::This(QuotaName::Default)),
-        (matching::DEFAULT, Some(_)) => also("MATCH_TYPE_DEFAULT"),
-        (matching::SPECIFIED, None) => Ok(Wanted::Any),
-        (matching::SPECIFIED, Some(_)) => also("MATCH_TYPE_SPECIFIED"),
-        (other, _) => invalid(format!("Unknown match type {other}")),
+        (match_type::EXACT, None) => {
+            invalid("MATCH_TYPE_EXACT needs a non-null match string.".to_owned())
+        }
+        (match_type::DEFAULT, None) => Ok(NameMatcher::Exact(QuotaName::Default)),
+        (match_type::DEFAULT, Some(_)) => unexpected_match_string("MATCH_TYPE_DEFAULT"),
+        (match_type::SPECIFIED, None) => Ok(NameMatcher::Any),
+        (match_type::SPECIFIED, Some(_)) => unexpected_match_string("MATCH_TYPE_SPECIFIED"),
+        (other, _) => invalid(format!(
+            "Match type {other} is not valid; use 0 (exact), 1 (default) or 2 (any)."
+        )),
     }
 }
 

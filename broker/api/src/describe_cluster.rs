@@ -1,46 +1,47 @@
-//! DescribeCluster: the cluster's id, its controller, and its brokers as this listener's clients reach them.
+//! DescribeCluster: returns the cluster ID, the controller, and the brokers' addresses for the
+//! client's listener.
 
-use super::metadata::{CLUSTER_OPERATIONS, registered};
-use super::{Call, Reply, code, text};
+use super::metadata::{CLUSTER_OPERATIONS, registered_brokers};
+use super::{Reply, RequestContext, code, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
-/// KIP-919: whose endpoints are asked for. This is a listener of brokers.
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+/// Endpoint types (KIP-919). Every client listener is a broker endpoint.
+const ENDPOINT_TYPE_BROKER: i8 = 1;
+const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeClusterRequest,
 ) -> Reply<DescribeClusterResponse> {
     let mut response = DescribeClusterResponse::default();
-    response.endpoint_type = BROKERS;
+    response.endpoint_type = ENDPOINT_TYPE_BROKER;
     response.error_message = None;
-    if let Err((error, why)) = check(request.endpoint_type) {
+    if let Err((error, reason)) = check_endpoint_type(request.endpoint_type) {
         response.error_code = code(error);
-        response.error_message = Some(text(why));
+        response.error_message = Some(text(reason));
         response.controller_id = BrokerId(-1);
-        return Reply::Answer(response);
+        return Reply::Response(response);
     }
-    response.cluster_id = text(&*call.broker.cluster_id);
-    response.controller_id = BrokerId(call.broker.id());
-    let up = registered(call, true).into_iter();
-    response.brokers = up.map(|broker| described(broker, false)).collect();
+    response.cluster_id = text(&*ctx.broker.cluster_id);
+    response.controller_id = BrokerId(ctx.broker.id());
+    let up = registered_brokers(ctx, true).into_iter();
+    response.brokers = up.map(|broker| describe_broker(broker, false)).collect();
     if request.include_fenced_brokers {
-        let away = registered(call, false).into_iter();
-        let away = away.map(|broker| described(broker, true));
-        response.brokers.extend(away);
+        let fenced = registered_brokers(ctx, false).into_iter();
+        let fenced = fenced.map(|broker| describe_broker(broker, true));
+        response.brokers.extend(fenced);
         response.brokers.sort_by_key(|broker| broker.broker_id);
     }
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = CLUSTER_OPERATIONS;
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-fn described(broker: MetadataResponseBroker, is_fenced: bool) -> DescribeClusterBroker {
+fn describe_broker(broker: MetadataResponseBroker, is_fenced: bool) -> DescribeClusterBroker {
     let mut described = DescribeClusterBroker::default();
     described.broker_id = broker.node_id;
     described.host = broker.host;
@@ -50,16 +51,16 @@ fn described(broker: MetadataResponseBroker, is_fenced: bool) -> DescribeCluster
     described
 }
 
-fn check(endpoint_type: i8) -> Result<(), (ErrorCode, String)> {
+fn check_endpoint_type(endpoint_type: i8) -> Result<(), (ErrorCode, String)> {
     match endpoint_type {
-        BROKERS => Ok(()),
-        CONTROLLERS => Err((
+        ENDPOINT_TYPE_BROKER => Ok(()),
+        ENDPOINT_TYPE_CONTROLLER => Err((
             ErrorCode::MismatchedEndpointType,
-            "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER".to_owned(),
+            "The request asks for controller endpoints, but this is a broker listener; connect with bootstrap.servers.".to_owned(),
         )),
         other => Err((
             ErrorCode::UnsupportedEndpointType,
-            format!("Unsupported endpoint type {other}"),
+            format!("Endpoint type {other} is not valid; use 1 (brokers)."),
         )),
     }
 }

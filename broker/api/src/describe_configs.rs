@@ -1,11 +1,14 @@
-//! DescribeConfigs: the settings of topics, brokers and groups, with where each value comes from.
+//! DescribeConfigs: returns the configs of topics, brokers and groups, with the source of each
+//! value.
 
 use super::alter::resource;
-use super::refusal::Refused;
-use super::{Call, Reply, code, loggers, text};
-use millrace_config::{BrokerConfig, ClientMetricsSettings, Entry, GroupSettings, TopicSettings, topic_name};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, loggers, text};
 use millrace_common::log_filter::LogFilter;
-use millrace_metadata::{Image, Resource};
+use millrace_config::{
+    BrokerConfig, ClientMetricsSettings, ConfigEntry, GroupSettings, TopicSettings, topic_name,
+};
+use millrace_metadata::{ConfigResource, MetadataImage};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::messages::describe_configs_response::{
@@ -15,93 +18,96 @@ use millrace_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use std::collections::HashSet;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeConfigsRequest,
 ) -> Reply<DescribeConfigsResponse> {
-    let describing = Describing {
-        image: &call.broker.metadata.image(),
-        config: &call.broker.config(),
-        log_filter: call.broker.log_filter.as_ref(),
+    let describer = ConfigDescriber {
+        image: &ctx.broker.metadata.image(),
+        config: &ctx.broker.config(),
+        log_filter: ctx.broker.log_filter.as_ref(),
         with_synonyms: request.include_synonyms,
         with_documentation: request.include_documentation,
     };
     let mut response = DescribeConfigsResponse::default();
-    // Each once: a short request must not have a long answer.
+    // Deduplicate resources, so that a small request cannot cause a huge response.
     let mut seen = HashSet::new();
     response.results = request
         .resources
         .into_iter()
-        .filter(|asked| seen.insert((asked.resource_type, asked.resource_name.clone())))
-        .map(|asked| describing.result(asked))
+        .filter(|requested| seen.insert((requested.resource_type, requested.resource_name.clone())))
+        .map(|requested| describer.result(requested))
         .collect();
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-struct Describing<'a> {
-    image: &'a Image,
+struct ConfigDescriber<'a> {
+    image: &'a MetadataImage,
     config: &'a BrokerConfig,
     log_filter: Option<&'a LogFilter>,
     with_synonyms: bool,
     with_documentation: bool,
 }
 
-impl Describing<'_> {
-    fn result(&self, asked: DescribeConfigsResource) -> DescribeConfigsResult {
+impl ConfigDescriber<'_> {
+    fn result(&self, requested: DescribeConfigsResource) -> DescribeConfigsResult {
         let mut result = DescribeConfigsResult::default();
-        match self.settings(&asked) {
+        match self.settings(&requested) {
             Ok(mut settings) => {
-                // Kafka takes an empty list for all of them, too.
-                if let Some(names) = asked.configuration_keys.filter(|names| !names.is_empty()) {
+                // As in Kafka, an empty list also selects all configs.
+                if let Some(names) = requested
+                    .configuration_keys
+                    .filter(|names| !names.is_empty())
+                {
                     settings.retain(|setting| names.contains(&setting.name));
                 }
                 result.configs = settings;
             }
-            Err(refused) => {
-                result.error_code = code(refused.code);
-                result.error_message = Some(text(refused.message));
+            Err(api_error) => {
+                result.error_code = code(api_error.code);
+                result.error_message = Some(text(api_error.message));
             }
         }
-        result.resource_type = asked.resource_type;
-        result.resource_name = asked.resource_name;
+        result.resource_type = requested.resource_type;
+        result.resource_name = requested.resource_name;
         result
     }
 
     fn settings(
         &self,
-        asked: &DescribeConfigsResource,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Refused> {
-        let invalid = |why: String| Err(Refused::new(ErrorCode::InvalidRequest, why));
-        let name = &*asked.resource_name;
+        requested: &DescribeConfigsResource,
+    ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+        let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+        let name = &*requested.resource_name;
         let node_id = self.config.node_id;
-        let entries = match asked.resource_type {
+        let entries = match requested.resource_type {
             resource::TOPIC => self.topic(name)?,
             resource::BROKER if name.is_empty() => self.config.describe_cluster_defaults(),
             resource::BROKER if broker_id(name)? == node_id => self.config.describe(),
             resource::BROKER => {
                 return invalid(format!(
-                    "Unexpected broker id, expected {node_id} or empty string, but received {name}"
+                    "This is broker {node_id}; request the configs of broker {name} from that broker, or use an empty name for the cluster defaults."
                 ));
             }
             resource::BROKER_LOGGER if name.is_empty() => {
-                return invalid("Broker id must not be empty".to_owned());
+                return invalid("The resource name is empty; logger configs must name a broker ID.".to_owned());
             }
             resource::BROKER_LOGGER if broker_id(name)? == node_id => {
                 return Ok(loggers::describe(self.log_filter));
             }
             resource::BROKER_LOGGER => {
                 return invalid(format!(
-                    "Unexpected broker id, expected {node_id} but received {name}"
+                    "This is broker {node_id}; request the loggers of broker {name} from that broker."
                 ));
             }
             resource::CLIENT_METRICS if name.is_empty() => {
-                return invalid("Client metrics subscription name must not be empty".to_owned());
+                return invalid("The subscription name is empty; client metrics configs must name a subscription.".to_owned());
             }
             resource::GROUP if name.is_empty() => {
-                return invalid("Group name must not be empty".to_owned());
+                return invalid("The group name is empty; group configs must name a group.".to_owned());
             }
             resource::GROUP => self.group(name),
             resource::CLIENT_METRICS => self.client_metrics(name),
-            _ => return invalid("Unsupported resource type: UNKNOWN".to_owned()),
+            _ => return invalid("The resource type is unknown; use a topic, broker, broker logger, group or client metrics resource.".to_owned()),
         };
         Ok(entries
             .into_iter()
@@ -109,12 +115,12 @@ impl Describing<'_> {
             .collect())
     }
 
-    fn topic(&self, name: &str) -> Result<Vec<Entry>, Refused> {
+    fn topic(&self, name: &str) -> Result<Vec<ConfigEntry>, ApiError> {
         topic_name::check(name)
-            .map_err(|error| Refused::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+            .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
         let topic = self.image.topic(name);
-        // Kafka has no words for it here.
-        let topic = topic.ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, ""))?;
+        // Kafka sends no error message in this case.
+        let topic = topic.ok_or_else(|| ApiError::new(ErrorCode::UnknownTopicOrPartition, ""))?;
         let pairs = topic
             .configs
             .iter()
@@ -123,24 +129,25 @@ impl Describing<'_> {
         Ok(self.config.describe_topic(&settings))
     }
 
-    /// Whether there is such a group or not: what is set is for groups to come, too.
-    fn group(&self, name: &str) -> Vec<Entry> {
-        let resource = Resource::Group(name.to_owned());
+    /// Describes a group's configs. The group need not exist, because configs can be set before it
+    /// is created.
+    fn group(&self, name: &str) -> Vec<ConfigEntry> {
+        let resource = ConfigResource::Group(name.to_owned());
         let stored = self.image.configs(&resource).into_iter().flatten();
         let pairs = stored.map(|(name, value)| (name.as_str(), value.as_str()));
         let (settings, _) = GroupSettings::from_stored(pairs);
         self.config.describe_group(&settings)
     }
 
-    /// Whether anything is set or not, as for groups.
-    fn client_metrics(&self, name: &str) -> Vec<Entry> {
-        let resource = Resource::ClientMetrics(name.to_owned());
+    /// Describes a client metrics subscription. As with groups, it need not exist.
+    fn client_metrics(&self, name: &str) -> Vec<ConfigEntry> {
+        let resource = ConfigResource::ClientMetrics(name.to_owned());
         let stored = self.image.configs(&resource).into_iter().flatten();
         let pairs = stored.map(|(name, value)| (name.as_str(), value.as_str()));
         ClientMetricsSettings::from_stored(pairs).describe()
     }
 
-    fn setting(&self, entry: Entry) -> DescribeConfigsResourceResult {
+    fn setting(&self, entry: ConfigEntry) -> DescribeConfigsResourceResult {
         let mut setting = DescribeConfigsResourceResult::default();
         setting.name = text(entry.name);
         setting.value = entry.value.map(text);
@@ -163,10 +170,10 @@ impl Describing<'_> {
     }
 }
 
-fn broker_id(name: &str) -> Result<i32, Refused> {
+fn broker_id(name: &str) -> Result<i32, ApiError> {
     name.parse().map_err(|_| {
-        let why = format!("Broker id must be an integer, but it is: {name}");
-        Refused::new(ErrorCode::InvalidRequest, why)
+        let reason = format!("Broker resource name '{name}' is not a numeric broker ID.");
+        ApiError::new(ErrorCode::InvalidRequest, reason)
     })
 }
 
@@ -175,12 +182,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_named_by_its_number() {
+    fn broker_resource_name_must_be_numeric() {
         assert_eq!(broker_id("7"), Ok(7));
-        let refused = broker_id("seven").expect_err("no number");
+        let api_error = broker_id("seven").expect_err("not a number");
         assert_eq!(
-            refused.message,
-            "Broker id must be an integer, but it is: seven"
+            api_error.message,
+            "Broker resource name 'seven' is not a numeric broker ID."
         );
     }
 }

@@ -1,71 +1,80 @@
-//! DescribeGroups: who is in classic groups, and what they read.
+//! DescribeGroups: reports the members of classic groups and their assignments.
 
-use super::groups::{OPERATIONS, string};
-use super::{Call, Reply, code, text};
-use millrace_group::Refusal;
-use millrace_group::machine::Described;
+use super::groups::{GROUP_OPERATIONS, string};
+use super::{Reply, RequestContext, code, text};
+use millrace_group::GroupRejection;
+use millrace_group::state_machine::ClassicGroupDescription;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use millrace_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 
-/// From here on a group that does not exist is an error; before, it is dead.
-const NOT_FOUND: i16 = 6;
+/// The first version that returns an error for an unknown group. Earlier versions report it as
+/// dead.
+const FIRST_VERSION_WITH_NOT_FOUND: i16 = 6;
 
-/// As Kafka's tools print the state of a group that does not exist.
+/// The state of an unknown group, as Kafka's tools print it.
 const DEAD: &str = "Dead";
 
-pub async fn handle(call: &Call, request: DescribeGroupsRequest) -> Reply<DescribeGroupsResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DescribeGroupsRequest,
+) -> Reply<DescribeGroupsResponse> {
     let mut response = DescribeGroupsResponse::default();
     for id in request.groups {
-        let mut group = match describe(call, &id).await {
-            Ok(described) => described_as(described),
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => {
-                dead(refusal, call.version)
+        let mut group = match describe(ctx, &id).await {
+            Ok(described) => group_entry(described),
+            Err(rejection) if rejection.code == ErrorCode::GroupIdNotFound => {
+                dead_group(rejection, ctx.version)
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 let mut group = DescribedGroup::default();
-                group.error_code = code(refusal.code);
+                group.error_code = code(rejection.code);
                 group
             }
         };
         if request.include_authorized_operations && group.error_code == 0 {
-            group.authorized_operations = OPERATIONS;
+            group.authorized_operations = GROUP_OPERATIONS;
         }
         group.group_id = id;
         response.groups.push(group);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn describe(call: &Call, id: &GroupId) -> Result<Described, Refusal> {
-    let coordinator = call.broker.groups.of(id).await?;
-    coordinator.read(|machine| machine.describe(id)).await?
+async fn describe(
+    ctx: &RequestContext,
+    id: &GroupId,
+) -> Result<ClassicGroupDescription, GroupRejection> {
+    let coordinator = ctx.broker.groups.coordinator_for(id).await?;
+    coordinator
+        .read(|state_machine| state_machine.describe(id))
+        .await?
 }
 
-fn dead(refusal: Refusal, version: i16) -> DescribedGroup {
+fn dead_group(rejection: GroupRejection, version: i16) -> DescribedGroup {
     let mut group = DescribedGroup::default();
     group.group_state = text(DEAD);
-    if version >= NOT_FOUND {
-        group.error_code = code(refusal.code);
-        group.error_message = Some(text(refusal.message));
+    if version >= FIRST_VERSION_WITH_NOT_FOUND {
+        group.error_code = code(rejection.code);
+        group.error_message = Some(text(rejection.message));
     }
     group
 }
 
-fn described_as(described: Described) -> DescribedGroup {
+fn group_entry(described: ClassicGroupDescription) -> DescribedGroup {
     let mut group = DescribedGroup::default();
     group.group_state = text(described.state);
     group.protocol_type = string(&described.protocol_type);
     group.protocol_data = string(&described.protocol);
     let members = described.members.into_iter().map(|member| {
-        let mut one = DescribedGroupMember::default();
-        one.member_id = string(&member.id);
-        one.group_instance_id = member.instance_id.as_ref().map(string);
-        one.client_id = string(&member.client_id);
-        one.client_host = string(&member.client_host);
-        one.member_metadata = member.metadata;
-        one.member_assignment = member.assignment;
-        one
+        let mut entry = DescribedGroupMember::default();
+        entry.member_id = string(&member.id);
+        entry.group_instance_id = member.instance_id.as_ref().map(string);
+        entry.client_id = string(&member.client_id);
+        entry.client_host = string(&member.client_host);
+        entry.member_metadata = member.metadata;
+        entry.member_assignment = member.assignment;
+        entry
     });
     group.members = members.collect();
     group

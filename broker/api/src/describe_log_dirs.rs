@@ -1,9 +1,9 @@
-//! DescribeLogDirs: what lies in each directory of this broker, what is on its way there, and how full its disk is.
+//! DescribeLogDirs: reports each log directory's replicas, incoming replica moves and disk usage.
 
-use super::{Call, Reply, code, text};
-use millrace_replica::Move;
+use super::{Reply, RequestContext, code, text};
+use millrace_cluster::reconcile::{HostedTopics, Replicas};
 use millrace_common::ports::GroupId;
-use millrace_cluster::reconcile::{Hosting, Replicas};
+use millrace_replica::ReplicaMove;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -12,43 +12,43 @@ use millrace_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, T
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-/// `None` is all of them.
-type Asked = Option<HashMap<String, HashSet<i32>>>;
+/// The requested partitions by topic. `None` selects all partitions.
+type PartitionFilter = Option<HashMap<String, HashSet<i32>>>;
 
 /// Sizes by directory, topic and partition.
-type Sizes = HashMap<String, BTreeMap<String, Vec<DescribeLogDirsPartition>>>;
+type ReplicaSizes = HashMap<String, BTreeMap<String, Vec<DescribeLogDirsPartition>>>;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeLogDirsRequest,
 ) -> Reply<DescribeLogDirsResponse> {
-    let asked: Asked = request.topics.map(|topics| {
-        let mut asked: HashMap<String, HashSet<i32>> = HashMap::new();
+    let filter: PartitionFilter = request.topics.map(|topics| {
+        let mut filter: HashMap<String, HashSet<i32>> = HashMap::new();
         for topic in topics {
-            let partitions = asked.entry(topic.topic.to_string()).or_default();
+            let partitions = filter.entry(topic.topic.to_string()).or_default();
             partitions.extend(topic.partitions);
         }
-        asked
+        filter
     });
-    let replicas = call.broker.replicas.clone();
-    let directories = call.broker.started_with.log_dirs.clone();
-    let work = tokio::task::spawn_blocking(move || describe(&replicas, &directories, &asked));
+    let replicas = ctx.broker.replicas.clone();
+    let directories = ctx.broker.static_config.log_dirs.clone();
+    let work = tokio::task::spawn_blocking(move || describe(&replicas, &directories, &filter));
     let mut response = DescribeLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,
         Err(error) => {
-            tracing::error!(%error, "cannot describe the directories");
+            tracing::error!(%error, "failed to describe log directories");
             response.error_code = code(ErrorCode::UnknownServerError);
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// Reads the disk.
+/// Describes the log directories. Performs blocking disk I/O.
 fn describe(
     replicas: &Replicas,
     directories: &[PathBuf],
-    asked: &Asked,
+    filter: &PartitionFilter,
 ) -> Vec<DescribeLogDirsResult> {
     let open = replicas.engine().directories().into_iter();
     let online: BTreeSet<String> = open
@@ -58,8 +58,8 @@ fn describe(
     let moves = replicas.engine().moves();
     let moves = moves
         .into_iter()
-        .map(|on_its_way| (on_its_way.group, on_its_way));
-    let mut sizes = sizes(&replicas.hosting(), &moves.collect(), asked);
+        .map(|pending_move| (pending_move.group, pending_move));
+    let mut sizes = sizes(&replicas.hosted(), &moves.collect(), filter);
     let describe_one = |path: &PathBuf| {
         let mut result = DescribeLogDirsResult::default();
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -67,7 +67,7 @@ fn describe(
         result.total_bytes = -1;
         result.usable_bytes = -1;
         let name = path.display().to_string();
-        let space = online.contains(&name).then(|| space(path)).flatten();
+        let space = online.contains(&name).then(|| disk_space(path)).flatten();
         let Some((total_bytes, usable_bytes)) = space else {
             result.error_code = code(ErrorCode::KafkaStorageError);
             return result;
@@ -90,26 +90,30 @@ fn topic(name: String, partitions: Vec<DescribeLogDirsPartition>) -> DescribeLog
     topic
 }
 
-fn sizes(hosting: &Hosting, moves: &HashMap<GroupId, Move>, asked: &Asked) -> Sizes {
-    let mut sizes = Sizes::new();
+fn sizes(
+    hosting: &HostedTopics,
+    moves: &HashMap<GroupId, ReplicaMove>,
+    filter: &PartitionFilter,
+) -> ReplicaSizes {
+    let mut sizes = ReplicaSizes::new();
     let mut add = |directory: String, name: &str, partition| {
         let topics = sizes.entry(directory).or_default();
         topics.entry(name.to_owned()).or_default().push(partition);
     };
     for (name, hosted) in &hosting.topics {
-        let wanted = match asked {
+        let selected = match filter {
             None => None,
-            Some(asked) => match asked.get(&**name) {
+            Some(filter) => match filter.get(&**name) {
                 Some(partitions) => Some(partitions),
                 None => continue,
             },
         };
         for (index, handle) in (0..).zip(&hosted.partitions) {
             let Some(handle) = handle else { continue };
-            if wanted.is_some_and(|wanted| !wanted.contains(&index)) {
+            if selected.is_some_and(|selected| !selected.contains(&index)) {
                 continue;
             }
-            // One that is being deleted is in no directory any more.
+            // A replica that is being deleted no longer has a directory.
             let (Some(directory), Ok(bytes)) = (handle.directory(), handle.size_bytes()) else {
                 continue;
             };
@@ -117,26 +121,28 @@ fn sizes(hosting: &Hosting, moves: &HashMap<GroupId, Move>, asked: &Asked) -> Si
             partition.partition_index = index;
             partition.partition_size = i64::try_from(bytes).unwrap_or(i64::MAX);
             add(directory.clone(), name, partition);
-            // One that has just arrived is no future one any more.
-            let on_its_way = moves.get(&handle.group());
-            if let Some(on_its_way) = on_its_way.filter(|on_its_way| on_its_way.to != directory) {
+            // A replica whose move just completed is no longer a future replica.
+            let pending_move = moves.get(&handle.group());
+            if let Some(pending_move) =
+                pending_move.filter(|pending_move| pending_move.to != directory)
+            {
                 let mut future = DescribeLogDirsPartition::default();
                 future.partition_index = index;
-                future.partition_size = i64::try_from(on_its_way.bytes).unwrap_or(i64::MAX);
-                future.offset_lag = on_its_way.lag;
+                future.partition_size = i64::try_from(pending_move.bytes).unwrap_or(i64::MAX);
+                future.offset_lag = pending_move.lag;
                 future.is_future_key = true;
-                add(on_its_way.to.clone(), name, future);
+                add(pending_move.to.clone(), name, future);
             }
         }
     }
     sizes
 }
 
-/// Bytes of the file system, and those that can be written yet; `None` when it cannot be asked.
-fn space(path: &Path) -> Option<(i64, i64)> {
+/// Returns the file system's total and usable bytes, or `None` if `statvfs` fails.
+fn disk_space(path: &Path) -> Option<(i64, i64)> {
     let stat = rustix::fs::statvfs(path)
         .inspect_err(|error| {
-            tracing::error!(path = %path.display(), %error, "cannot ask for the free space");
+            tracing::error!(path = %path.display(), %error, "failed to query free disk space");
         })
         .ok()?;
     let bytes =

@@ -1,11 +1,12 @@
-//! DescribeProducers: whom a partition remembers, and which transactions are open there (KIP-664). Every replica knows.
+//! DescribeProducers: reports a partition's active producers and open transactions (KIP-664). Any
+//! replica can serve it.
 
-use super::refusal::Refused;
+use super::api_error::ApiError;
 use super::topics;
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
+use millrace_cluster::reconcile::HostedTopic;
 use millrace_config::topic_name;
 use millrace_partition::producer::Producer;
-use millrace_cluster::reconcile::HostedTopic;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
@@ -16,43 +17,43 @@ use std::sync::Arc;
 const NO_TRANSACTION: i64 = -1;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeProducersRequest,
 ) -> Reply<DescribeProducersResponse> {
-    let hosting = call.broker.replicas.hosting();
+    let hosting = ctx.broker.replicas.hosted();
     let mut response = DescribeProducersResponse::default();
     for topic in request.topics {
         let found = topic_name::check(&topic.name)
-            .map_err(|error| Refused::new(ErrorCode::InvalidTopicException, error.to_string()))
+            .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))
             .and_then(|()| {
                 let found = topics::find(&hosting, &topic.name, &Default::default(), false);
-                found.map_err(Refused::from)
+                found.map_err(ApiError::from)
             });
-        let mut answer = TopicResponse::default();
+        let mut topic_response = TopicResponse::default();
         for index in topic.partition_indexes {
-            let active = active(&found, index).await;
-            answer.partitions.push(partition(index, active));
+            let active = active_producers(&found, index).await;
+            topic_response.partitions.push(partition(index, active));
         }
-        answer.name = topic.name;
-        response.topics.push(answer);
+        topic_response.name = topic.name;
+        response.topics.push(topic_response);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn active(
-    topic: &Result<&Arc<HostedTopic>, Refused>,
+async fn active_producers(
+    topic: &Result<&Arc<HostedTopic>, ApiError>,
     index: i32,
-) -> Result<Vec<(i64, Producer)>, Refused> {
+) -> Result<Vec<(i64, Producer)>, ApiError> {
     let topic = topic.clone()?;
-    // Kafka has no words for a partition that is not there.
-    let held = topics::held(topic, index, -1).map_err(|code| match code {
-        ErrorCode::UnknownTopicOrPartition => Refused::new(code, ""),
+    // Kafka sends no error message for an unknown partition.
+    let replica = topics::local_replica(topic, index, -1).map_err(|code| match code {
+        ErrorCode::UnknownTopicOrPartition => ApiError::new(code, ""),
         code => code.into(),
     })?;
-    Ok(held.handle.producers().await?)
+    Ok(replica.handle.producers().await?)
 }
 
-fn partition(index: i32, active: Result<Vec<(i64, Producer)>, Refused>) -> PartitionResponse {
+fn partition(index: i32, active: Result<Vec<(i64, Producer)>, ApiError>) -> PartitionResponse {
     let mut response = PartitionResponse::default();
     response.partition_index = index;
     response.error_message = None;
@@ -61,9 +62,10 @@ fn partition(index: i32, active: Result<Vec<(i64, Producer)>, Refused>) -> Parti
             let states = active.iter().map(|(id, producer)| state(*id, producer));
             response.active_producers = states.collect();
         }
-        Err(refused) => {
-            response.error_code = code(refused.code);
-            response.error_message = Some(text(refused.message)).filter(|words| !words.is_empty());
+        Err(api_error) => {
+            response.error_code = code(api_error.code);
+            response.error_message =
+                Some(text(api_error.message)).filter(|message| !message.is_empty());
         }
     }
     response

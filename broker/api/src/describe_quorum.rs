@@ -1,14 +1,16 @@
-//! DescribeQuorum: how the raft group of the metadata stands, as Kafka tells of the topic that its own lies in.
+//! DescribeQuorum: reports the state of the metadata quorum, presented as Kafka's
+//! `__cluster_metadata` partition.
 //!
-//! Offsets are raft's indices: the end of a log is one beyond its last entry. Raft knows a replica by a number that its directory got when it was
-//! formatted; clients know it by its broker's id and the directory's, which the broker registered together with that number.
+//! Offsets are raft indexes, so a log's end offset is its last index plus one. Raft identifies a
+//! replica by a number assigned when its directory was formatted. Clients identify it by broker ID
+//! and directory ID, which the broker registers together with that number.
 
-use super::{Broker, Call, Reply, code, text};
+use super::{Broker, Reply, RequestContext, code, text};
+use millrace_cluster::{QuorumDescription, QuorumReplica};
 use millrace_common::clock;
-use millrace_cluster::{Standing, Standpoint};
-use millrace_metadata::{self as metadata, Image};
+use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_wire::ErrorCode;
-use millrace_wire::messages::describe_quorum_request as asked;
+use millrace_wire::messages::describe_quorum_request as request;
 use millrace_wire::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
@@ -16,21 +18,24 @@ use millrace_wire::messages::{
     BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, TopicName, Uuid,
 };
 
-/// From here on it is told when a replica was heard of, and from there in which directory it lies and where nodes are reached.
-const WITH_TIMES: i16 = 1;
-const WITH_NODES: i16 = 2;
+/// The first version with fetch timestamps, and the first with directory IDs and node endpoints.
+const FIRST_VERSION_WITH_TIMESTAMPS: i16 = 1;
+const FIRST_VERSION_WITH_NODES: i16 = 2;
 
-pub async fn handle(call: &Call, request: DescribeQuorumRequest) -> Reply<DescribeQuorumResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DescribeQuorumRequest,
+) -> Reply<DescribeQuorumResponse> {
     let mut response = DescribeQuorumResponse::default();
-    if !is_of_metadata(&request.topics) {
-        response.topics = request.topics.into_iter().map(unknown).collect();
-        return Reply::Answer(response);
+    if !is_metadata_partition(&request.topics) {
+        response.topics = request.topics.into_iter().map(unknown_topic).collect();
+        return Reply::Response(response);
     }
-    match call.broker.replicas.cluster().metadata_standing().await {
-        Some(standing) => {
-            response.topics = vec![topic(partition(&call.broker, &standing, call.version))];
-            if call.version >= WITH_NODES {
-                response.nodes = nodes(&call.broker.metadata.image(), &response.topics);
+    match ctx.broker.replicas.cluster().describe_quorum().await {
+        Some(status) => {
+            response.topics = vec![topic(partition(&ctx.broker, &status, ctx.version))];
+            if ctx.version >= FIRST_VERSION_WITH_NODES {
+                response.nodes = nodes(&ctx.broker.metadata.image(), &response.topics);
             }
         }
         None => {
@@ -38,31 +43,32 @@ pub async fn handle(call: &Call, request: DescribeQuorumRequest) -> Reply<Descri
             response.error_message = Some(text(ErrorCode::NotLeaderOrFollower.message()));
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// Kafka answers for its one partition and nothing beside it.
-fn is_of_metadata(topics: &[asked::TopicData]) -> bool {
+/// Returns whether the request names exactly the metadata partition, the only form that Kafka
+/// accepts.
+fn is_metadata_partition(topics: &[request::TopicData]) -> bool {
     match topics {
         [topic] => {
             *topic.topic_name == *metadata::TOPIC
-                && matches!(&*topic.partitions, [one] if one.partition_index == 0)
+                && matches!(&*topic.partitions, [entry] if entry.partition_index == 0)
         }
         _ => false,
     }
 }
 
-fn unknown(asked: asked::TopicData) -> TopicData {
-    let refuse = |asked: &asked::PartitionData| {
+fn unknown_topic(requested: request::TopicData) -> TopicData {
+    let reject = |requested: &request::PartitionData| {
         let mut partition = PartitionData::default();
-        partition.partition_index = asked.partition_index;
+        partition.partition_index = requested.partition_index;
         partition.error_code = code(ErrorCode::UnknownTopicOrPartition);
         partition.error_message = Some(text(ErrorCode::UnknownTopicOrPartition.message()));
         partition
     };
     let mut topic = TopicData::default();
-    topic.partitions = asked.partitions.iter().map(refuse).collect();
-    topic.topic_name = asked.topic_name;
+    topic.partitions = requested.partitions.iter().map(reject).collect();
+    topic.topic_name = requested.topic_name;
     topic
 }
 
@@ -73,55 +79,57 @@ fn topic(partition: PartitionData) -> TopicData {
     topic
 }
 
-fn partition(broker: &Broker, standing: &Standing, version: i16) -> PartitionData {
+fn partition(broker: &Broker, status: &QuorumDescription, version: i16) -> PartitionData {
     let now_ms = clock::now_ms();
-    let state = |one: &Standpoint| replica(broker, standing, one, now_ms, version);
-    let replicas = standing.replicas.iter();
-    let (voters, observers): (Vec<&Standpoint>, Vec<&Standpoint>) =
-        replicas.partition(|one| one.is_voter);
+    let state = |entry: &QuorumReplica| replica(broker, status, entry, now_ms, version);
+    let replicas = status.replicas.iter();
+    let (voters, observers): (Vec<&QuorumReplica>, Vec<&QuorumReplica>) =
+        replicas.partition(|entry| entry.is_voter);
     let mut partition = PartitionData::default();
-    partition.leader_id = BrokerId(standing.leader);
-    partition.leader_epoch = i32::try_from(standing.term).unwrap_or(i32::MAX);
-    partition.high_watermark = end(standing.commit);
+    partition.leader_id = BrokerId(status.leader);
+    partition.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
+    partition.high_watermark = end_offset(status.commit);
     partition.current_voters = voters.into_iter().map(state).collect();
     partition.observers = observers.into_iter().map(state).collect();
     partition
 }
 
-/// The offset behind an index.
-fn end(index: u64) -> i64 {
+/// Returns the end offset of a log whose last entry is `index`.
+fn end_offset(index: u64) -> i64 {
     i64::try_from(index).unwrap_or(i64::MAX).saturating_add(1)
 }
 
 fn replica(
     broker: &Broker,
-    standing: &Standing,
-    one: &Standpoint,
+    status: &QuorumDescription,
+    entry: &QuorumReplica,
     now_ms: i64,
     version: i16,
 ) -> ReplicaState {
     let mut state = ReplicaState::default();
-    state.log_end_offset = end(one.matched);
-    state.replica_id = BrokerId(one.broker.unwrap_or(-1));
-    // Of one that is gone the default is left: nobody knows when it was last heard of.
-    if one.is_up && version >= WITH_TIMES {
+    state.log_end_offset = end_offset(entry.matched);
+    state.replica_id = BrokerId(entry.broker.unwrap_or(-1));
+    // For a replica that is down, the time of last contact is unknown, so the timestamps keep their
+    // defaults.
+    if entry.is_up && version >= FIRST_VERSION_WITH_TIMESTAMPS {
         state.last_fetch_timestamp = now_ms;
-        if one.matched >= standing.commit {
+        if entry.matched >= status.commit {
             state.last_caught_up_timestamp = now_ms;
         }
     }
-    if version >= WITH_NODES {
+    if version >= FIRST_VERSION_WITH_NODES {
         let image = broker.metadata.image();
-        let known = one.broker.and_then(|id| image.brokers.get(&id));
-        // A broker with a new disk may have an older replica, too, until that is given up.
-        let known = known.filter(|known| known.metadata_replica == one.replica);
+        let known = entry.broker.and_then(|id| image.brokers.get(&id));
+        // A broker with a replaced disk may also have an old replica, until that replica is
+        // removed.
+        let known = known.filter(|known| known.metadata_replica == entry.replica);
         state.replica_directory_id = known.map_or(Uuid::nil(), |known| known.metadata_directory);
     }
     state
 }
 
-/// Where the voters are reached: there is no listener for controllers alone.
-fn nodes(image: &Image, topics: &[TopicData]) -> Vec<Node> {
+/// Returns the voters' client endpoints, since there is no separate controller listener.
+fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let voters = partitions.flat_map(|partition| &partition.current_voters);
     let brokers = voters.filter_map(|voter| image.brokers.get(&voter.replica_id.0));

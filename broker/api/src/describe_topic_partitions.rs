@@ -1,7 +1,8 @@
-//! DescribeTopicPartitions (KIP-966): topics and their partitions in pages, by name.
+//! DescribeTopicPartitions (KIP-966): describes topics and their partitions, paginated and ordered
+//! by name.
 
-use super::metadata::{Answer, TOPIC_OPERATIONS};
-use super::{Call, Reply, code, text};
+use super::metadata::{TOPIC_OPERATIONS, TopicMetadataBuilder};
+use super::{Reply, RequestContext, code, text};
 use millrace_config::topic_name;
 use millrace_metadata::Topic;
 use millrace_wire::ErrorCode;
@@ -15,17 +16,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: DescribeTopicPartitionsRequest,
 ) -> Reply<DescribeTopicPartitionsResponse> {
-    let image = call.broker.metadata.image();
-    let hosting = call.broker.replicas.hosting();
-    let answer = Answer {
+    let image = ctx.broker.metadata.image();
+    let hosting = ctx.broker.replicas.hosted();
+    let builder = TopicMetadataBuilder {
         image: &image,
         hosting: &hosting,
-        cluster: call.broker.replicas.cluster(),
+        cluster: ctx.broker.replicas.cluster(),
         with_operations: true,
-        names_absent: true,
+        include_down_replicas: true,
     };
     let is_all = request.topics.is_empty();
     let named: BTreeSet<&str> = match is_all {
@@ -36,21 +37,21 @@ pub async fn handle(
         Some(cursor) => (&**cursor.topic_name, cursor.partition_index),
         None => ("", 0),
     };
-    let is_misplaced = request.cursor.is_some() && !is_all && !named.contains(first);
-    if is_misplaced || first_partition < 0 {
-        return Reply::Answer(invalid(&request));
+    let is_cursor_invalid = request.cursor.is_some() && !is_all && !named.contains(first);
+    if is_cursor_invalid || first_partition < 0 {
+        return Reply::Response(invalid_cursor_response(&request));
     }
-    let limit = call.broker.config().max_request_partition_size_limit;
-    let mut left = request.response_partition_limit.min(limit).max(1) as usize;
+    let limit = ctx.broker.config().max_request_partition_size_limit;
+    let mut remaining = request.response_partition_limit.min(limit).max(1) as usize;
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in named.range(first..) {
-        if left == 0 {
+        if remaining == 0 {
             response.next_cursor = Some(cursor(name, 0));
             break;
         }
         let Some(topic) = image.topic(name) else {
             if !is_all {
-                response.topics.push(unknown(name));
+                response.topics.push(unknown_topic(name));
             }
             continue;
         };
@@ -59,20 +60,20 @@ pub async fn handle(
         } else {
             0
         };
-        let upto = topic.partitions.len().min(from.saturating_add(left));
-        let described = describe(&answer, topic, from..upto);
-        left -= described.partitions.len();
+        let end = topic.partitions.len().min(from.saturating_add(remaining));
+        let described = describe(&builder, topic, from..end);
+        remaining -= described.partitions.len();
         response.topics.push(described);
-        if upto < topic.partitions.len() {
-            response.next_cursor = Some(cursor(name, upto as i32));
+        if end < topic.partitions.len() {
+            response.next_cursor = Some(cursor(name, end as i32));
             break;
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 fn describe(
-    answer: &Answer<'_>,
+    builder: &TopicMetadataBuilder<'_>,
     topic: &Arc<Topic>,
     indexes: std::ops::Range<usize>,
 ) -> DescribeTopicPartitionsResponseTopic {
@@ -82,7 +83,7 @@ fn describe(
     response.is_internal = topic.is_internal();
     response.topic_authorized_operations = TOPIC_OPERATIONS;
     let partitions = indexes.map(|index| {
-        let known = answer.partition(topic, index as i32);
+        let known = builder.partition(topic, index as i32);
         let mut partition = DescribeTopicPartitionsResponsePartition::default();
         partition.partition_index = known.partition_index;
         partition.leader_id = known.leader_id;
@@ -90,7 +91,8 @@ fn describe(
         partition.replica_nodes = known.replica_nodes;
         partition.isr_nodes = known.isr_nodes;
         partition.offline_replicas = known.offline_replicas;
-        // Raft needs no such notion: who may lead follows from the log.
+        // Raft needs no eligible leader replicas, because the log determines which replicas can be
+        // elected.
         partition.eligible_leader_replicas = Some(Vec::new());
         partition.last_known_elr = Some(Vec::new());
         partition
@@ -99,7 +101,7 @@ fn describe(
     response
 }
 
-fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
+fn unknown_topic(name: &str) -> DescribeTopicPartitionsResponseTopic {
     let error = match topic_name::check(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
@@ -118,14 +120,16 @@ fn cursor(name: &str, partition: i32) -> Cursor {
     cursor
 }
 
-/// A cursor that points nowhere: every topic of the request is told so.
-fn invalid(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+/// Builds the response to an invalid cursor: INVALID_REQUEST for every requested topic.
+fn invalid_cursor_response(
+    request: &DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
     let mut response = DescribeTopicPartitionsResponse::default();
     let topics = request.topics.iter().map(|topic| {
-        let mut refused = DescribeTopicPartitionsResponseTopic::default();
-        refused.error_code = code(ErrorCode::InvalidRequest);
-        refused.name = Some(topic.name.clone());
-        refused
+        let mut entry = DescribeTopicPartitionsResponseTopic::default();
+        entry.error_code = code(ErrorCode::InvalidRequest);
+        entry.name = Some(topic.name.clone());
+        entry
     });
     response.topics = topics.collect();
     response

@@ -1,11 +1,12 @@
-//! ElectLeaders: the first replica of a partition leads again, when it is there and in sync. Who else leads is raft's affair. The words are
-//! Kafka's for the same.
+//! ElectLeaders: transfers a partition's leadership to its preferred (first) replica, if that
+//! replica is alive and in sync. All other elections are left to raft. The error codes match
+//! Kafka's.
 
-use super::refusal::Refused;
-use super::{Broker, Call, Reply, code, text};
-use millrace_cluster::PreferError;
-use millrace_metadata::Topic;
+use super::api_error::ApiError;
+use super::{Broker, Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_cluster::PreferredElectionError;
+use millrace_metadata::Topic;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::elect_leaders_request::TopicPartitions;
 use millrace_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -14,53 +15,57 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Election {
+enum ElectionType {
     Preferred,
     Unclean,
 }
 
-pub async fn handle(call: &Call, request: ElectLeadersRequest) -> Reply<ElectLeadersResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: ElectLeadersRequest,
+) -> Reply<ElectLeadersResponse> {
     let mut response = ElectLeadersResponse::default();
-    let election = election(request.election_type);
-    // Where nothing is asked for, Kafka does not look at the type either.
-    let asks = request.topic_partitions.as_ref();
-    if let Err(refused) = &election
-        && asks.is_none_or(|topics| !topics.is_empty())
+    let election = parse_election_type(request.election_type);
+    // As in Kafka, the election type is not checked if the topic list is empty.
+    let requested_topics = request.topic_partitions.as_ref();
+    if let Err(api_error) = &election
+        && requested_topics.is_none_or(|topics| !topics.is_empty())
     {
-        response.error_code = code(refused.code);
+        response.error_code = code(api_error.code);
     }
-    let broker = &call.broker;
-    let deadline = call.deadline(request.timeout_ms);
+    let broker = &ctx.broker;
+    let deadline = ctx.deadline(request.timeout_ms);
     response.replica_election_results = match (request.topic_partitions, election) {
         (Some(topics), election) => {
-            let answer = async |asked: TopicPartitions| {
-                let indexes = asked.partitions.into_iter();
+            let elect_topic = async |requested: TopicPartitions| {
+                let indexes = requested.partitions.into_iter();
                 let results = indexes.map(async |index| {
                     let elected = match election.clone() {
                         Ok(election) => {
-                            elect(broker, &asked.topic, index, election, deadline).await
+                            elect(broker, &requested.topic, index, election, deadline).await
                         }
-                        Err(refused) => Err(refused),
+                        Err(api_error) => Err(api_error),
                     };
                     result(index, elected)
                 });
-                of_topic(asked.topic.clone(), join_all(results).await)
+                topic_result(requested.topic.clone(), join_all(results).await)
             };
-            join_all(topics.into_iter().map(answer)).await
+            join_all(topics.into_iter().map(elect_topic)).await
         }
-        (None, Ok(election)) => all(broker, election, deadline).await,
+        (None, Ok(election)) => elect_all(broker, election, deadline).await,
         (None, Err(_)) => Vec::new(),
     };
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-fn election(kind: i8) -> Result<Election, Refused> {
+fn parse_election_type(kind: i8) -> Result<ElectionType, ApiError> {
     match kind {
-        0 => Ok(Election::Preferred),
-        1 => Ok(Election::Unclean),
+        0 => Ok(ElectionType::Preferred),
+        1 => Ok(ElectionType::Unclean),
         other => {
-            let why = format!("Unknown election type {other}");
-            Err(Refused::new(ErrorCode::InvalidRequest, why))
+            let reason =
+                format!("Election type {other} is not valid; use 0 (preferred) or 1 (unclean).");
+            Err(ApiError::new(ErrorCode::InvalidRequest, reason))
         }
     }
 }
@@ -69,69 +74,79 @@ async fn elect(
     broker: &Broker,
     topic: &str,
     index: i32,
-    election: Election,
+    election: ElectionType,
     deadline: Instant,
-) -> Result<(), Refused> {
-    let unknown = |why: String| Err(Refused::new(ErrorCode::UnknownTopicOrPartition, why));
+) -> Result<(), ApiError> {
+    let unknown = |reason: String| Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, reason));
     let image = broker.metadata.image();
     let Some(known) = image.topic(topic) else {
-        return unknown(format!("No such topic as {topic}"));
+        return unknown(format!("Topic '{topic}' does not exist."));
     };
     let partition = usize::try_from(index).ok();
     let Some(partition) = partition.and_then(|index| known.partitions.get(index)) else {
-        return unknown(format!("No such partition as {topic}-{index}"));
+        return unknown(format!("Topic '{topic}' has no partition {index}."));
     };
     let cluster = broker.replicas.cluster();
     match election {
-        Election::Unclean => Err(match cluster.lead(partition.group, deadline).await {
-            Some(_) => ErrorCode::ElectionNotNeeded.into(),
-            // No replica leads that lacks what was acknowledged.
-            None => ErrorCode::EligibleLeadersNotAvailable.into(),
-        }),
-        Election::Preferred => cluster.prefer(partition, deadline).await.map_err(|error| {
-            let code = match error {
-                PreferError::NotNeeded => ErrorCode::ElectionNotNeeded,
-                PreferError::NotAvailable => ErrorCode::PreferredLeaderNotAvailable,
-                PreferError::TimedOut => ErrorCode::RequestTimedOut,
-            };
-            code.into()
-        }),
+        ElectionType::Unclean => Err(
+            match cluster.wait_for_leader(partition.group, deadline).await {
+                Some(_) => ErrorCode::ElectionNotNeeded.into(),
+                // A replica that lacks acknowledged records is never elected.
+                None => ErrorCode::EligibleLeadersNotAvailable.into(),
+            },
+        ),
+        ElectionType::Preferred => cluster
+            .elect_preferred_leader(partition, deadline)
+            .await
+            .map_err(|error| {
+                let code = match error {
+                    PreferredElectionError::NotNeeded => ErrorCode::ElectionNotNeeded,
+                    PreferredElectionError::NotAvailable => ErrorCode::PreferredLeaderNotAvailable,
+                    PreferredElectionError::TimedOut => ErrorCode::RequestTimedOut,
+                };
+                code.into()
+            }),
     }
 }
 
-/// Of every topic the partitions that would need an election: as in Kafka, those that need none go without saying.
-async fn all(broker: &Broker, election: Election, deadline: Instant) -> Vec<ReplicaElectionResult> {
+/// Runs the election for all partitions. As in Kafka, partitions that need no election are omitted
+/// from the result.
+async fn elect_all(
+    broker: &Broker,
+    election: ElectionType,
+    deadline: Instant,
+) -> Vec<ReplicaElectionResult> {
     let image = broker.metadata.image();
-    let of_one = async |(name, topic): (&String, &Arc<Topic>)| {
+    let elect_topic = async |(name, topic): (&String, &Arc<Topic>)| {
         let indexes = (0..).take(topic.partitions.len());
         let results = indexes.map(async |index| {
             let elected = elect(broker, name, index, election, deadline).await;
             let is_needed =
-                !matches!(&elected, Err(refused) if refused.code == ErrorCode::ElectionNotNeeded);
+                !matches!(&elected, Err(api_error) if api_error.code == ErrorCode::ElectionNotNeeded);
             is_needed.then(|| result(index, elected))
         });
         let results = join_all(results).await;
-        of_topic(
+        topic_result(
             TopicName(text(name)),
             results.into_iter().flatten().collect(),
         )
     };
-    join_all(image.topics.iter().map(of_one)).await
+    join_all(image.topics.iter().map(elect_topic)).await
 }
 
-fn result(index: i32, elected: Result<(), Refused>) -> PartitionResult {
+fn result(index: i32, elected: Result<(), ApiError>) -> PartitionResult {
     let mut result = PartitionResult::default();
     result.partition_id = index;
-    if let Err(refused) = elected {
-        result.error_code = code(refused.code);
-        result.error_message = Some(text(refused.message));
+    if let Err(api_error) = elected {
+        result.error_code = code(api_error.code);
+        result.error_message = Some(text(api_error.message));
     }
     result
 }
 
-fn of_topic(topic: TopicName, results: Vec<PartitionResult>) -> ReplicaElectionResult {
-    let mut of_topic = ReplicaElectionResult::default();
-    of_topic.topic = topic;
-    of_topic.partition_result = results;
-    of_topic
+fn topic_result(topic: TopicName, results: Vec<PartitionResult>) -> ReplicaElectionResult {
+    let mut entry = ReplicaElectionResult::default();
+    entry.topic = topic;
+    entry.partition_result = results;
+    entry
 }

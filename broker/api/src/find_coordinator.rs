@@ -1,14 +1,14 @@
-//! FindCoordinator: which broker coordinates a group, a transaction or a share group's partition. Transactions and share groups
-//! have none yet.
+//! FindCoordinator: returns the broker that coordinates a group. Transaction and share group
+//! coordinators are not supported yet.
 
+use super::api_error::ApiError;
 use super::broker::Broker;
-use super::refusal::Refused;
 use super::topics;
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
+use millrace_cluster::reconcile::HostedTopic;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_group::placement;
 use millrace_metadata::{NewTopic, Placement};
-use millrace_cluster::reconcile::HostedTopic;
 use millrace_wire::messages::find_coordinator_response::Coordinator;
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::{
@@ -20,39 +20,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// From here on a request asks for many keys (KIP-699).
-const BATCHED: i16 = 4;
+/// The first version that looks up several keys per request (KIP-699).
+const FIRST_BATCHED_VERSION: i16 = 4;
 
-const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
-const SHARE: i8 = 2;
-const SHARE_SINCE: i16 = 6;
+const KEY_TYPE_GROUP: i8 = 0;
+const KEY_TYPE_TRANSACTION: i8 = 1;
+const KEY_TYPE_SHARE: i8 = 2;
+const FIRST_VERSION_WITH_SHARE_KEYS: i16 = 6;
 
-/// How long a client is kept waiting for its coordinator to lead, and how often that is looked at.
-const LED_PATIENCE: Duration = Duration::from_secs(2);
-const LOOKING: Duration = Duration::from_millis(2);
+/// How long to wait for the coordinator's partition to have a leader, and how often to poll for
+/// one.
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// No broker: an id and a port of -1, and no host.
-const NOBODY: i32 = -1;
+/// The node ID and port returned, with an empty host, when there is no coordinator.
+const NO_BROKER: i32 = -1;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: FindCoordinatorRequest,
 ) -> Reply<FindCoordinatorResponse> {
     let mut response = FindCoordinatorResponse::default();
-    let mut search = Search {
-        deadline: Instant::now() + LED_PATIENCE,
-        there: BTreeSet::new(),
+    let mut lookup = CoordinatorLookup {
+        deadline: Instant::now() + LEADER_WAIT_TIMEOUT,
+        alive: BTreeSet::new(),
     };
-    match call.version {
-        BATCHED.. => {
+    match ctx.version {
+        FIRST_BATCHED_VERSION.. => {
             for key in request.coordinator_keys {
-                let found = find(call, request.key_type, &key, &mut search).await;
+                let found = find(ctx, request.key_type, &key, &mut lookup).await;
                 response.coordinators.push(coordinator(key, found));
             }
         }
         _ => {
-            let found = find(call, request.key_type, &request.key, &mut search).await;
+            let found = find(ctx, request.key_type, &request.key, &mut lookup).await;
             let found = coordinator(request.key, found);
             response.error_code = found.error_code;
             response.error_message = found.error_message;
@@ -61,28 +62,30 @@ pub async fn handle(
             response.port = found.port;
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// For all keys of a request together.
-struct Search {
+/// State shared by the lookups of all keys in one request.
+struct CoordinatorLookup {
     deadline: Instant,
-    /// Brokers that are there.
-    there: BTreeSet<i32>,
+    /// Brokers already confirmed to be alive.
+    alive: BTreeSet<i32>,
 }
 
-impl Search {
-    /// Clients ask as soon as their coordinator is lost, often before this broker knows of that; and one that is sent back there may not ask again for a second.
-    async fn finds(&mut self, broker: &Broker, leader: i32) -> bool {
-        if self.there.contains(&leader) {
+impl CoordinatorLookup {
+    /// Probes whether `leader` is alive. Clients look up their coordinator as soon as they lose it,
+    /// often before this broker notices the failure. A client that is sent back to the failed
+    /// broker may not retry for a second.
+    async fn confirm_alive(&mut self, broker: &Broker, leader: i32) -> bool {
+        if self.alive.contains(&leader) {
             return true;
         }
-        let is_there = broker.replicas.cluster().is_there(leader).await;
-        is_there && self.there.insert(leader)
+        let is_alive = broker.replicas.cluster().is_alive(leader).await;
+        is_alive && self.alive.insert(leader)
     }
 }
 
-fn coordinator(key: StrBytes, found: Result<MetadataResponseBroker, Refused>) -> Coordinator {
+fn coordinator(key: StrBytes, found: Result<MetadataResponseBroker, ApiError>) -> Coordinator {
     let mut coordinator = Coordinator::default();
     coordinator.key = key;
     match found {
@@ -92,73 +95,74 @@ fn coordinator(key: StrBytes, found: Result<MetadataResponseBroker, Refused>) ->
             coordinator.port = broker.port;
             coordinator.error_message = Some(text(ErrorCode::None.message()));
         }
-        Err(refused) => {
-            coordinator.node_id = BrokerId(NOBODY);
-            coordinator.port = NOBODY;
-            coordinator.error_code = code(refused.code);
-            coordinator.error_message = Some(text(refused.message));
+        Err(api_error) => {
+            coordinator.node_id = BrokerId(NO_BROKER);
+            coordinator.port = NO_BROKER;
+            coordinator.error_code = code(api_error.code);
+            coordinator.error_message = Some(text(api_error.message));
         }
     }
     coordinator
 }
 
 async fn find(
-    call: &Call,
+    ctx: &RequestContext,
     key_type: i8,
     key: &str,
-    search: &mut Search,
-) -> Result<MetadataResponseBroker, Refused> {
-    check(key_type, key, call.version)?;
-    // Clients would ask again for ever if there were merely none just now.
-    let not_served = |what| Err(Refused::new(ErrorCode::UnsupportedVersion, what));
+    lookup: &mut CoordinatorLookup,
+) -> Result<MetadataResponseBroker, ApiError> {
+    validate_key(key_type, key, ctx.version)?;
+    // Use a fatal error, because clients would retry COORDINATOR_NOT_AVAILABLE forever.
+    let unsupported = |message| Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     match key_type {
-        GROUP => {}
-        TRANSACTION => return not_served("transactions are not served yet"),
-        _ => return not_served("share groups are not served yet"),
+        KEY_TYPE_GROUP => {}
+        KEY_TYPE_TRANSACTION => return unsupported("transactions are not served yet"),
+        _ => return unsupported("share groups are not served yet"),
     }
-    let topic = offsets_topic(&call.broker).await?;
+    let topic = offsets_topic(&ctx.broker).await?;
     let partition = placement::partition_of(key, topic.partitions.len());
-    // Somebody will lead soon, where the topic was just made.
-    let began = Instant::now();
+    // If the topic was just created, a leader will be elected shortly.
+    let started = Instant::now();
     let leader = loop {
-        let is_late = Instant::now() >= search.deadline;
-        if let Some(leader) = leader(&call.broker, &topic, partition)
-            && search.finds(&call.broker, leader).await
+        let timed_out = Instant::now() >= lookup.deadline;
+        if let Some(leader) = leader(&ctx.broker, &topic, partition)
+            && lookup.confirm_alive(&ctx.broker, leader).await
         {
             break leader;
         }
-        if is_late {
-            call.waited(began.elapsed());
+        if timed_out {
+            ctx.record_wait(started.elapsed());
             return Err(ErrorCode::CoordinatorNotAvailable.into());
         }
-        tokio::time::sleep(LOOKING).await;
+        tokio::time::sleep(LEADER_POLL_INTERVAL).await;
     };
-    call.waited(began.elapsed());
-    let brokers = super::metadata::brokers(call);
+    ctx.record_wait(started.elapsed());
+    let brokers = super::metadata::brokers(ctx);
     let mut brokers = brokers.into_iter();
     brokers
         .find(|broker| broker.node_id.0 == leader)
         .ok_or(ErrorCode::CoordinatorNotAvailable.into())
 }
 
-/// Which broker leads a partition, as far as this one knows.
+/// Returns the partition's leader, as far as this broker knows.
 fn leader(broker: &Broker, topic: &Arc<HostedTopic>, partition: i32) -> Option<i32> {
-    if topics::led(topic, partition, -1).is_ok() {
+    if topics::leader_replica(topic, partition, -1).is_ok() {
         return Some(broker.id());
     }
     topics::leader_elsewhere(broker, topic, partition).map(|(leader, _)| leader)
 }
 
-/// Made when somebody first asks for a group.
+/// Returns the offsets topic, creating it on the first group lookup.
 pub(super) async fn offsets_topic(broker: &Broker) -> Result<Arc<HostedTopic>, ErrorCode> {
-    let here = || broker.replicas.hosting().topic(OFFSETS_TOPIC).cloned();
-    if let Some(topic) = here() {
+    let hosted_topic = || broker.replicas.hosted().topic(OFFSETS_TOPIC).cloned();
+    if let Some(topic) = hosted_topic() {
         return Ok(topic);
     }
     let config = broker.config();
-    // A cluster that has just begun waits for its brokers; one alone does what it can.
+    // A new cluster waits for its expected brokers to register. A smaller cluster lowers the
+    // replication factor.
     let brokers = broker.metadata.image().brokers.len();
-    let brokers = brokers.max(broker.replicas.cluster().expected());
+    let brokers = brokers.max(broker.replicas.cluster().initial_controller_count());
     let replicas = u16::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
     let settings = [
         ("cleanup.policy", "compact"),
@@ -177,33 +181,37 @@ pub(super) async fn offsets_topic(broker: &Broker) -> Result<Arc<HostedTopic>, E
         ),
         configs: BTreeMap::from(settings),
     };
-    match broker.create(new).await {
+    match broker.create_topic(new).await {
         Ok(topic) => tracing::info!(
             partitions = topic.partitions.len(),
-            "{OFFSETS_TOPIC} made because a client asked for a group"
+            "created {OFFSETS_TOPIC} on first group lookup"
         ),
-        // Another request may have made it meanwhile.
-        Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {
+        // A concurrent request may have created the topic.
+        Err(api_error) if api_error.code == ErrorCode::TopicAlreadyExists => {
             broker.await_replicas().await;
         }
-        Err(refused) => {
-            tracing::warn!(reason = refused.message, "cannot make {OFFSETS_TOPIC}");
+        Err(api_error) => {
+            tracing::warn!(
+                reason = api_error.message,
+                "failed to create {OFFSETS_TOPIC}"
+            );
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
     }
-    here().ok_or(ErrorCode::CoordinatorNotAvailable)
+    hosted_topic().ok_or(ErrorCode::CoordinatorNotAvailable)
 }
 
-/// Whether it is a key that can have a coordinator.
-fn check(key_type: i8, key: &str, version: i16) -> Result<(), ErrorCode> {
+/// Validates the key type and the key.
+fn validate_key(key_type: i8, key: &str, version: i16) -> Result<(), ErrorCode> {
     match key_type {
-        GROUP | TRANSACTION => Ok(()),
-        SHARE if version >= SHARE_SINCE && is_share_key(key) => Ok(()),
+        KEY_TYPE_GROUP | KEY_TYPE_TRANSACTION => Ok(()),
+        KEY_TYPE_SHARE if version >= FIRST_VERSION_WITH_SHARE_KEYS && is_share_key(key) => Ok(()),
         _ => Err(ErrorCode::InvalidRequest),
     }
 }
 
-/// `group:topicId:partition`; the group may hold colons itself.
+/// Returns whether `key` has the form `group:topicId:partition`. The group may itself contain
+/// colons.
 fn is_share_key(key: &str) -> bool {
     let mut parts = key.rsplitn(3, ':');
     let (partition, topic, group) = (parts.next(), parts.next(), parts.next());
@@ -217,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_of_a_share_group_names_group_topic_and_partition() {
+    fn share_key_has_group_topic_and_partition() {
         assert!(is_share_key("g:AAAAAAAAAAAAAAAAAAAAAQ:0"));
         assert!(is_share_key("a:b:AAAAAAAAAAAAAAAAAAAAAQ:12"));
         for bad in [
@@ -233,10 +241,13 @@ mod tests {
     }
 
     #[test]
-    fn share_groups_are_known_since_version_6() {
+    fn share_keys_require_version_6() {
         let key = "g:AAAAAAAAAAAAAAAAAAAAAQ:0";
-        assert_eq!(check(SHARE, key, 5), Err(ErrorCode::InvalidRequest));
-        assert_eq!(check(SHARE, key, 6), Ok(()));
-        assert_eq!(check(3, key, 6), Err(ErrorCode::InvalidRequest));
+        assert_eq!(
+            validate_key(KEY_TYPE_SHARE, key, 5),
+            Err(ErrorCode::InvalidRequest)
+        );
+        assert_eq!(validate_key(KEY_TYPE_SHARE, key, 6), Ok(()));
+        assert_eq!(validate_key(3, key, 6), Err(ErrorCode::InvalidRequest));
     }
 }

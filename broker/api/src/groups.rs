@@ -1,24 +1,24 @@
-//! What the apis of groups have in common.
+//! Helpers shared by the group API handlers.
 
 use super::topics;
-use super::{Call, text};
-use millrace_group::classic::Client;
-use millrace_group::{Name, Refusal};
+use super::{RequestContext, text};
+use millrace_cluster::reconcile::HostedTopics;
+use millrace_group::classic::ClientInfo;
+use millrace_group::{GroupRejection, Name};
 use millrace_metadata::Topic;
-use millrace_cluster::reconcile::Hosting;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{GroupId, StrBytes, TopicName, Uuid};
 use std::sync::Arc;
 
-/// Operations on a group that an authorizer could grant, by their codes; without one they all are: read, delete, describe,
-/// describe and alter its settings.
-pub const OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
+/// Bitmap of authorized group operations. Without an authorizer all are allowed: read, delete,
+/// describe, describe configs and alter configs.
+pub const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 pub fn name(text: &StrBytes) -> Name {
     Name::from(text.as_str())
 }
 
-pub fn optional(text: Option<&StrBytes>) -> Option<Name> {
+pub fn optional_name(text: Option<&StrBytes>) -> Option<Name> {
     text.map(name)
 }
 
@@ -26,36 +26,37 @@ pub fn string(name: &Name) -> StrBytes {
     text(&**name)
 }
 
-/// Members have none; tools and simple consumers may have an empty one where that is no group's name.
-pub fn named(group: &GroupId) -> Result<&str, ErrorCode> {
+/// Returns the group ID, rejecting an empty one. Group membership APIs require a name, whereas
+/// tools and standalone consumers may use an empty ID with other APIs.
+pub fn require_group_id(group: &GroupId) -> Result<&str, ErrorCode> {
     match group.as_str() {
         "" => Err(ErrorCode::InvalidGroupId),
         group => Ok(group),
     }
 }
 
-pub fn client(call: &Call) -> Client {
-    Client {
-        id: call.client_id.as_ref().map(name).unwrap_or_default(),
-        // As Java writes an address.
-        host: format!("/{}", call.caller.address.ip().to_canonical()).into(),
+pub fn client(ctx: &RequestContext) -> ClientInfo {
+    ClientInfo {
+        id: ctx.client_id.as_ref().map(name).unwrap_or_default(),
+        // Formatted like Java's `InetAddress.toString()`.
+        host: format!("/{}", ctx.caller.address.ip().to_canonical()).into(),
     }
 }
 
-/// Why a group refuses. Kafka has no words for an api that is switched off.
-pub fn message(refusal: Refusal) -> Option<StrBytes> {
-    let is_told = refusal.code != ErrorCode::UnsupportedVersion;
-    is_told.then(|| text(refusal.message))
+/// Returns the error message for a response. Kafka sends none for a disabled API.
+pub fn message(rejection: GroupRejection) -> Option<StrBytes> {
+    let has_message = rejection.code != ErrorCode::UnsupportedVersion;
+    has_message.then(|| text(rejection.message))
 }
 
-/// The code of what went well, or of what did not.
+/// Converts an optional error to its wire code, which is 0 for `None`.
 pub fn code(result: Option<ErrorCode>) -> i16 {
     result.unwrap_or(ErrorCode::None).code()
 }
 
-/// The topic that a request means, and its name.
-pub fn topic_of(
-    hosting: &Hosting,
+/// Resolves a topic by name or ID, and returns it with its name.
+pub fn resolve_topic(
+    hosting: &HostedTopics,
     name: &TopicName,
     id: &Uuid,
     by_id: bool,

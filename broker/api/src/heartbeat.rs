@@ -1,33 +1,35 @@
-//! Heartbeat: a member of a classic group is there, and learns whether it has to join again.
+//! Heartbeat: keeps a classic group member's session alive, and tells it when to rejoin.
 
-use super::groups::named;
-use super::{Call, Reply, code};
-use millrace_group::classic::Claim;
+use super::groups::require_group_id;
+use super::{Reply, RequestContext, code};
+use millrace_group::classic::MemberIdentity;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
-pub async fn handle(call: &Call, request: HeartbeatRequest) -> Reply<HeartbeatResponse> {
+pub async fn handle(ctx: &RequestContext, request: HeartbeatRequest) -> Reply<HeartbeatResponse> {
     let mut response = HeartbeatResponse::default();
-    if let Err(error) = heartbeat(call, &request).await {
+    if let Err(error) = heartbeat(ctx, &request).await {
         response.error_code = code(error);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn heartbeat(call: &Call, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
-    let group = named(&request.group_id)?;
-    let claim = Claim {
+async fn heartbeat(ctx: &RequestContext, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
+    let group = require_group_id(&request.group_id)?;
+    let identity = MemberIdentity {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_deref(),
         generation: request.generation_id,
     };
-    match call.broker.groups.of(group).await {
+    match ctx.broker.groups.coordinator_for(group).await {
         Ok(coordinator) => {
             coordinator
-                .step(|machine, now, effects| machine.heartbeat(now, effects, group, claim))
+                .step(|state_machine, now, effects| {
+                    state_machine.heartbeat(now, effects, group, identity)
+                })
                 .await?
         }
-        // What a member has to say is not lost: its session has not begun yet.
+        // The heartbeat can be ignored, because session timers only start once loading completes.
         Err(ErrorCode::CoordinatorLoadInProgress) => Ok(()),
         Err(error) => Err(error),
     }

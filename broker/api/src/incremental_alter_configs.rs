@@ -1,9 +1,9 @@
-//! IncrementalAlterConfigs: changes single settings of topics and brokers (KIP-339).
+//! IncrementalAlterConfigs: changes individual configs of a resource (KIP-339).
 
-use super::alter::{Alteration, Changes, alter, null_values, rows};
-use super::refusal::Refused;
-use super::{Call, Reply};
-use millrace_config::Change;
+use super::alter::{ConfigAlteration, ConfigChanges, alter, null_values_error, rows};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext};
+use millrace_config::ConfigChange;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -17,29 +17,29 @@ const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> Reply<IncrementalAlterConfigsResponse> {
-    let asked = request.resources.into_iter().map(|asked| {
-        let alteration = alteration(&asked);
-        (asked.resource_type, asked.resource_name, alteration)
+    let requested = request.resources.into_iter().map(|requested| {
+        let alteration = parse_alteration(&requested);
+        (requested.resource_type, requested.resource_name, alteration)
     });
-    let done = alter(call, asked.collect(), request.validate_only).await;
+    let results = alter(ctx, requested.collect(), request.validate_only).await;
     let mut response = IncrementalAlterConfigsResponse::default();
-    response.responses = rows!(AlterConfigsResourceResponse, done);
-    Reply::Answer(response)
+    response.responses = rows!(AlterConfigsResourceResponse, results);
+    Reply::Response(response)
 }
 
-fn alteration(asked: &AlterConfigsResource) -> Result<Alteration, Refused> {
+fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration, ApiError> {
     let lacks_value =
         |config: &&AlterableConfig| config.config_operation != DELETE && config.value.is_none();
-    let null = asked.configs.iter().filter(lacks_value);
+    let null = requested.configs.iter().filter(lacks_value);
     let null: Vec<&str> = null.map(|config| &*config.name).collect();
     if !null.is_empty() {
-        return Err(null_values(&null));
+        return Err(null_values_error(&null));
     }
-    let mut changes = Vec::with_capacity(asked.configs.len());
-    for config in &asked.configs {
+    let mut changes = Vec::with_capacity(requested.configs.len());
+    for config in &requested.configs {
         let value = || {
             config
                 .value
@@ -48,20 +48,22 @@ fn alteration(asked: &AlterConfigsResource) -> Result<Alteration, Refused> {
                 .unwrap_or_default()
         };
         let change = match config.config_operation {
-            SET => Change::Set(value()),
-            DELETE => Change::Delete,
-            APPEND => Change::Append(value()),
-            SUBTRACT => Change::Subtract(value()),
+            SET => ConfigChange::Set(value()),
+            DELETE => ConfigChange::Delete,
+            APPEND => ConfigChange::Append(value()),
+            SUBTRACT => ConfigChange::Subtract(value()),
             other => {
-                let why = format!("Unknown operations type {other}");
-                return Err(Refused::new(ErrorCode::InvalidRequest, why));
+                let reason = format!(
+                    "Config operation {other} is not valid; use 0 (set), 1 (delete), 2 (append) or 3 (subtract)."
+                );
+                return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
             }
         };
         changes.push((config.name.clone(), change));
     }
-    Ok(Alteration {
-        kind: asked.resource_type,
-        name: asked.resource_name.clone(),
-        changes: Changes::Some(changes),
+    Ok(ConfigAlteration {
+        kind: requested.resource_type,
+        name: requested.resource_name.clone(),
+        changes: ConfigChanges::Incremental(changes),
     })
 }

@@ -1,64 +1,67 @@
-//! LeaveGroup: members go, or are sent away by a tool.
+//! LeaveGroup: removes members from a classic group, at their own or an admin tool's request.
 
-use super::groups::{code, name, named, optional, string};
-use super::{Call, Reply};
-use millrace_group::classic::{Leaving, Left};
+use super::groups::{code, name, optional_name, require_group_id, string};
+use super::{Reply, RequestContext};
+use millrace_group::classic::{LeaveResult, LeavingMember};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::leave_group_response::MemberResponse;
 use millrace_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-/// From here on several may leave at once (KIP-345).
-const BATCHED: i16 = 3;
+/// The first version in which several members can leave at once (KIP-345).
+const FIRST_BATCHED_VERSION: i16 = 3;
 
-pub async fn handle(call: &Call, request: LeaveGroupRequest) -> Reply<LeaveGroupResponse> {
+pub async fn handle(ctx: &RequestContext, request: LeaveGroupRequest) -> Reply<LeaveGroupResponse> {
     let mut response = LeaveGroupResponse::default();
-    match leave(call, &request).await {
+    match leave(ctx, &request).await {
         Err(error) => response.error_code = error.code(),
-        Ok(left) if call.version < BATCHED => {
-            response.error_code = code(left.first().and_then(|one| one.error));
+        Ok(left) if ctx.version < FIRST_BATCHED_VERSION => {
+            response.error_code = code(left.first().and_then(|entry| entry.error));
         }
         Ok(left) => {
-            let members = left.into_iter().map(|one| {
+            let members = left.into_iter().map(|entry| {
                 let mut member = MemberResponse::default();
-                member.member_id = string(&one.member_id);
-                member.group_instance_id = one.instance_id.as_ref().map(string);
-                member.error_code = code(one.error);
+                member.member_id = string(&entry.member_id);
+                member.group_instance_id = entry.instance_id.as_ref().map(string);
+                member.error_code = code(entry.error);
                 member
             });
             response.members = members.collect();
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn leave(call: &Call, request: &LeaveGroupRequest) -> Result<Vec<Left>, ErrorCode> {
-    let group = named(&request.group_id)?;
-    let leaving: Vec<Leaving> = match call.version {
-        BATCHED.. => {
-            let members = request.members.iter().map(|member| Leaving {
+async fn leave(
+    ctx: &RequestContext,
+    request: &LeaveGroupRequest,
+) -> Result<Vec<LeaveResult>, ErrorCode> {
+    let group = require_group_id(&request.group_id)?;
+    let leaving: Vec<LeavingMember> = match ctx.version {
+        FIRST_BATCHED_VERSION.. => {
+            let members = request.members.iter().map(|member| LeavingMember {
                 member_id: name(&member.member_id),
-                instance_id: optional(member.group_instance_id.as_ref()),
+                instance_id: optional_name(member.group_instance_id.as_ref()),
             });
             members.collect()
         }
-        _ => vec![Leaving {
+        _ => vec![LeavingMember {
             member_id: name(&request.member_id),
             instance_id: None,
         }],
     };
-    let unknown = |leaving: Vec<Leaving>| {
-        let left = leaving.into_iter().map(|one| Left {
-            member_id: one.member_id,
-            instance_id: one.instance_id,
+    let unknown = |leaving: Vec<LeavingMember>| {
+        let left = leaving.into_iter().map(|entry| LeaveResult {
+            member_id: entry.member_id,
+            instance_id: entry.instance_id,
             error: Some(ErrorCode::UnknownMemberId),
         });
         left.collect()
     };
-    let coordinator = call.broker.groups.of(group).await?;
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator
-        .step(|machine, now, effects| {
-            match machine.leave(now, effects, group, leaving.clone()) {
-                // In a group that does not exist nobody is known.
+        .step(|state_machine, now, effects| {
+            match state_machine.leave(now, effects, group, leaving.clone()) {
+                // The group does not exist, so every member is unknown.
                 Err(ErrorCode::UnknownMemberId) => Ok(unknown(leaving)),
                 left => left,
             }

@@ -1,16 +1,17 @@
-//! Kafka's apis, one file each, under their own names: what a request means, and what it is answered.
+//! Kafka API handlers, one file per API, named after the request.
 //!
-//! [`SERVED`] is the table: what is not in it is not served, and ApiVersions is derived from it. Requests that decide by the metadata are served
-//! `after news`, see [`Broker::news`]. [`serve`] decodes a request,
-//! hands it to its file and encodes the answer; sockets are `net`'s.
+//! [`SERVED`] lists the supported APIs, and the ApiVersions response is derived from it. APIs
+//! marked `after metadata_barrier` validate against cluster metadata, so they first wait for
+//! [`Broker::metadata_barrier`]. [`serve`] decodes a request, calls its handler and encodes the
+//! response. Sockets are handled by the network layer.
 
-pub mod net;
 mod add_raft_voter;
 mod alter;
 mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod api_error;
 mod api_versions;
 mod broker;
 mod consumer_group_describe;
@@ -32,7 +33,6 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod elect_leaders;
-mod errors;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -48,6 +48,7 @@ mod list_offsets;
 mod list_partition_reassignments;
 mod loggers;
 mod metadata;
+pub mod net;
 mod observe;
 mod offset_commit;
 mod offset_delete;
@@ -55,8 +56,8 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod push_telemetry;
-mod refusal;
 mod remove_raft_voter;
+mod response_errors;
 mod sync_group;
 mod throttle;
 mod topics;
@@ -66,15 +67,15 @@ mod update_raft_voter;
 mod voters;
 
 pub use broker::{Broker, BrokerParts};
-pub use fetch::Ahead;
-pub use throttle::{Mute, follow as follow_quotas};
+pub use fetch::ReadAhead;
+pub use throttle::{Mute, watch_quotas as follow_quotas};
 
-use millrace_common::budget::Share;
 use bytes::Bytes;
+use millrace_common::budget::Reservation;
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages;
 use millrace_wire::{
-    ApiKey, ErrorCode, Parts, decode_request, encode_response, encode_response_around,
+    ApiKey, ErrorCode, FrameParts, decode_request, encode_response, encode_response_zero_copy,
 };
 use std::future::Future;
 use std::net::SocketAddr;
@@ -82,141 +83,143 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use throttle::Throttle;
+use throttle::RequestThrottle;
 use tokio::time::Instant;
 
-/// How long a request may take when the client does not say.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for requests that do not specify one.
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Who sends requests on a connection.
+/// The client on the other end of a connection, with its per-connection state.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// The name of the listener it came in through.
+    /// The name of the listener that accepted the connection.
     pub listener: Arc<str>,
     pub address: SocketAddr,
-    /// Until when nothing is read of what it sends.
+    /// Pauses reading from the connection while the client is throttled.
     pub mute: Mute,
-    /// Records that it will ask for.
-    pub ahead: Ahead,
-    /// The name and the version of its software, once it has said them (KIP-511).
+    /// Records prefetched for the client's next Fetch request.
+    pub read_ahead: ReadAhead,
+    /// The client's software name and version, once reported in ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
 }
 
-/// One request's surroundings.
-pub struct Call {
+/// Per-request state passed to every handler.
+pub struct RequestContext {
     pub broker: Arc<Broker>,
     pub caller: Arc<Caller>,
     pub version: i16,
     pub client_id: Option<messages::StrBytes>,
-    since: Instant,
-    held: Mutex<Vec<Share>>,
+    received_at: Instant,
+    reservations: Mutex<Vec<Reservation>>,
     waited_us: Arc<AtomicU64>,
-    begun: Begun,
-    /// Of the frame that it came in.
-    bytes: usize,
-    throttle: Throttle,
+    started: StartedFlag,
+    /// Size of the request body in bytes.
+    request_bytes: usize,
+    throttle: RequestThrottle,
 }
 
-/// Whether what must happen in the order of requests has happened, so that the next may begin. Requests that are served one
-/// at a time need not say so.
+/// Set once a request has finished the work that must happen in request order, so that the
+/// connection can start the next request. Only pipelined requests need to set it.
 #[derive(Clone, Debug, Default)]
-pub struct Begun(Arc<AtomicBool>);
+pub struct StartedFlag(Arc<AtomicBool>);
 
-impl Begun {
-    pub fn is_so(&self) -> bool {
+impl StartedFlag {
+    pub fn is_started(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
 }
 
-impl Call {
-    fn has_begun(&self) {
-        self.begun.0.store(true, Ordering::Release);
+impl RequestContext {
+    fn mark_started(&self) {
+        self.started.0.store(true, Ordering::Release);
     }
 
-    /// When the client no longer waits.
+    /// Returns the time at which the client's request timeout expires.
     fn deadline(&self, timeout_ms: i32) -> Instant {
         let timeout = match u64::try_from(timeout_ms) {
-            Ok(0) | Err(_) => PATIENCE,
+            Ok(0) | Err(_) => DEFAULT_REQUEST_TIMEOUT,
             Ok(ms) => Duration::from_millis(ms),
         };
-        self.since + timeout
+        self.received_at + timeout
     }
 
-    /// Keeps memory taken until the answer is sent.
-    fn hold(&self, share: Share) {
-        self.held
+    /// Keeps a memory reservation until the response has been sent.
+    fn hold(&self, reservation: Reservation) {
+        self.reservations
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .push(share);
+            .push(reservation);
     }
 
-    /// So long nothing was to be done: the client had asked to wait for something to happen. Such time is nobody's fault.
-    fn waited(&self, time: Duration) {
+    /// Records time spent in a wait that the client requested, such as a long poll. This time does
+    /// not count toward a request being slow.
+    fn record_wait(&self, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         self.waited_us.fetch_add(us, Ordering::Relaxed);
     }
 }
 
-/// What an api's file makes of a request.
+/// The result of an API handler.
 pub(crate) enum Reply<R> {
-    Answer(R),
-    /// The client does not want one.
-    Nothing,
-    /// The connection ends.
+    Response(R),
+    /// The client expects no response.
+    NoResponse,
+    /// Close the connection, for the given reason.
     Close(String),
 }
 
-/// What becomes of a request.
+/// What the connection must do after a request has been handled.
 #[derive(Debug)]
-pub enum Outcome {
-    Answer {
-        /// A whole frame.
-        frame: Parts,
-        /// To be dropped when it is sent.
-        held: Vec<Share>,
+pub enum RequestOutcome {
+    Response {
+        /// The complete response frame.
+        frame: FrameParts,
+        /// Memory reservations to release once the frame has been sent.
+        reservations: Vec<Reservation>,
     },
-    /// The client does not want one (acks=0).
-    NoAnswer,
-    /// It cannot be answered; the connection ends, as Kafka ends it.
+    /// The client expects no response (acks=0).
+    NoResponse,
+    /// No response is possible, so the connection is closed, as Kafka does.
     Close(String),
 }
 
-pub type Serving = Pin<Box<dyn Future<Output = Outcome> + Send>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = RequestOutcome> + Send>>;
 
 macro_rules! apis {
-    ($($api:ident: $request:ident => $module:ident $(after $news:ident)? $(around $taken:ident)?;)*) => {
-        /// What is served, in ascending order of keys.
+    ($($api:ident: $request:ident => $module:ident $(after $barrier:ident)? $(around $payloads:ident)?;)*) => {
+        /// The supported APIs, in ascending key order.
         pub const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
 
-        /// Serves a request whose header was read.
-        fn dispatch(call: Call, api: ApiKey, correlation_id: i32, mut body: Bytes) -> Serving {
-            let version = call.version;
+        /// Decodes the request body and calls the API's handler.
+        fn dispatch(ctx: RequestContext, api: ApiKey, correlation_id: i32, mut body: Bytes) -> ResponseFuture {
+            let version = ctx.version;
             match api {
                 $(ApiKey::$api => match decode_request::<messages::$request>(&mut body, version) {
                     Ok(request) => {
-                        // Nothing else holds the frame, so that records in it may be changed in place.
+                        // Drop the other reference to the frame, so that its records can be
+                        // modified in place.
                         drop(body);
                         Box::pin(async move {
-                            $(call.broker.$news().await;)?
-                            match $module::handle(&call, request).await {
-                                Reply::Answer(mut response) => {
-                                    throttle::finish(&call, &mut response);
-                                    observe::errors(&call, api, &response);
-                                    let held = std::mem::take(&mut *call.held.lock().unwrap_or_else(PoisonError::into_inner));
-                                    let taken = std::iter::empty()$(.chain($module::$taken(&mut response)))?.collect();
-                                    encode(api, version, correlation_id, &response, taken, held)
+                            $(ctx.broker.$barrier().await;)?
+                            match $module::handle(&ctx, request).await {
+                                Reply::Response(mut response) => {
+                                    throttle::finish(&ctx, &mut response);
+                                    observe::count_errors(&ctx, api, &response);
+                                    let reservations = std::mem::take(&mut *ctx.reservations.lock().unwrap_or_else(PoisonError::into_inner));
+                                    let payloads = std::iter::empty()$(.chain($module::$payloads(&mut response)))?.collect();
+                                    encode(api, version, correlation_id, &response, payloads, reservations)
                                 }
-                                Reply::Nothing => {
-                                    throttle::mute(&call);
-                                    Outcome::NoAnswer
+                                Reply::NoResponse => {
+                                    throttle::mute(&ctx);
+                                    RequestOutcome::NoResponse
                                 }
-                                Reply::Close(why) => Outcome::Close(why),
+                                Reply::Close(reason) => RequestOutcome::Close(reason),
                             }
                         })
                     }
                     Err(error) => close(error.to_string()),
                 },)*
-                other => close(format!("{other} is not served")),
+                other => close(format!("{other} is not supported")),
             }
         }
     };
@@ -224,7 +227,7 @@ macro_rules! apis {
 
 apis! {
     Produce: ProduceRequest => produce;
-    Fetch: FetchRequest => fetch around records;
+    Fetch: FetchRequest => fetch around take_records;
     ListOffsets: ListOffsetsRequest => list_offsets;
     Metadata: MetadataRequest => metadata;
     OffsetCommit: OffsetCommitRequest => offset_commit;
@@ -237,8 +240,8 @@ apis! {
     DescribeGroups: DescribeGroupsRequest => describe_groups;
     ListGroups: ListGroupsRequest => list_groups;
     ApiVersions: ApiVersionsRequest => api_versions;
-    CreateTopics: CreateTopicsRequest => create_topics after news;
-    DeleteTopics: DeleteTopicsRequest => delete_topics after news;
+    CreateTopics: CreateTopicsRequest => create_topics after metadata_barrier;
+    DeleteTopics: DeleteTopicsRequest => delete_topics after metadata_barrier;
     DeleteRecords: DeleteRecordsRequest => delete_records;
     InitProducerId: InitProducerIdRequest => init_producer_id;
     OffsetForLeaderEpoch: OffsetForLeaderEpochRequest => offset_for_leader_epoch;
@@ -249,12 +252,12 @@ apis! {
     AlterConfigs: AlterConfigsRequest => alter_configs;
     AlterReplicaLogDirs: AlterReplicaLogDirsRequest => alter_replica_log_dirs;
     DescribeLogDirs: DescribeLogDirsRequest => describe_log_dirs;
-    CreatePartitions: CreatePartitionsRequest => create_partitions after news;
+    CreatePartitions: CreatePartitionsRequest => create_partitions after metadata_barrier;
     DeleteGroups: DeleteGroupsRequest => delete_groups;
-    ElectLeaders: ElectLeadersRequest => elect_leaders after news;
+    ElectLeaders: ElectLeadersRequest => elect_leaders after metadata_barrier;
     IncrementalAlterConfigs: IncrementalAlterConfigsRequest => incremental_alter_configs;
-    AlterPartitionReassignments: AlterPartitionReassignmentsRequest => alter_partition_reassignments after news;
-    ListPartitionReassignments: ListPartitionReassignmentsRequest => list_partition_reassignments after news;
+    AlterPartitionReassignments: AlterPartitionReassignmentsRequest => alter_partition_reassignments after metadata_barrier;
+    ListPartitionReassignments: ListPartitionReassignmentsRequest => list_partition_reassignments after metadata_barrier;
     OffsetDelete: OffsetDeleteRequest => offset_delete;
     DescribeClientQuotas: DescribeClientQuotasRequest => describe_client_quotas;
     AlterClientQuotas: AlterClientQuotasRequest => alter_client_quotas;
@@ -274,14 +277,15 @@ apis! {
     UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter;
 }
 
-/// Serves one request. `begun` will tell when the next of the same connection may follow, if that may overlap with this one.
+/// Handles one request. For pipelined APIs, `started` is set once the next request on the same
+/// connection may start.
 pub fn serve(
     broker: &Arc<Broker>,
     caller: &Arc<Caller>,
     header: RequestHeader,
     body: Bytes,
-    begun: Begun,
-) -> Serving {
+    started: StartedFlag,
+) -> ResponseFuture {
     let api = match ApiKey::try_from(header.api_key) {
         Ok(api) => api,
         Err(error) => return close(error.to_string()),
@@ -290,46 +294,48 @@ pub fn serve(
     let correlation_id = header.correlation_id;
     if !api.versions().contains(&version) {
         return match api {
-            // The one api whose unknown versions are answered: clients ask with the newest they know.
+            // Only ApiVersions responds to unknown versions, because clients probe with the newest
+            // version they know.
             ApiKey::ApiVersions => {
-                let answer = api_versions::unsupported();
-                let outcome = encode(api, 0, correlation_id, &answer, Vec::new(), Vec::new());
+                let response = api_versions::unsupported();
+                let outcome = encode(api, 0, correlation_id, &response, Vec::new(), Vec::new());
                 Box::pin(std::future::ready(outcome))
             }
-            _ => close(format!("{api} has no version {version}")),
+            _ => close(format!("{api} version {version} is not supported")),
         };
     }
-    let observed = observe::Observed::new(broker, caller, api, &header, body.len());
-    let call = Call {
+    let observation = observe::RequestObservation::new(broker, caller, api, &header, body.len());
+    let ctx = RequestContext {
         broker: broker.clone(),
         caller: caller.clone(),
         version,
         client_id: header.client_id,
-        since: Instant::now(),
-        held: Mutex::default(),
-        waited_us: observed.waited_us(),
-        begun,
-        bytes: body.len(),
-        throttle: Throttle::new(broker),
+        received_at: Instant::now(),
+        reservations: Mutex::default(),
+        waited_us: observation.waited_us(),
+        started,
+        request_bytes: body.len(),
+        throttle: RequestThrottle::new(broker),
     };
-    let serving = match call.throttle.busy() {
-        None => dispatch(call, api, correlation_id, body),
+    let future = match ctx.throttle.timer() {
+        None => dispatch(ctx, api, correlation_id, body),
         Some(busy) => {
-            let serving = busy.during(|| dispatch(call, api, correlation_id, body));
-            throttle::timed(busy, serving)
+            let future = busy.measure(|| dispatch(ctx, api, correlation_id, body));
+            throttle::timed(busy, future)
         }
     };
-    observe::watch(observed, serving)
+    observe::instrument(observation, future)
 }
 
-/// Whether requests of this api may be served while others of the same connection are: Kafka takes one at a time, and only
-/// appends are so slow, and so well ordered by themselves, that more are worth it.
-pub fn may_overlap(api_key: i16) -> bool {
+/// Returns whether requests of this API may be pipelined on a connection. Kafka handles one request
+/// at a time. Only Produce is slow enough to benefit, and its appends stay ordered on their own.
+pub fn can_pipeline(api_key: i16) -> bool {
     api_key == ApiKey::Produce as i16
 }
 
-/// Whether a request waits for those of other clients: what it holds must not keep them out.
-pub fn waits_for_others(api_key: i16) -> bool {
+/// Returns whether a request blocks on other clients' requests. Such a request must not hold
+/// resources that those requests need.
+pub fn waits_for_other_clients(api_key: i16) -> bool {
     api_key == ApiKey::JoinGroup as i16 || api_key == ApiKey::SyncGroup as i16
 }
 
@@ -338,33 +344,36 @@ fn encode<M: messages::traits::Encodable>(
     version: i16,
     correlation_id: i32,
     response: &M,
-    taken: Vec<Bytes>,
-    held: Vec<Share>,
-) -> Outcome {
-    let frame = match taken.is_empty() {
-        true => encode_response(api, version, correlation_id, response).map(Parts::from),
-        false => encode_response_around(api, version, correlation_id, response, taken),
+    payloads: Vec<Bytes>,
+    reservations: Vec<Reservation>,
+) -> RequestOutcome {
+    let frame = match payloads.is_empty() {
+        true => encode_response(api, version, correlation_id, response).map(FrameParts::from),
+        false => encode_response_zero_copy(api, version, correlation_id, response, payloads),
     };
     match frame {
-        Ok(frame) => Outcome::Answer { frame, held },
+        Ok(frame) => RequestOutcome::Response {
+            frame,
+            reservations,
+        },
         Err(error) => {
-            // A fault of ours: an answer was made that its version cannot say.
-            tracing::error!(%error, "an answer cannot be written");
-            Outcome::Close(error.to_string())
+            // A broker bug: the handler built a response that this version cannot represent.
+            tracing::error!(%error, "failed to encode response");
+            RequestOutcome::Close(error.to_string())
         }
     }
 }
 
-fn close(why: String) -> Serving {
-    Box::pin(std::future::ready(Outcome::Close(why)))
+fn close(reason: String) -> ResponseFuture {
+    Box::pin(std::future::ready(RequestOutcome::Close(reason)))
 }
 
-/// For answers' error fields.
+/// Converts an error to the value of a response's error code field.
 fn code(error: ErrorCode) -> i16 {
     error.code()
 }
 
-/// A string for an answer.
+/// Converts a string to the type used in responses.
 fn text(text: impl Into<String>) -> messages::StrBytes {
     messages::StrBytes::from_string(text.into())
 }

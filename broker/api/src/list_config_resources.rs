@@ -1,14 +1,14 @@
-//! ListConfigResources: what there is that may have settings of its own (KIP-1142).
+//! ListConfigResources: lists the resources that can have their own configs (KIP-1142).
 
 use super::alter::resource;
 use super::metadata::brokers;
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_config_resources_response::ConfigResource;
 use millrace_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-/// In the order of the answer, which is Kafka's.
-const KINDS: [i8; 5] = [
+/// The resource types, in the order in which Kafka returns them.
+const RESOURCE_TYPES: [i8; 5] = [
     resource::GROUP,
     resource::CLIENT_METRICS,
     resource::BROKER_LOGGER,
@@ -17,14 +17,14 @@ const KINDS: [i8; 5] = [
 ];
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: ListConfigResourcesRequest,
 ) -> Reply<ListConfigResourcesResponse> {
     let mut response = ListConfigResourcesResponse::default();
-    match wanted(call.version, &request.resource_types) {
+    match selected_types(ctx.version, &request.resource_types) {
         Ok(kinds) => {
-            let of_kind = |kind| {
-                let names = names(call, kind).into_iter();
+            let list_type = |kind| {
+                let names = names(ctx, kind).into_iter();
                 names.map(move |name| {
                     let mut listed = ConfigResource::default();
                     listed.resource_name = text(name);
@@ -32,37 +32,39 @@ pub async fn handle(
                     listed
                 })
             };
-            response.config_resources = kinds.into_iter().flat_map(of_kind).collect();
+            response.config_resources = kinds.into_iter().flat_map(list_type).collect();
         }
         Err(error) => response.error_code = code(error),
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// Version 0 was ListClientMetricsResources: it asks for nothing else, and cannot say so.
-fn wanted(version: i16, asked: &[i8]) -> Result<Vec<i8>, ErrorCode> {
-    let served = |kind: &i8| match version {
+/// Returns the resource types to list. Version 0 was ListClientMetricsResources, which has no type
+/// field and lists only client metrics subscriptions.
+fn selected_types(version: i16, requested: &[i8]) -> Result<Vec<i8>, ErrorCode> {
+    let is_supported = |kind: &i8| match version {
         0 => *kind == resource::CLIENT_METRICS,
-        _ => KINDS.contains(kind),
+        _ => RESOURCE_TYPES.contains(kind),
     };
-    if !asked.iter().all(served) {
+    if !requested.iter().all(is_supported) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let is_wanted = |kind: &i8| served(kind) && (asked.is_empty() || asked.contains(kind));
-    Ok(KINDS.into_iter().filter(is_wanted).collect())
+    let is_selected =
+        |kind: &i8| is_supported(kind) && (requested.is_empty() || requested.contains(kind));
+    Ok(RESOURCE_TYPES.into_iter().filter(is_selected).collect())
 }
 
-fn names(call: &Call, kind: i8) -> Vec<String> {
-    let image = call.broker.metadata.image();
+fn names(ctx: &RequestContext, kind: i8) -> Vec<String> {
+    let image = ctx.broker.metadata.image();
     match kind {
         resource::TOPIC => image.topics.keys().cloned().collect(),
         resource::BROKER | resource::BROKER_LOGGER => {
-            let reachable = brokers(call).into_iter();
+            let reachable = brokers(ctx).into_iter();
             reachable
                 .map(|broker| broker.node_id.0.to_string())
                 .collect()
         }
-        // Those that something is set on, as in Kafka.
+        // As in Kafka, only groups that have config overrides are listed.
         resource::GROUP => {
             let groups = image.group_configs();
             groups.map(|(group, _)| group.to_owned()).collect()
@@ -80,25 +82,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_0_knows_clients_metrics_only() {
-        assert_eq!(wanted(0, &[]), Ok(vec![resource::CLIENT_METRICS]));
+    fn version_0_lists_only_client_metrics() {
+        assert_eq!(selected_types(0, &[]), Ok(vec![resource::CLIENT_METRICS]));
         assert_eq!(
-            wanted(0, &[resource::TOPIC]),
+            selected_types(0, &[resource::TOPIC]),
             Err(ErrorCode::UnsupportedVersion)
         );
     }
 
     #[test]
-    fn nothing_asked_for_is_everything() {
-        assert_eq!(wanted(1, &[]), Ok(KINDS.to_vec()));
-        let asked = [resource::TOPIC, resource::GROUP, resource::TOPIC];
+    fn empty_type_list_selects_all_types() {
+        assert_eq!(selected_types(1, &[]), Ok(RESOURCE_TYPES.to_vec()));
+        let requested = [resource::TOPIC, resource::GROUP, resource::TOPIC];
         assert_eq!(
-            wanted(1, &asked),
+            selected_types(1, &requested),
             Ok(vec![resource::GROUP, resource::TOPIC])
         );
         for unknown in [0, 1, 3, 64, -1] {
-            let asked = [resource::TOPIC, unknown];
-            assert_eq!(wanted(1, &asked), Err(ErrorCode::UnsupportedVersion));
+            let requested = [resource::TOPIC, unknown];
+            assert_eq!(
+                selected_types(1, &requested),
+                Err(ErrorCode::UnsupportedVersion)
+            );
         }
     }
 }

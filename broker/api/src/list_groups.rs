@@ -1,48 +1,55 @@
-//! ListGroups: the groups that this broker coordinates.
+//! ListGroups: lists the groups that this broker coordinates.
 
 use super::groups::string;
-use super::{Call, Reply, code, text};
-use millrace_group::machine::Listed;
+use super::{Reply, RequestContext, code, text};
+use millrace_group::state_machine::GroupListing;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_groups_response::ListedGroup;
 use millrace_wire::messages::{GroupId, ListGroupsRequest, ListGroupsResponse, StrBytes};
 
-pub async fn handle(call: &Call, request: ListGroupsRequest) -> Reply<ListGroupsResponse> {
+pub async fn handle(ctx: &RequestContext, request: ListGroupsRequest) -> Reply<ListGroupsResponse> {
     let mut response = ListGroupsResponse::default();
-    match list(call).await {
+    match list(ctx).await {
         Ok(listed) => {
-            let wanted = listed.into_iter().filter(|one| is_wanted(&request, one));
-            response.groups = wanted.map(entry).collect();
+            let matching = listed
+                .into_iter()
+                .filter(|group| matches_filters(&request, group));
+            response.groups = matching.map(entry).collect();
         }
         Err(error) => response.error_code = code(error),
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn list(call: &Call) -> Result<Vec<Listed>, ErrorCode> {
+async fn list(ctx: &RequestContext) -> Result<Vec<GroupListing>, ErrorCode> {
     let mut listed = Vec::new();
-    for coordinator in call.broker.groups.all().await? {
-        listed.extend(coordinator.step(|machine, _, _| machine.list()).await?);
+    for coordinator in ctx.broker.groups.all().await? {
+        listed.extend(
+            coordinator
+                .step(|state_machine, _, _| state_machine.list())
+                .await?,
+        );
     }
     Ok(listed)
 }
 
-/// Names of states and kinds are taken in any case; no name at all wants everything.
-fn is_wanted(request: &ListGroupsRequest, one: &Listed) -> bool {
-    let is_among = |wanted: &[StrBytes], name: &str| {
-        wanted.is_empty()
-            || wanted
+/// Applies the state and type filters. Matching ignores case, and an empty filter matches
+/// everything.
+fn matches_filters(request: &ListGroupsRequest, group: &GroupListing) -> bool {
+    let matches = |filter: &[StrBytes], name: &str| {
+        filter.is_empty()
+            || filter
                 .iter()
-                .any(|wanted| wanted.eq_ignore_ascii_case(name))
+                .any(|filter| filter.eq_ignore_ascii_case(name))
     };
-    is_among(&request.states_filter, one.state) && is_among(&request.types_filter, one.kind)
+    matches(&request.states_filter, group.state) && matches(&request.types_filter, group.kind)
 }
 
-fn entry(one: Listed) -> ListedGroup {
+fn entry(group: GroupListing) -> ListedGroup {
     let mut entry = ListedGroup::default();
-    entry.group_id = GroupId(string(&one.id));
-    entry.protocol_type = string(&one.protocol_type);
-    entry.group_state = text(one.state);
-    entry.group_type = text(one.kind);
+    entry.group_id = GroupId(string(&group.id));
+    entry.protocol_type = string(&group.protocol_type);
+    entry.group_state = text(group.state);
+    entry.group_type = text(group.kind);
     entry
 }

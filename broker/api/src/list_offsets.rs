@@ -1,11 +1,12 @@
-//! ListOffsets: offsets by timestamp, and by the timestamps below zero that stand for special ones.
+//! ListOffsets: looks up offsets by timestamp. Negative timestamps select special offsets, such as
+//! the earliest or latest.
 
-use super::refusal::Refused;
-use super::topics::{self, Held};
-use super::{Call, Reply, code};
-use millrace_replica::ReadError;
-use millrace_partition::Mark;
+use super::api_error::ApiError;
+use super::topics::{self, LocalReplica};
+use super::{Reply, RequestContext, code};
 use millrace_common::ids::Offset;
+use millrace_partition::FetchIsolation;
+use millrace_replica::ReadError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_offsets_request::ListOffsetsPartition;
 use millrace_wire::messages::list_offsets_response::{
@@ -21,8 +22,8 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// The first version that knows each of them.
-const SPECIAL_SINCE: [(i64, i16); 4] = [
+/// The first version that supports each special timestamp.
+const SPECIAL_TIMESTAMP_VERSIONS: [(i64, i16); 4] = [
     (MAX_TIMESTAMP, 7),
     (EARLIEST_LOCAL, 8),
     (LATEST_TIERED, 9),
@@ -31,156 +32,171 @@ const SPECIAL_SINCE: [(i64, i16); 4] = [
 
 const READ_COMMITTED: i8 = 1;
 
-/// Who says to be this replica asks any of them.
-const DEBUGGER: i32 = -2;
+/// The debugging replica ID, which may query followers as well as the leader.
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
-/// The first version whose answer has a leader epoch.
-const WITH_EPOCH: i16 = 4;
+/// The first version whose response has a leader epoch.
+const FIRST_VERSION_WITH_LEADER_EPOCH: i16 = 4;
 
-/// A position and how it was found.
-struct Found {
+/// The result of an offset lookup.
+struct OffsetLookup {
     offset: i64,
     timestamp_ms: i64,
     leader_epoch: i32,
 }
 
-/// No record is like that.
-const NOTHING: Found = Found {
+/// The result when no record matches.
+const NOT_FOUND: OffsetLookup = OffsetLookup {
     offset: -1,
     timestamp_ms: -1,
     leader_epoch: -1,
 };
 
-pub async fn handle(call: &Call, request: ListOffsetsRequest) -> Reply<ListOffsetsResponse> {
-    let hosting = call.broker.replicas.hosting();
+pub async fn handle(
+    ctx: &RequestContext,
+    request: ListOffsetsRequest,
+) -> Reply<ListOffsetsResponse> {
+    let hosting = ctx.broker.replicas.hosted();
     let mark = match request.isolation_level {
-        READ_COMMITTED => Mark::LastStable,
-        _ => Mark::HighWatermark,
+        READ_COMMITTED => FetchIsolation::LastStable,
+        _ => FetchIsolation::HighWatermark,
     };
     let named = request.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
         partitions.map(|partition| (topic.name.clone(), partition.partition_index))
     });
-    let twice = topics::repeated(named);
+    let duplicated = topics::duplicates(named);
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
         let found = topics::find(&hosting, &topic.name, &Default::default(), false);
-        let mut answer = ListOffsetsTopicResponse::default();
+        let mut topic_response = ListOffsetsTopicResponse::default();
         for partition in &topic.partitions {
             let (index, epoch) = (partition.partition_index, partition.current_leader_epoch);
-            let held = found.and_then(|topic| match request.replica_id.0 {
-                DEBUGGER => {
-                    let cluster = call.broker.replicas.cluster();
-                    topics::led_or_followed(cluster, topic, index, epoch)
+            let replica = found.and_then(|topic| match request.replica_id.0 {
+                DEBUGGING_REPLICA_ID => {
+                    let cluster = ctx.broker.replicas.cluster();
+                    topics::readable_replica(cluster, topic, index, epoch)
                 }
-                _ => topics::led(topic, index, epoch),
+                _ => topics::leader_replica(topic, index, epoch),
             });
-            let result = match held {
-                _ if twice.contains(&(topic.name.clone(), index)) => {
+            let result = match replica {
+                _ if duplicated.contains(&(topic.name.clone(), index)) => {
                     Err(ErrorCode::InvalidRequest.into())
                 }
-                Ok(held) => find(held, partition.timestamp, mark, call.version).await,
+                Ok(replica) => find(replica, partition.timestamp, mark, ctx.version).await,
                 Err(error) => Err(error.into()),
             };
-            answer
+            topic_response
                 .partitions
-                .push(entry(&topic.name, partition, result, call.version));
+                .push(entry(&topic.name, partition, result, ctx.version));
         }
-        answer.name = topic.name;
-        response.topics.push(answer);
+        topic_response.name = topic.name;
+        response.topics.push(topic_response);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 fn entry(
     topic: &TopicName,
     partition: &ListOffsetsPartition,
-    result: Result<Found, Refused>,
+    result: Result<OffsetLookup, ApiError>,
     version: i16,
 ) -> ListOffsetsPartitionResponse {
     let mut entry = ListOffsetsPartitionResponse::default();
     entry.partition_index = partition.partition_index;
-    let found = result.unwrap_or_else(|refused| {
-        if refused.code == ErrorCode::KafkaStorageError {
+    let found = result.unwrap_or_else(|api_error| {
+        if api_error.code == ErrorCode::KafkaStorageError {
             tracing::error!(
                 topic = &***topic,
                 partition = partition.partition_index,
-                reason = refused.message,
-                "cannot look up an offset"
+                reason = api_error.message,
+                "failed to look up offset"
             );
         }
-        entry.error_code = code(refused.code);
-        NOTHING
+        entry.error_code = code(api_error.code);
+        NOT_FOUND
     });
     entry.offset = found.offset;
     entry.timestamp = found.timestamp_ms;
-    if version >= WITH_EPOCH {
+    if version >= FIRST_VERSION_WITH_LEADER_EPOCH {
         entry.leader_epoch = found.leader_epoch;
     }
     entry
 }
 
-async fn find(led: Held, timestamp: i64, mark: Mark, version: i16) -> Result<Found, Refused> {
-    let since = SPECIAL_SINCE
+async fn find(
+    replica: LocalReplica,
+    timestamp: i64,
+    mark: FetchIsolation,
+    version: i16,
+) -> Result<OffsetLookup, ApiError> {
+    let first_version = SPECIAL_TIMESTAMP_VERSIONS
         .iter()
         .find(|(special, _)| *special == timestamp);
-    if since.is_some_and(|(_, since)| version < *since) {
+    if first_version.is_some_and(|(_, first_version)| version < *first_version) {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
-    let at = |offset: Offset, leader_epoch: i32| Found {
+    let at = |offset: Offset, leader_epoch: i32| OffsetLookup {
         offset: offset.0,
         timestamp_ms: -1,
         leader_epoch,
     };
-    let positions = led.positions;
+    let positions = replica.positions;
     match timestamp {
-        LATEST => Ok(at(positions.at(mark), led.epoch())),
+        LATEST => Ok(at(positions.at(mark), replica.epoch())),
         EARLIEST | EARLIEST_LOCAL => {
-            let epoch = led.handle.view().epoch_at(positions.log_start);
+            let epoch = replica.handle.view().epoch_at(positions.log_start);
             Ok(at(
                 positions.log_start,
-                epoch.unwrap_or_else(|| led.epoch()),
+                epoch.unwrap_or_else(|| replica.epoch()),
             ))
         }
-        // Nothing is in tiered storage, and nothing is on its way there.
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOTHING),
-        MAX_TIMESTAMP => look_up(led, None, mark).await,
-        0.. => look_up(led, Some(timestamp), mark).await,
+        // There is no tiered storage, so nothing is uploaded or pending.
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
+        MAX_TIMESTAMP => look_up_timestamp(replica, None, mark).await,
+        0.. => look_up_timestamp(replica, Some(timestamp), mark).await,
         other => {
-            let why = format!("{other} is not a timestamp, and stands for no special offset");
-            Err(Refused::new(ErrorCode::UnsupportedVersion, why))
+            let message = format!(
+                "Timestamp {other} is negative and is not one of the special values -1 to -6."
+            );
+            Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
         }
     }
 }
 
-/// Each may unpack a batch into memory.
-static LOOKUPS: Semaphore = Semaphore::const_new(4);
+/// Limits concurrent timestamp lookups, because each may decompress a batch in memory.
+static LOOKUP_PERMITS: Semaphore = Semaphore::const_new(4);
 
-/// Reads the disk, on a thread that may wait. `None` is the largest timestamp.
-async fn look_up(led: Held, timestamp: Option<i64>, mark: Mark) -> Result<Found, Refused> {
-    let upto = led.positions.at(mark);
-    let turn = LOOKUPS.acquire().await;
+/// Looks up a timestamp on a blocking thread, since it reads from disk. `None` selects the largest
+/// timestamp.
+async fn look_up_timestamp(
+    replica: LocalReplica,
+    timestamp: Option<i64>,
+    mark: FetchIsolation,
+) -> Result<OffsetLookup, ApiError> {
+    let limit = replica.positions.at(mark);
+    let permit = LOOKUP_PERMITS.acquire().await;
     let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
-        let _turn = turn;
-        let wanted = match timestamp {
+        let _permit = permit;
+        let target = match timestamp {
             Some(timestamp) => Some(timestamp),
-            None => led.handle.max_timestamp()?,
+            None => replica.handle.max_timestamp()?,
         };
-        match wanted {
-            Some(timestamp) => led.handle.offset_for_timestamp(timestamp),
+        match target {
+            Some(timestamp) => replica.handle.offset_for_timestamp(timestamp),
             None => Ok(None),
         }
     });
     let found = work
         .await
-        .map_err(|error| Refused::new(ErrorCode::UnknownServerError, error.to_string()))??;
+        .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
     Ok(match found {
-        Some(found) if found.offset < upto => Found {
+        Some(found) if found.offset < limit => OffsetLookup {
             offset: found.offset.0,
             timestamp_ms: found.timestamp_ms,
             leader_epoch: found.leader_epoch,
         },
-        _ => NOTHING,
+        _ => NOT_FOUND,
     })
 }
 
@@ -190,11 +206,16 @@ mod tests {
     use crate::text;
 
     #[test]
-    fn what_is_not_found_is_minus_one_everywhere() {
+    fn error_entry_has_minus_one_in_all_fields() {
         let partition = ListOffsetsPartition::default();
         let topic = TopicName(text("t"));
-        let refused = Err(ErrorCode::FencedLeaderEpoch.into());
-        let entry = entry(&topic, &partition, refused, WITH_EPOCH);
+        let api_error = Err(ErrorCode::FencedLeaderEpoch.into());
+        let entry = entry(
+            &topic,
+            &partition,
+            api_error,
+            FIRST_VERSION_WITH_LEADER_EPOCH,
+        );
         assert_eq!(entry.error_code, code(ErrorCode::FencedLeaderEpoch));
         assert_eq!(
             (entry.offset, entry.timestamp, entry.leader_epoch),

@@ -1,6 +1,6 @@
-//! ListPartitionReassignments: the partitions whose replicas are on their way to other brokers.
+//! ListPartitionReassignments: lists the reassignments that are in progress.
 
-use super::{Call, Reply, text};
+use super::{Reply, RequestContext, text};
 use millrace_metadata::{Partition, Topic};
 use millrace_wire::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -11,55 +11,61 @@ use millrace_wire::messages::{
 use std::collections::BTreeSet;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: ListPartitionReassignmentsRequest,
 ) -> Reply<ListPartitionReassignmentsResponse> {
     let mut response = ListPartitionReassignmentsResponse::default();
     response.error_message = None;
-    let image = call.broker.metadata.image();
-    let told = match &request.topics {
+    let image = ctx.broker.metadata.image();
+    let reassignments = match &request.topics {
         None => image
             .topics
             .values()
-            .map(|topic| of_topic(topic, |_| true))
+            .map(|topic| topic_reassignments(topic, |_| true))
             .collect(),
-        Some(asked) => {
-            let told = asked.iter().filter_map(|one| {
-                let topic = image.topic(&one.name)?;
-                Some(of_topic(topic, |index| {
-                    one.partition_indexes.contains(&index)
+        Some(requested) => {
+            let reassignments = requested.iter().filter_map(|entry| {
+                let topic = image.topic(&entry.name)?;
+                Some(topic_reassignments(topic, |index| {
+                    entry.partition_indexes.contains(&index)
                 }))
             });
-            told.collect::<Vec<_>>()
+            reassignments.collect::<Vec<_>>()
         }
     };
-    let told = told.into_iter();
-    response.topics = told.filter(|topic| !topic.partitions.is_empty()).collect();
-    Reply::Answer(response)
+    let reassignments = reassignments.into_iter();
+    response.topics = reassignments
+        .filter(|topic| !topic.partitions.is_empty())
+        .collect();
+    Reply::Response(response)
 }
 
-fn of_topic(topic: &Topic, is_asked: impl Fn(i32) -> bool) -> OngoingTopicReassignment {
+fn topic_reassignments(
+    topic: &Topic,
+    is_requested: impl Fn(i32) -> bool,
+) -> OngoingTopicReassignment {
     let partitions = (0..).zip(&topic.partitions);
-    let under_way = partitions.filter(|(index, one)| one.is_reassigned() && is_asked(*index));
+    let ongoing =
+        partitions.filter(|(index, entry)| entry.is_reassigning() && is_requested(*index));
     let mut response = OngoingTopicReassignment::default();
     response.name = TopicName(text(&*topic.name));
-    response.partitions = under_way
-        .map(|(index, one)| of_partition(index, one))
+    response.partitions = ongoing
+        .map(|(index, entry)| partition_reassignment(index, entry))
         .collect();
     response
 }
 
-fn of_partition(index: i32, partition: &Partition) -> OngoingPartitionReassignment {
+fn partition_reassignment(index: i32, partition: &Partition) -> OngoingPartitionReassignment {
     let ids = |ids: &[i32]| ids.iter().map(|id| BrokerId(*id)).collect();
-    let in_order = |ids: &[i32]| {
-        // As Kafka has them.
+    let sorted = |ids: &[i32]| {
+        // Sorted by broker ID, as in Kafka.
         let ids: BTreeSet<i32> = ids.iter().copied().collect();
         ids.into_iter().map(BrokerId).collect()
     };
     let mut response = OngoingPartitionReassignment::default();
     response.partition_index = index;
     response.replicas = ids(&partition.replicas);
-    response.adding_replicas = in_order(&partition.adding);
-    response.removing_replicas = in_order(&partition.removing);
+    response.adding_replicas = sorted(&partition.adding);
+    response.removing_replicas = sorted(&partition.removing);
     response
 }

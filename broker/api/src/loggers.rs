@@ -1,21 +1,23 @@
-//! What a broker logs, as Kafka's tools see it: `kafka-configs.sh --entity-type broker-loggers`. A logger is a module that has a level of its own, or
-//! `root`. Nothing of it is kept: a broker starts with what `MILLRACE_LOG` says.
+//! Log levels as broker logger configs, for `kafka-configs.sh --entity-type broker-loggers`.
+//!
+//! A logger is either `root` or a Rust module with its own level. Changes are not persisted: a
+//! broker always starts with the levels in `MILLRACE_LOG`.
 
 use super::alter::invalid_request;
-use super::refusal::Refused;
-use super::{Call, text};
-use millrace_config::Change;
+use super::api_error::ApiError;
+use super::{RequestContext, text};
 use millrace_common::log_filter::{LogFilter, ROOT};
+use millrace_config::ConfigChange;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_configs_response::DescribeConfigsResourceResult;
 use tracing::level_filters::LevelFilter;
 
 /// `DYNAMIC_BROKER_LOGGER_CONFIG`
-const OF_LOGGER: i8 = 6;
-const STRING: i8 = 2;
+const CONFIG_SOURCE_LOGGER: i8 = 6;
+const CONFIG_TYPE_STRING: i8 = 2;
 
-/// Whose modules may be named before they have a level.
-const OURS: &str = "millrace";
+/// Modules with this prefix are accepted as loggers even if they have no level yet.
+const MODULE_PREFIX: &str = "millrace";
 
 pub fn describe(filter: Option<&LogFilter>) -> Vec<DescribeConfigsResourceResult> {
     let levels = match filter {
@@ -27,8 +29,8 @@ pub fn describe(filter: Option<&LogFilter>) -> Vec<DescribeConfigsResourceResult
         setting.name = text(name);
         setting.value = Some(text(level.to_string().to_uppercase()));
         setting.read_only = filter.is_none();
-        setting.config_source = OF_LOGGER;
-        setting.config_type = STRING;
+        setting.config_source = CONFIG_SOURCE_LOGGER;
+        setting.config_type = CONFIG_TYPE_STRING;
         setting.documentation = None;
         setting
     };
@@ -36,50 +38,55 @@ pub fn describe(filter: Option<&LogFilter>) -> Vec<DescribeConfigsResourceResult
 }
 
 pub fn alter<'a>(
-    call: &Call,
+    ctx: &RequestContext,
     node: &str,
-    changes: impl Iterator<Item = (&'a str, &'a Change)>,
+    changes: impl Iterator<Item = (&'a str, &'a ConfigChange)>,
     validate_only: bool,
-) -> Result<(), Refused> {
-    let me = call.broker.id();
+) -> Result<(), ApiError> {
+    let broker_id = ctx.broker.id();
     match node.parse::<i32>() {
-        Ok(id) if id == me => {}
+        Ok(id) if id == broker_id => {}
         Ok(_) => {
-            let why = format!("Unexpected node id. Expected {me}, but received {node}");
-            return Err(invalid_request(&why));
+            let reason = format!(
+                "This is broker {broker_id}; send logger changes for broker {node} to that broker."
+            );
+            return Err(invalid_request(&reason));
         }
         Err(_) => {
-            let why = format!("Node id must be an integer, but it is: {node}");
-            return Err(invalid_request(&why));
+            let reason = format!("Broker resource name '{node}' is not a numeric broker ID.");
+            return Err(invalid_request(&reason));
         }
     }
-    let Some(filter) = &call.broker.log_filter else {
-        let why = "this program writes its log without a filter that can be changed";
-        return Err(invalid_request(why));
+    let Some(filter) = &ctx.broker.log_filter else {
+        let reason =
+            "Log levels cannot be changed, because this process has no reloadable log filter.";
+        return Err(invalid_request(reason));
     };
     let mut levels = filter.levels();
     for (name, change) in changes {
-        let is_there = levels.contains_key(name) || is_module(name);
-        if !is_there {
-            let why = format!(
-                "Logger {name} does not exist! There are {ROOT} and modules, as in millrace_broker::net"
+        let exists = levels.contains_key(name) || is_module(name);
+        if !exists {
+            let reason = format!(
+                "Unknown logger '{name}'; use {ROOT} or a module path such as millrace_api::net."
             );
-            return Err(Refused::new(ErrorCode::InvalidConfig, why));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
         }
         match change {
-            Change::Set(value) => {
-                levels.insert(name.to_owned(), level(name, value)?);
+            ConfigChange::Set(value) => {
+                levels.insert(name.to_owned(), parse_level(name, value)?);
             }
-            Change::Delete if name == ROOT => {
-                let why = "Removing the log level of the root logger is not allowed";
-                return Err(invalid_request(why));
+            ConfigChange::Delete if name == ROOT => {
+                let reason =
+                    "The root logger always needs a level; set one instead of deleting it.";
+                return Err(invalid_request(reason));
             }
-            Change::Delete => {
+            ConfigChange::Delete => {
                 levels.remove(name);
             }
-            Change::Append(_) | Change::Subtract(_) => {
-                let why = "APPEND and SUBTRACT are not allowed for the BROKER_LOGGER resource";
-                return Err(invalid_request(why));
+            ConfigChange::Append(_) | ConfigChange::Subtract(_) => {
+                let reason =
+                    "Log levels are not lists; use SET or DELETE instead of APPEND or SUBTRACT.";
+                return Err(invalid_request(reason));
             }
         }
     }
@@ -96,10 +103,10 @@ fn is_module(name: &str) -> bool {
         let mut letters = word.chars();
         !word.is_empty() && letters.all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
     };
-    name.starts_with(OURS) && name.split("::").all(is_word)
+    name.starts_with(MODULE_PREFIX) && name.split("::").all(is_word)
 }
 
-fn level(name: &str, value: &str) -> Result<LevelFilter, Refused> {
+fn parse_level(name: &str, value: &str) -> Result<LevelFilter, ApiError> {
     Ok(match value {
         "OFF" => LevelFilter::OFF,
         "FATAL" | "ERROR" => LevelFilter::ERROR,
@@ -108,11 +115,10 @@ fn level(name: &str, value: &str) -> Result<LevelFilter, Refused> {
         "DEBUG" => LevelFilter::DEBUG,
         "TRACE" => LevelFilter::TRACE,
         _ => {
-            let why = format!(
-                "Cannot set the log level of {name} to {value} as it is not a supported log level. \
-                 Valid log levels are OFF, FATAL, ERROR, WARN, INFO, DEBUG and TRACE"
+            let reason = format!(
+                "Invalid level '{value}' for logger {name}; use OFF, FATAL, ERROR, WARN, INFO, DEBUG or TRACE."
             );
-            return Err(Refused::new(ErrorCode::InvalidConfig, why));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
         }
     })
 }
@@ -122,11 +128,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modules_of_ours_may_be_named_and_nothing_that_would_be_two_filters() {
-        assert!(is_module("millrace_broker") && is_module("millrace_broker::net"));
+    fn logger_name_must_be_a_plain_millrace_module_path() {
+        assert!(is_module("millrace_api") && is_module("millrace_api::net"));
         for name in [
             "kafka.server.KafkaApis",
-            "millrace_broker::",
+            "millrace_api::",
             "millrace,x",
             "millrace[a]",
             "",

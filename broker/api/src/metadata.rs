@@ -1,15 +1,16 @@
-//! Metadata: brokers, topics and who leads their partitions. Makes topics that do not exist, by setting.
+//! Metadata: returns brokers, topics and partition leaders. Creates missing topics if
+//! `auto.create.topics.enable` is set.
 
+use super::api_error::ApiError;
 use super::find_coordinator::offsets_topic;
-use super::refusal::Refused;
 use super::topics::{MAX_PARTITIONS_PER_REQUEST, epoch};
-use super::{Call, Reply, code, text};
+use super::{Reply, RequestContext, code, text};
+use futures_util::future::join_all;
 use millrace_cluster::Cluster;
+use millrace_cluster::reconcile::HostedTopics;
 use millrace_config::topic_name;
 use millrace_coordinator::OFFSETS_TOPIC;
-use millrace_metadata::{self as metadata, Image, Topic};
-use millrace_cluster::reconcile::Hosting;
-use futures_util::future::join_all;
+use millrace_metadata::{self as metadata, MetadataImage, Topic};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
 use millrace_wire::messages::metadata_response::{
@@ -21,80 +22,87 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Operations that an authorizer could grant, by their codes; without one they all are.
+/// Bitmaps of authorized operations. Without an authorizer, all operations are allowed.
 pub const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
 pub const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
 
 const fn bits(operations: &[i32]) -> i32 {
     let mut bits = 0;
-    let mut at = 0;
-    while at < operations.len() {
-        bits |= 1 << operations[at];
-        at += 1;
+    let mut index = 0;
+    while index < operations.len() {
+        bits |= 1 << operations[index];
+        index += 1;
     }
     bits
 }
 
-/// How long a client is kept waiting for leaders that are being elected, and how often that is looked at: mostly it takes less than a tenth of a second, and a
-/// client that hears of none may ask again only after a whole one.
-const ELECTION_PATIENCE: Duration = Duration::from_millis(500);
-const LOOKING: Duration = Duration::from_millis(5);
+/// How long a response waits for leader elections in progress, and how often it polls them. An
+/// election usually takes under 100 ms, whereas a client that sees no leader may not retry for a
+/// full second.
+const ELECTION_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Where more brokers than this are named none of them is asked.
-const MAX_ASKED: usize = 16;
+/// If a response names more remote leaders than this, their liveness is not probed.
+const MAX_PROBED_LEADERS: usize = 16;
 
-/// From here on topics may be named by id; before, there was a place for it already.
-const BY_ID: i16 = 12;
+/// The first version that accepts topic IDs. The field exists in earlier versions but must be
+/// unset.
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 12;
 
-pub async fn handle(call: &Call, request: MetadataRequest) -> Reply<MetadataResponse> {
-    let broker = &call.broker;
+pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<MetadataResponse> {
+    let broker = &ctx.broker;
     let topics = match &request.topics {
-        // Before version 1 an empty list was all topics.
-        Some(topics) if topics.is_empty() && call.version == 0 => None,
-        Some(topics) if topics.iter().any(|topic| !is_named(topic, call.version)) => {
-            return Reply::Answer(invalid(topics));
+        // In version 0, an empty list means all topics.
+        Some(topics) if topics.is_empty() && ctx.version == 0 => None,
+        Some(topics)
+            if topics
+                .iter()
+                .any(|topic| !is_well_formed(topic, ctx.version)) =>
+        {
+            return Reply::Response(invalid_request_response(topics));
         }
-        topics => topics.as_deref().map(each_once),
+        topics => topics.as_deref().map(deduplicate),
     };
     if let Some(topics) = &topics {
-        create_missing(call, topics, request.allow_auto_topic_creation).await;
+        create_missing(ctx, topics, request.allow_auto_topic_creation).await;
     }
     let image = broker.metadata.image();
-    let hosting = broker.replicas.hosting();
-    let answer = Answer {
+    let hosting = broker.replicas.hosted();
+    let builder = TopicMetadataBuilder {
         image: &image,
         hosting: &hosting,
         cluster: broker.replicas.cluster(),
         with_operations: request.include_topic_authorized_operations,
-        names_absent: call.version > 0,
+        include_down_replicas: ctx.version > 0,
     };
     let mut response = MetadataResponse::default();
-    response.brokers = brokers(call);
+    response.brokers = brokers(ctx);
     response.cluster_id = Some(text(&*broker.cluster_id));
     response.controller_id = BrokerId(broker.id());
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = CLUSTER_OPERATIONS;
     }
-    response.topics = answer.topics(topics.as_deref());
-    let began = Instant::now();
-    if !answer.are_there(&response.topics).await {
-        response.topics = answer.topics(topics.as_deref());
+    response.topics = builder.topics(topics.as_deref());
+    let started = Instant::now();
+    if !builder.leaders_are_alive(&response.topics).await {
+        response.topics = builder.topics(topics.as_deref());
     }
-    answer.await_heirs(&mut response.topics).await;
-    call.waited(began.elapsed());
-    Reply::Answer(response)
+    builder.await_elections(&mut response.topics).await;
+    ctx.record_wait(started.elapsed());
+    Reply::Response(response)
 }
 
-fn is_named(topic: &MetadataRequestTopic, version: i16) -> bool {
+fn is_well_formed(topic: &MetadataRequestTopic, version: i16) -> bool {
     match version {
-        ..BY_ID => topic.topic_id.is_nil() && topic.name.is_some(),
+        ..FIRST_VERSION_WITH_TOPIC_IDS => topic.topic_id.is_nil() && topic.name.is_some(),
         _ => !topic.topic_id.is_nil() || topic.name.is_some(),
     }
 }
 
-/// Kafka tells nothing then, not even of the topics that are named.
-fn invalid(topics: &[MetadataRequestTopic]) -> MetadataResponse {
-    let refused = topics.iter().map(|topic| {
+/// Builds the response to a malformed topic list. As in Kafka, no metadata is returned, even for
+/// the valid entries.
+fn invalid_request_response(topics: &[MetadataRequestTopic]) -> MetadataResponse {
+    let entries = topics.iter().map(|topic| {
         let mut response = MetadataResponseTopic::default();
         response.error_code = code(ErrorCode::InvalidRequest);
         response.name = Some(topic.name.clone().unwrap_or_default());
@@ -102,37 +110,39 @@ fn invalid(topics: &[MetadataRequestTopic]) -> MetadataResponse {
         response
     });
     let mut response = MetadataResponse::default();
-    response.topics = refused.collect();
+    response.topics = entries.collect();
     response.error_code = code(ErrorCode::InvalidRequest);
     response
 }
 
-/// What is asked for more than once is told once. Where one topic is asked for by its id, Kafka answers to ids only.
-fn each_once(topics: &[MetadataRequestTopic]) -> Vec<&MetadataRequestTopic> {
+/// Removes duplicate topics. As in Kafka, if any topic is requested by ID, those requested by name
+/// are dropped.
+fn deduplicate(topics: &[MetadataRequestTopic]) -> Vec<&MetadataRequestTopic> {
     let by_id = topics.iter().any(|topic| !topic.topic_id.is_nil());
     let mut seen = HashSet::new();
-    let once = topics.iter().filter(|topic| match by_id {
+    let unique = topics.iter().filter(|topic| match by_id {
         true => !topic.topic_id.is_nil() && seen.insert((Some(topic.topic_id), None)),
         false => seen.insert((None, topic.name.as_deref())),
     });
-    once.collect()
+    unique.collect()
 }
 
-/// Those that may be there, and that a client can reach through the listener that it came in through.
-pub fn brokers(call: &Call) -> Vec<MetadataResponseBroker> {
-    registered(call, true)
+/// Returns the brokers that may be alive and have an endpoint on the client's listener.
+pub fn brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
+    registered_brokers(ctx, true)
 }
 
-/// The same of those that may be there, or of those that are not.
-pub fn registered(call: &Call, is_there: bool) -> Vec<MetadataResponseBroker> {
-    let cluster = call.broker.replicas.cluster();
-    let image = call.broker.metadata.image();
-    let wanted = image
+/// Returns the registered brokers with an endpoint on the client's listener: those that may be
+/// alive if `is_alive`, otherwise those that are down.
+pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataResponseBroker> {
+    let cluster = ctx.broker.replicas.cluster();
+    let image = ctx.broker.metadata.image();
+    let matching = image
         .brokers
         .values()
-        .filter(|broker| cluster.is_listed(broker.id) == is_there);
-    let reachable = wanted.filter_map(|broker| {
-        let endpoint = broker.endpoint(&call.caller.listener)?;
+        .filter(|broker| cluster.is_listed(broker.id) == is_alive);
+    let reachable = matching.filter_map(|broker| {
+        let endpoint = broker.endpoint(&ctx.caller.listener)?;
         let mut response = MetadataResponseBroker::default();
         response.node_id = BrokerId(broker.id);
         response.host = text(&*endpoint.host);
@@ -143,16 +153,16 @@ pub fn registered(call: &Call, is_there: bool) -> Vec<MetadataResponseBroker> {
     reachable.collect()
 }
 
-async fn create_missing(call: &Call, topics: &[&MetadataRequestTopic], is_allowed: bool) {
-    let broker = &call.broker;
+async fn create_missing(ctx: &RequestContext, topics: &[&MetadataRequestTopic], is_allowed: bool) {
+    let broker = &ctx.broker;
     let image = broker.metadata.image();
     let by_name = topics.iter().filter(|topic| topic.topic_id.is_nil());
     let names = by_name.filter_map(|topic| topic.name.as_ref());
     let missing: Vec<&TopicName> = names
         .filter(|name| {
-            // Nobody makes the metadata's.
-            let may_be = topic_name::check(name).is_ok() && ****name != *metadata::TOPIC;
-            may_be && image.topic(name).is_none()
+            // The metadata topic is never auto-created.
+            let is_creatable = topic_name::check(name).is_ok() && ****name != *metadata::TOPIC;
+            is_creatable && image.topic(name).is_none()
         })
         .collect();
     if missing.is_empty() || !is_allowed || !broker.config().auto_create_topics_enable {
@@ -163,47 +173,44 @@ async fn create_missing(call: &Call, topics: &[&MetadataRequestTopic], is_allowe
         let topics = missing.len();
         tracing::warn!(
             topics,
-            "topics are not made: a client asked for too many at once"
+            "skipping topic auto-creation: the request would create too many partitions"
         );
         return;
     }
-    let makings = missing.into_iter().map(async |name| {
+    let creations = missing.into_iter().map(async |name| {
         if ***name == *OFFSETS_TOPIC {
-            // As for who asks for a group: with its own settings.
+            // The offsets topic has its own configs, so create it as a group lookup would.
             let _ = offsets_topic(broker).await;
             return;
         }
-        let made = match call.mutate(partitions, 0) {
-            Ok(()) => broker.auto_create(name).await,
-            Err(refused) => Err(refused),
+        let created = match ctx.charge_mutations(partitions, 0) {
+            Ok(()) => broker.auto_create_topic(name).await,
+            Err(error) => Err(error),
         };
-        match made {
-            Ok(topic) => tracing::info!(
-                topic = topic.name,
-                "topic made because a client asked for it"
-            ),
-            // The answer says that it does not exist.
-            Err(Refused { message, .. }) => {
-                tracing::info!(topic = &***name, message, "topic is not made");
+        match created {
+            Ok(topic) => tracing::info!(topic = topic.name, "auto-created topic"),
+            // The response will report the topic as unknown.
+            Err(ApiError { message, .. }) => {
+                tracing::info!(topic = &***name, message, "failed to auto-create topic");
             }
         }
     });
-    join_all(makings).await;
+    join_all(creations).await;
 }
 
-/// What topics look like from here.
-pub struct Answer<'a> {
-    pub image: &'a Image,
-    pub hosting: &'a Hosting,
+/// Builds topic and partition metadata from this broker's view of the cluster.
+pub struct TopicMetadataBuilder<'a> {
+    pub image: &'a MetadataImage,
+    pub hosting: &'a HostedTopics,
     pub cluster: &'a Cluster,
     pub with_operations: bool,
-    /// Whether replicas are told of whose brokers are away: clients of version 0 take them for an error.
-    pub names_absent: bool,
+    /// Whether to list replicas on brokers that are down. Version 0 clients treat them as an error.
+    pub include_down_replicas: bool,
 }
 
-impl Answer<'_> {
-    fn asked(&self, topic: &MetadataRequestTopic) -> MetadataResponseTopic {
-        // A client that asks by id leaves the name empty, or null.
+impl TopicMetadataBuilder<'_> {
+    fn requested_topic(&self, topic: &MetadataRequestTopic) -> MetadataResponseTopic {
+        // A client that requests a topic by ID sends an empty or null name.
         let name = topic.name.as_ref().filter(|_| topic.topic_id.is_nil());
         let found = match name {
             Some(name) => self.image.topic(name),
@@ -224,43 +231,48 @@ impl Answer<'_> {
         response
     }
 
-    /// All of them where none is asked for.
-    fn topics(&self, asked: Option<&[&MetadataRequestTopic]>) -> Vec<MetadataResponseTopic> {
-        match asked {
+    /// Describes the requested topics, or all topics for `None`.
+    fn topics(&self, requested: Option<&[&MetadataRequestTopic]>) -> Vec<MetadataResponseTopic> {
+        match requested {
             None => {
                 let topics = self.image.topics.values();
                 topics.map(|topic| self.topic(topic)).collect()
             }
-            Some(topics) => topics.iter().map(|topic| self.asked(topic)).collect(),
+            Some(topics) => topics
+                .iter()
+                .map(|topic| self.requested_topic(topic))
+                .collect(),
         }
     }
 
-    /// Whether the leaders that were named are there still. Clients ask as soon as they have lost one, and often before this broker knows of that.
-    async fn are_there(&self, topics: &[MetadataResponseTopic]) -> bool {
+    /// Probes whether the leaders in the response are still alive. Clients request metadata as soon
+    /// as they lose a leader, often before this broker notices the failure.
+    async fn leaders_are_alive(&self, topics: &[MetadataResponseTopic]) -> bool {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
         let leaders = partitions.map(|partition| partition.leader_id.0);
         let others = leaders.filter(|id| *id >= 0 && *id != self.cluster.me());
         let others: BTreeSet<i32> = others.collect();
-        if others.len() > MAX_ASKED {
+        if others.len() > MAX_PROBED_LEADERS {
             return true;
         }
-        let there = join_all(others.into_iter().map(|id| self.cluster.is_there(id)));
-        there.await.into_iter().all(|is_there| is_there)
+        let probes = join_all(others.into_iter().map(|id| self.cluster.is_alive(id)));
+        probes.await.into_iter().all(|is_alive| is_alive)
     }
 
-    /// Looks again at partitions that are between two leaders until they have the next one, or for a while.
-    async fn await_heirs(&self, topics: &mut [MetadataResponseTopic]) {
-        let deadline = Instant::now() + ELECTION_PATIENCE;
-        for told in topics {
-            let Some(topic) = self.image.topic_by_id(&told.topic_id) else {
+    /// Polls partitions with an election in progress until they have a leader, or until the
+    /// timeout.
+    async fn await_elections(&self, topics: &mut [MetadataResponseTopic]) {
+        let deadline = Instant::now() + ELECTION_WAIT_TIMEOUT;
+        for entry in topics {
+            let Some(topic) = self.image.topic_by_id(&entry.topic_id) else {
                 continue;
             };
-            for (index, partition) in (0..).zip(&mut told.partitions) {
+            for (index, partition) in (0..).zip(&mut entry.partitions) {
                 while partition.error_code == ErrorCode::LeaderNotAvailable.code()
-                    && self.cluster.elects(&topic.partitions[index as usize])
+                    && self.cluster.is_electing(&topic.partitions[index as usize])
                     && Instant::now() < deadline
                 {
-                    tokio::time::sleep(LOOKING).await;
+                    tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
                     *partition = self.partition(topic, index);
                 }
             }
@@ -291,31 +303,31 @@ impl Answer<'_> {
         let handle = hosted.and_then(|hosted| hosted.partition(index));
         let healthy = handle.filter(|handle| handle.fault().is_none());
         let positions = healthy.map(|handle| handle.positions());
-        let told = self
+        let announced = self
             .cluster
             .leaders()
-            .of(topic.partitions[index as usize].group);
-        let told = told.filter(|lead| self.cluster.may_be_up(lead.broker));
-        let lacks_mine = hosted.is_some() && healthy.is_none();
+            .get(topic.partitions[index as usize].group);
+        let announced = announced.filter(|lead| self.cluster.may_be_up(lead.broker));
+        let local_is_offline = hosted.is_some() && healthy.is_none();
         let is_offline = |id: &i32| match *id == me {
-            true => lacks_mine,
+            true => local_is_offline,
             false => !self.cluster.is_up(*id),
         };
         let offline: Vec<i32> = replicas.iter().copied().filter(is_offline).collect();
         response.offline_replicas = ids(&offline);
-        match (positions, told) {
-            (Some(positions), told) if positions.leads() => {
+        match (positions, announced) {
+            (Some(positions), announced) if positions.is_serving_leader() => {
                 response.leader_id = BrokerId(me);
                 response.leader_epoch = epoch(&positions);
-                let told = told.filter(|lead| lead.broker == me);
-                response.isr_nodes = ids(told
-                    .map_or(vec![me], |lead| in_order(replicas, &lead.in_sync))
+                let announced = announced.filter(|lead| lead.broker == me);
+                response.isr_nodes = ids(announced
+                    .map_or(vec![me], |lead| ordered_isr(replicas, &lead.in_sync))
                     .as_slice());
             }
             (_, Some(lead)) if lead.broker != me => {
                 response.leader_id = BrokerId(lead.broker);
                 response.leader_epoch = lead.epoch();
-                response.isr_nodes = ids(&in_order(replicas, &lead.in_sync));
+                response.isr_nodes = ids(&ordered_isr(replicas, &lead.in_sync));
             }
             (positions, _) => {
                 response.error_code = code(ErrorCode::LeaderNotAvailable);
@@ -323,19 +335,19 @@ impl Answer<'_> {
                 response.leader_epoch = positions.map_or(-1, |positions| epoch(&positions));
             }
         }
-        if !self.names_absent {
-            self.leave_out_absent(&mut response);
+        if !self.include_down_replicas {
+            self.omit_down_replicas(&mut response);
         }
         response
     }
 
-    fn leave_out_absent(&self, response: &mut MetadataResponsePartition) {
-        let is_there = |id: &BrokerId| self.cluster.may_be_up(id.0);
+    fn omit_down_replicas(&self, response: &mut MetadataResponsePartition) {
+        let is_alive = |id: &BrokerId| self.cluster.may_be_up(id.0);
         let nodes = [&mut response.replica_nodes, &mut response.isr_nodes];
         let before: usize = nodes.iter().map(|nodes| nodes.len()).sum();
         let mut after = 0;
         for nodes in nodes {
-            nodes.retain(is_there);
+            nodes.retain(is_alive);
             after += nodes.len();
         }
         if after < before && response.error_code == 0 {
@@ -344,8 +356,8 @@ impl Answer<'_> {
     }
 }
 
-/// Those in sync, in the order of the replicas.
-fn in_order(replicas: &[i32], in_sync: &[i32]) -> Vec<i32> {
+/// Returns the in-sync replicas in assignment order.
+fn ordered_isr(replicas: &[i32], in_sync: &[i32]) -> Vec<i32> {
     let mut ids = replicas.to_vec();
     ids.retain(|id| in_sync.contains(id));
     ids

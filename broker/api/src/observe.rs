@@ -1,7 +1,7 @@
-//! What is counted of each request, and told of a slow one, around its handling.
+//! Request metrics and slow request logging.
 
-use super::errors::Errors;
-use super::{Broker, Call, Caller, Outcome, Serving};
+use super::response_errors::ResponseErrors;
+use super::{Broker, Caller, RequestContext, RequestOutcome, ResponseFuture};
 use bytes::Buf as _;
 use millrace_wire::ApiKey;
 use millrace_wire::frame::RequestHeader;
@@ -10,108 +10,111 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// As much of a client's id as a line shows.
-const CLIENT_ID_CHARACTERS: usize = 100;
+/// Maximum number of characters of a client ID in a log line.
+const MAX_LOGGED_CLIENT_ID_CHARS: usize = 100;
 
-/// A client's id as lines show it.
-pub fn brief(client_id: Option<&StrBytes>) -> String {
+/// Truncates a client ID for logging.
+pub fn truncate_client_id(client_id: Option<&StrBytes>) -> String {
     let client_id = client_id.map_or("", |client_id| client_id);
-    client_id.chars().take(CLIENT_ID_CHARACTERS).collect()
+    client_id.chars().take(MAX_LOGGED_CLIENT_ID_CHARS).collect()
 }
 
-/// A request that is being served. Dropped, it is served no more.
-pub struct Observed {
+/// Tracks a request in flight. Dropping it decrements the in-flight count.
+pub struct RequestObservation {
     broker: Arc<Broker>,
     caller: Arc<Caller>,
     api: ApiKey,
     client_id: Option<StrBytes>,
-    began: Instant,
+    started: Instant,
     waited_us: Arc<AtomicU64>,
 }
 
-impl Observed {
+impl RequestObservation {
     pub fn new(
         broker: &Arc<Broker>,
         caller: &Arc<Caller>,
         api: ApiKey,
         header: &RequestHeader,
         bytes: usize,
-    ) -> Observed {
-        broker.metrics.requests.began(api, bytes);
-        Observed {
+    ) -> RequestObservation {
+        broker.metrics.requests.started(api, bytes);
+        RequestObservation {
             broker: broker.clone(),
             caller: caller.clone(),
             api,
             client_id: header.client_id.clone(),
-            began: Instant::now(),
+            started: Instant::now(),
             waited_us: Arc::default(),
         }
     }
 
-    /// Where [`Call::waited`] adds to.
+    /// Returns the counter that [`RequestContext::record_wait`] adds to.
     pub fn waited_us(&self) -> Arc<AtomicU64> {
         self.waited_us.clone()
     }
 
-    fn end(&self, outcome: &Outcome) {
+    fn finish(&self, outcome: &RequestOutcome) {
         let waited = Duration::from_micros(self.waited_us.load(Ordering::Relaxed));
-        let took = self.began.elapsed().saturating_sub(waited);
+        let elapsed = self.started.elapsed().saturating_sub(waited);
         let requests = &self.broker.metrics.requests;
         match outcome {
-            Outcome::Answer { frame, .. } => requests.answered(self.api, took, frame.remaining()),
-            Outcome::NoAnswer => requests.answered(self.api, took, 0),
-            Outcome::Close(_) => {
-                requests.answered(self.api, took, 0);
+            RequestOutcome::Response { frame, .. } => {
+                requests.responded(self.api, elapsed, frame.remaining())
+            }
+            RequestOutcome::NoResponse => requests.responded(self.api, elapsed, 0),
+            RequestOutcome::Close(_) => {
+                requests.responded(self.api, elapsed, 0);
                 requests.closed(self.api);
             }
         }
-        if self.is_slow(took) {
-            self.complain(took);
+        if self.is_slow(elapsed) {
+            self.log_slow_request(elapsed);
         }
     }
 
-    fn is_slow(&self, took: Duration) -> bool {
-        match self.broker.started_with.slow_request_ms {
+    fn is_slow(&self, elapsed: Duration) -> bool {
+        match self.broker.static_config.slow_request_ms {
             0 => false,
-            ms => took >= Duration::from_millis(ms),
+            ms => elapsed >= Duration::from_millis(ms),
         }
     }
 
-    fn complain(&self, took: Duration) {
-        let Some(more) = self.broker.complaints.next() else {
+    fn log_slow_request(&self, elapsed: Duration) {
+        let Some(more) = self.broker.log_limiter.try_acquire() else {
             return;
         };
         tracing::warn!(
             api = self.api.name(),
-            client_id = brief(self.client_id.as_ref()),
+            client_id = truncate_client_id(self.client_id.as_ref()),
             address = %self.caller.address,
-            ms = took.as_millis() as u64,
+            ms = elapsed.as_millis() as u64,
             more,
             "slow request"
         );
     }
 }
 
-impl Drop for Observed {
+impl Drop for RequestObservation {
     fn drop(&mut self) {
-        self.broker.metrics.requests.ended();
+        self.broker.metrics.requests.finished();
     }
 }
 
-/// The same, watched to its end. Its first poll polls `serving`, so what is in order stays so.
-pub fn watch(observed: Observed, serving: Serving) -> Serving {
+/// Wraps `future` to record its outcome. The wrapper's first poll also polls `future`, which
+/// preserves request order.
+pub fn instrument(observation: RequestObservation, future: ResponseFuture) -> ResponseFuture {
     Box::pin(async move {
-        let outcome = serving.await;
-        observed.end(&outcome);
+        let outcome = future.await;
+        observation.finish(&outcome);
         outcome
     })
 }
 
-/// Counts the errors of an answer.
-pub fn errors(call: &Call, api: ApiKey, response: &impl Errors) {
-    response.each(&mut |code| {
+/// Counts the errors in a response.
+pub fn count_errors(ctx: &RequestContext, api: ApiKey, response: &impl ResponseErrors) {
+    response.for_each_error_code(&mut |code| {
         if code != 0 {
-            call.broker.metrics.requests.failed(api, code);
+            ctx.broker.metrics.requests.failed(api, code);
         }
     });
 }

@@ -1,53 +1,56 @@
-//! OffsetCommit: a group keeps how far it has read.
+//! OffsetCommit: stores a group's consumed offsets.
 
-use super::groups::{code, optional, topic_of};
-use super::{Call, Reply};
-use millrace_group::classic::Claim;
-use millrace_group::machine::{Commit, CommitPartition};
+use super::groups::{code, optional_name, resolve_topic};
+use super::{Reply, RequestContext};
+use millrace_group::classic::MemberIdentity;
+use millrace_group::state_machine::{CommitParams, CommitPartition};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use millrace_wire::messages::{OffsetCommitRequest, OffsetCommitResponse, StrBytes};
 
-/// From here on topics are named by id.
-const BY_ID: i16 = 10;
+/// The first version that identifies topics by ID.
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 
-pub async fn handle(call: &Call, request: OffsetCommitRequest) -> Reply<OffsetCommitResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: OffsetCommitRequest,
+) -> Reply<OffsetCommitResponse> {
     let mut response = OffsetCommitResponse::default();
-    // Where each partition that is fit to be committed has its place in the answer.
-    let mut places = Vec::new();
+    // The position in the response of each partition that passed validation.
+    let mut positions = Vec::new();
     let mut partitions = Vec::new();
-    let hosting = call.broker.replicas.hosting();
+    let hosting = ctx.broker.replicas.hosted();
     for topic in &request.topics {
-        let found = topic_of(
+        let found = resolve_topic(
             &hosting,
             &topic.name,
             &topic.topic_id,
-            call.version >= BY_ID,
+            ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
         );
-        let mut answer = OffsetCommitResponseTopic::default();
-        match call.version {
-            BY_ID.. => answer.topic_id = topic.topic_id,
-            _ => answer.name = topic.name.clone(),
+        let mut topic_response = OffsetCommitResponseTopic::default();
+        match ctx.version {
+            FIRST_VERSION_WITH_TOPIC_IDS.. => topic_response.topic_id = topic.topic_id,
+            _ => topic_response.name = topic.name.clone(),
         }
-        for one in &topic.partitions {
+        for requested in &topic.partitions {
             let mut entry = OffsetCommitResponsePartition::default();
-            entry.partition_index = one.partition_index;
+            entry.partition_index = requested.partition_index;
             match &found {
                 Err(error) => entry.error_code = error.code(),
                 Ok((name, known))
-                    if usize::try_from(one.partition_index)
-                        .is_ok_and(|at| at < known.partitions.len()) =>
+                    if usize::try_from(requested.partition_index)
+                        .is_ok_and(|index| index < known.partitions.len()) =>
                 {
-                    places.push((response.topics.len(), answer.partitions.len()));
+                    positions.push((response.topics.len(), topic_response.partitions.len()));
                     partitions.push(CommitPartition {
                         topic: name.clone(),
                         topic_id: known.id,
-                        partition: one.partition_index,
-                        offset: one.committed_offset,
-                        leader_epoch: one.committed_leader_epoch,
-                        metadata: one
+                        partition: requested.partition_index,
+                        offset: requested.committed_offset,
+                        leader_epoch: requested.committed_leader_epoch,
+                        metadata: requested
                             .committed_metadata
                             .as_ref()
                             .map(|text| StrBytes::from_string(text.as_str().to_owned())),
@@ -55,43 +58,43 @@ pub async fn handle(call: &Call, request: OffsetCommitRequest) -> Reply<OffsetCo
                 }
                 Ok(_) => entry.error_code = ErrorCode::UnknownTopicOrPartition.code(),
             }
-            answer.partitions.push(entry);
+            topic_response.partitions.push(entry);
         }
-        response.topics.push(answer);
+        response.topics.push(topic_response);
     }
-    let results = match places.is_empty() {
+    let results = match positions.is_empty() {
         true => Ok(Vec::new()),
-        false => commit(call, &request, partitions).await,
+        false => commit(ctx, &request, partitions).await,
     };
-    for (at, (topic, partition)) in places.into_iter().enumerate() {
+    for (index, (topic, partition)) in positions.into_iter().enumerate() {
         let error = match &results {
-            Ok(results) => results.get(at).copied().flatten(),
+            Ok(results) => results.get(index).copied().flatten(),
             Err(error) => Some(*error),
         };
         response.topics[topic].partitions[partition].error_code = code(error);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 async fn commit(
-    call: &Call,
+    ctx: &RequestContext,
     request: &OffsetCommitRequest,
     partitions: Vec<CommitPartition>,
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
     let group = request.group_id.as_str();
-    let instance_id = optional(request.group_instance_id.as_ref());
-    let commit = Commit {
-        claim: Claim {
+    let instance_id = optional_name(request.group_instance_id.as_ref());
+    let commit = CommitParams {
+        identity: MemberIdentity {
             member_id: &request.member_id,
             instance_id: instance_id.as_deref(),
             generation: request.generation_id_or_member_epoch,
         },
-        version: call.version,
+        version: ctx.version,
         retention_ms: request.retention_time_ms,
         partitions,
     };
-    let coordinator = call.broker.groups.of(group).await?;
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator
-        .step(|machine, now, effects| machine.commit(now, effects, group, commit))
+        .step(|state_machine, now, effects| state_machine.commit(now, effects, group, commit))
         .await?
 }

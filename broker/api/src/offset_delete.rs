@@ -1,7 +1,7 @@
-//! OffsetDelete: a group forgets how far it has read in some partitions.
+//! OffsetDelete: deletes a group's committed offsets for the given partitions.
 
-use super::groups::{code, named, topic_of};
-use super::{Call, Reply};
+use super::groups::{code, require_group_id, resolve_topic};
+use super::{Reply, RequestContext};
 use millrace_group::Name;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_delete_response::{
@@ -9,33 +9,36 @@ use millrace_wire::messages::offset_delete_response::{
 };
 use millrace_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-pub async fn handle(call: &Call, request: OffsetDeleteRequest) -> Reply<OffsetDeleteResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: OffsetDeleteRequest,
+) -> Reply<OffsetDeleteResponse> {
     let mut response = OffsetDeleteResponse::default();
-    let hosting = call.broker.replicas.hosting();
-    let mut places = Vec::new();
+    let hosting = ctx.broker.replicas.hosted();
+    let mut positions = Vec::new();
     let mut partitions: Vec<(Name, i32)> = Vec::new();
     for topic in &request.topics {
-        let found = topic_of(&hosting, &topic.name, &Default::default(), false);
-        let mut answer = OffsetDeleteResponseTopic::default();
-        answer.name = topic.name.clone();
-        for one in &topic.partitions {
+        let found = resolve_topic(&hosting, &topic.name, &Default::default(), false);
+        let mut topic_response = OffsetDeleteResponseTopic::default();
+        topic_response.name = topic.name.clone();
+        for requested in &topic.partitions {
             let mut entry = OffsetDeleteResponsePartition::default();
-            entry.partition_index = one.partition_index;
-            let at = usize::try_from(one.partition_index);
+            entry.partition_index = requested.partition_index;
+            let index = usize::try_from(requested.partition_index);
             match &found {
-                Ok((name, topic)) if at.is_ok_and(|at| at < topic.partitions.len()) => {
-                    places.push((response.topics.len(), answer.partitions.len()));
-                    partitions.push((name.clone(), one.partition_index));
+                Ok((name, topic)) if index.is_ok_and(|index| index < topic.partitions.len()) => {
+                    positions.push((response.topics.len(), topic_response.partitions.len()));
+                    partitions.push((name.clone(), requested.partition_index));
                 }
                 _ => entry.error_code = ErrorCode::UnknownTopicOrPartition.code(),
             }
-            answer.partitions.push(entry);
+            topic_response.partitions.push(entry);
         }
-        response.topics.push(answer);
+        response.topics.push(topic_response);
     }
-    match delete(call, &request, &partitions).await {
+    match delete(ctx, &request, &partitions).await {
         Ok(results) => {
-            for ((topic, partition), result) in places.into_iter().zip(results) {
+            for ((topic, partition), result) in positions.into_iter().zip(results) {
                 response.topics[topic].partitions[partition].error_code = code(result);
             }
         }
@@ -44,17 +47,17 @@ pub async fn handle(call: &Call, request: OffsetDeleteRequest) -> Reply<OffsetDe
             response.error_code = error.code();
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 async fn delete(
-    call: &Call,
+    ctx: &RequestContext,
     request: &OffsetDeleteRequest,
     partitions: &[(Name, i32)],
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
-    let group = named(&request.group_id)?;
-    let coordinator = call.broker.groups.of(group).await?;
+    let group = require_group_id(&request.group_id)?;
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator
-        .step(|machine, _, effects| machine.delete_offsets(effects, group, partitions))
+        .step(|state_machine, _, effects| state_machine.delete_offsets(effects, group, partitions))
         .await?
 }

@@ -1,10 +1,10 @@
-//! OffsetFetch: how far groups have read.
+//! OffsetFetch: returns the committed offsets of groups.
 
-use super::groups::topic_of;
-use super::{Call, Reply};
+use super::groups::resolve_topic;
+use super::{Reply, RequestContext};
+use millrace_cluster::reconcile::HostedTopics;
 use millrace_group::Name;
-use millrace_group::offsets::{Committed, Topics};
-use millrace_cluster::reconcile::Hosting;
+use millrace_group::offsets::{CommittedOffset, OffsetsByTopic};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -15,41 +15,44 @@ use millrace_wire::messages::offset_fetch_response::{
 };
 use millrace_wire::messages::{OffsetFetchRequest, OffsetFetchResponse, StrBytes, TopicName, Uuid};
 
-/// From here on a request asks for many groups (KIP-709).
-const BATCHED: i16 = 8;
+/// The first version that fetches several groups per request (KIP-709).
+const FIRST_BATCHED_VERSION: i16 = 8;
 
-/// From here on a group's error has a place of its own.
-const WITH_ERROR: i16 = 2;
+/// The first version with a group-level error code.
+const FIRST_VERSION_WITH_GROUP_ERROR: i16 = 2;
 
-/// From here on topics are named by id.
-const BY_ID: i16 = 10;
+/// The first version that identifies topics by ID.
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 
-pub async fn handle(call: &Call, request: OffsetFetchRequest) -> Reply<OffsetFetchResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: OffsetFetchRequest,
+) -> Reply<OffsetFetchResponse> {
     let mut response = OffsetFetchResponse::default();
-    match call.version {
-        BATCHED.. => {
+    match ctx.version {
+        FIRST_BATCHED_VERSION.. => {
             for group in &request.groups {
-                response.groups.push(fetch(call, group).await);
+                response.groups.push(fetch(ctx, group).await);
             }
         }
         version => {
-            let group = single(&request, version);
-            let answer = fetch(call, &group).await;
-            response.topics = answer
+            let group = to_batched_request(&request, version);
+            let result = fetch(ctx, &group).await;
+            response.topics = result
                 .topics
                 .into_iter()
-                .map(|topic| older(topic, &answer.error_code, version))
+                .map(|topic| to_legacy_topic(topic, &result.error_code, version))
                 .collect();
-            if version >= WITH_ERROR {
-                response.error_code = answer.error_code;
+            if version >= FIRST_VERSION_WITH_GROUP_ERROR {
+                response.error_code = result.error_code;
             }
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// A request of older versions in the form of newer ones.
-fn single(request: &OffsetFetchRequest, version: i16) -> OffsetFetchRequestGroup {
+/// Converts a single-group request to the batched form.
+fn to_batched_request(request: &OffsetFetchRequest, version: i16) -> OffsetFetchRequestGroup {
     let topics = request.topics.as_ref().map(|topics| {
         let topics = topics.iter().map(|topic| {
             OffsetFetchRequestTopics::default()
@@ -59,8 +62,8 @@ fn single(request: &OffsetFetchRequest, version: i16) -> OffsetFetchRequestGroup
         topics.collect::<Vec<_>>()
     });
     let topics = match version {
-        // Version 1 has no way to ask for all.
-        ..WITH_ERROR => Some(topics.unwrap_or_default()),
+        // Version 1 cannot request all topics.
+        ..FIRST_VERSION_WITH_GROUP_ERROR => Some(topics.unwrap_or_default()),
         _ => topics,
     };
     OffsetFetchRequestGroup::default()
@@ -68,21 +71,21 @@ fn single(request: &OffsetFetchRequest, version: i16) -> OffsetFetchRequestGroup
         .with_topics(topics)
 }
 
-fn older(
+fn to_legacy_topic(
     topic: OffsetFetchResponseTopics,
     group_error: &i16,
     version: i16,
 ) -> OffsetFetchResponseTopic {
-    let partitions = topic.partitions.into_iter().map(|one| {
+    let partitions = topic.partitions.into_iter().map(|offset| {
         let error_code = match version {
-            ..WITH_ERROR if *group_error != 0 => *group_error,
-            _ => one.error_code,
+            ..FIRST_VERSION_WITH_GROUP_ERROR if *group_error != 0 => *group_error,
+            _ => offset.error_code,
         };
         OffsetFetchResponsePartition::default()
-            .with_partition_index(one.partition_index)
-            .with_committed_offset(one.committed_offset)
-            .with_committed_leader_epoch(one.committed_leader_epoch)
-            .with_metadata(one.metadata)
+            .with_partition_index(offset.partition_index)
+            .with_committed_offset(offset.committed_offset)
+            .with_committed_leader_epoch(offset.committed_leader_epoch)
+            .with_metadata(offset.metadata)
             .with_error_code(error_code)
     });
     OffsetFetchResponseTopic::default()
@@ -90,114 +93,128 @@ fn older(
         .with_partitions(partitions.collect())
 }
 
-async fn fetch(call: &Call, request: &OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
-    let by_id = call.version >= BY_ID;
-    let hosting = call.broker.replicas.hosting();
+async fn fetch(
+    ctx: &RequestContext,
+    request: &OffsetFetchRequestGroup,
+) -> OffsetFetchResponseGroup {
+    let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone());
-    let committed = match committed(call, request).await {
+    let committed = match committed(ctx, request).await {
         Ok(committed) => committed,
         Err(error) => {
-            // Java clients before 4.0 take no other of the two for a reason to look for the coordinator: they give up.
+            // Java clients before 4.0 rediscover the coordinator only on NOT_COORDINATOR, and treat
+            // COORDINATOR_NOT_AVAILABLE as fatal.
             response.error_code = match error {
                 ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,
                 error => error,
             }
             .code();
-            // Older versions say it in each partition.
-            Topics::new()
+            // Older versions report the error on each partition.
+            OffsetsByTopic::new()
         }
     };
     response.topics = match &request.topics {
         Some(topics) => {
             let topics = topics.iter();
-            let mut answers: Vec<_> = topics
-                .map(|topic| asked(&hosting, &committed, topic, by_id))
+            let mut results: Vec<_> = topics
+                .map(|topic| fetch_topic(&hosting, &committed, topic, by_id))
                 .collect();
-            // As Kafka has them: ids that it does not know come last.
-            let is_unknown = |answer: &OffsetFetchResponseTopics| {
-                let mut partitions = answer.partitions.iter();
-                partitions.any(|one| one.error_code == ErrorCode::UnknownTopicId.code())
+            // As in Kafka, unknown topic IDs come last.
+            let is_unknown = |result: &OffsetFetchResponseTopics| {
+                let mut partitions = result.partitions.iter();
+                partitions.any(|offset| offset.error_code == ErrorCode::UnknownTopicId.code())
             };
-            answers.sort_by_key(is_unknown);
-            answers
+            results.sort_by_key(is_unknown);
+            results
         }
         None => committed
             .iter()
             .filter_map(|(name, partitions)| {
-                let mut answer = OffsetFetchResponseTopics::default();
-                let there = id_of(&hosting, name);
+                let mut result = OffsetFetchResponseTopics::default();
+                let current_id = current_topic_id(&hosting, name);
                 match by_id {
-                    true => answer.topic_id = there?,
-                    false => answer.name = TopicName(StrBytes::from_string(name.to_string())),
+                    true => result.topic_id = current_id?,
+                    false => result.name = TopicName(StrBytes::from_string(name.to_string())),
                 }
                 let current = partitions
                     .iter()
-                    .filter(|(_, one)| there.is_none_or(|id| one.is_of(&id)));
-                answer.partitions = current.map(|(at, one)| entry(*at, Some(one))).collect();
-                (!answer.partitions.is_empty()).then_some(answer)
+                    .filter(|(_, offset)| current_id.is_none_or(|id| offset.belongs_to(&id)));
+                result.partitions = current
+                    .map(|(index, offset)| entry(*index, Some(offset)))
+                    .collect();
+                (!result.partitions.is_empty()).then_some(result)
             })
             .collect(),
     };
-    if response.error_code != 0 && call.version >= WITH_ERROR {
+    if response.error_code != 0 && ctx.version >= FIRST_VERSION_WITH_GROUP_ERROR {
         response.topics.clear();
     }
     response
 }
 
-/// A copy: answers are written without holding anybody up.
-async fn committed(call: &Call, request: &OffsetFetchRequestGroup) -> Result<Topics, ErrorCode> {
+/// Returns a copy of the group's offsets, so that building the response does not block the
+/// coordinator.
+async fn committed(
+    ctx: &RequestContext,
+    request: &OffsetFetchRequestGroup,
+) -> Result<OffsetsByTopic, ErrorCode> {
     let group = request.group_id.as_str();
-    let coordinator = call.broker.groups.of(group).await?;
-    let fetched = coordinator.read(|machine| {
-        let fetched = machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let fetched = coordinator.read(|state_machine| {
+        let fetched =
+            state_machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
         fetched.map(|topics| topics.cloned().unwrap_or_default())
     });
     fetched.await?
 }
 
-fn asked(
-    hosting: &Hosting,
-    committed: &Topics,
+fn fetch_topic(
+    hosting: &HostedTopics,
+    committed: &OffsetsByTopic,
     topic: &OffsetFetchRequestTopics,
     by_id: bool,
 ) -> OffsetFetchResponseTopics {
-    let mut answer = OffsetFetchResponseTopics::default();
+    let mut result = OffsetFetchResponseTopics::default();
     let found: Result<Name, ErrorCode> = match by_id {
         true => {
-            answer.topic_id = topic.topic_id;
-            topic_of(hosting, &topic.name, &topic.topic_id, true).map(|(name, _)| name)
+            result.topic_id = topic.topic_id;
+            resolve_topic(hosting, &topic.name, &topic.topic_id, true).map(|(name, _)| name)
         }
         false => {
-            answer.name = topic.name.clone();
+            result.name = topic.name.clone();
             Ok(Name::from(topic.name.as_str()))
         }
     };
-    for at in &topic.partition_indexes {
+    for index in &topic.partition_indexes {
         let entry = match &found {
             Ok(name) => {
-                let there = id_of(hosting, name);
+                let current_id = current_topic_id(hosting, name);
                 let partitions = committed.get(name);
-                let one = partitions.and_then(|partitions| partitions.get(at));
-                entry(*at, one.filter(|one| there.is_none_or(|id| one.is_of(&id))))
+                let offset = partitions.and_then(|partitions| partitions.get(index));
+                entry(
+                    *index,
+                    offset.filter(|offset| current_id.is_none_or(|id| offset.belongs_to(&id))),
+                )
             }
-            Err(error) => entry(*at, None).with_error_code(error.code()),
+            Err(error) => entry(*index, None).with_error_code(error.code()),
         };
-        answer.partitions.push(entry);
+        result.partitions.push(entry);
     }
-    answer
+    result
 }
 
-fn id_of(hosting: &Hosting, topic: &str) -> Option<Uuid> {
+fn current_topic_id(hosting: &HostedTopics, topic: &str) -> Option<Uuid> {
     hosting.topic(topic).map(|topic| topic.topic.id)
 }
 
-fn entry(partition: i32, committed: Option<&Committed>) -> OffsetFetchResponsePartitions {
+fn entry(partition: i32, committed: Option<&CommittedOffset>) -> OffsetFetchResponsePartitions {
     let entry = OffsetFetchResponsePartitions::default().with_partition_index(partition);
     match committed {
-        Some(one) => entry
-            .with_committed_offset(one.offset)
-            .with_committed_leader_epoch(one.leader_epoch)
-            .with_metadata(Some(one.metadata.clone())),
+        Some(offset) => entry
+            .with_committed_offset(offset.offset)
+            .with_committed_leader_epoch(offset.leader_epoch)
+            .with_metadata(Some(offset.metadata.clone())),
         None => entry
             .with_committed_offset(-1)
             .with_committed_leader_epoch(-1)

@@ -1,7 +1,8 @@
-//! OffsetForLeaderEpoch: where an epoch ends, by which a consumer learns whether what it read is still there (KIP-320).
+//! OffsetForLeaderEpoch: returns the end offset of a leader epoch, which consumers use to detect
+//! log truncation (KIP-320).
 
 use super::topics;
-use super::{Call, Reply, code};
+use super::{Reply, RequestContext, code};
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -11,36 +12,43 @@ use millrace_wire::messages::offset_for_leader_epoch_response::{
 use millrace_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use std::sync::Arc;
 
-/// Of an epoch that this log does not know.
+/// The epoch and offset returned for an epoch that is not in the log.
 const UNDEFINED: (i32, i64) = (-1, -1);
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: OffsetForLeaderEpochRequest,
 ) -> Reply<OffsetForLeaderEpochResponse> {
-    let hosting = call.broker.replicas.hosting();
+    let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in request.topics {
         let found = topics::find(&hosting, &topic.topic, &Default::default(), false);
-        let ends = topic.partitions.iter().map(|asked| end(found, asked));
-        let mut answer = OffsetForLeaderTopicResult::default();
-        answer.partitions = ends.collect();
-        answer.topic = topic.topic;
-        response.topics.push(answer);
+        let ends = topic
+            .partitions
+            .iter()
+            .map(|requested| epoch_end_offset(found, requested));
+        let mut topic_result = OffsetForLeaderTopicResult::default();
+        topic_result.partitions = ends.collect();
+        topic_result.topic = topic.topic;
+        response.topics.push(topic_result);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-fn end(
+fn epoch_end_offset(
     topic: Result<&Arc<HostedTopic>, ErrorCode>,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
     let mut end = EpochEndOffset::default();
-    end.partition = asked.partition;
+    end.partition = requested.partition;
     (end.leader_epoch, end.end_offset) = UNDEFINED;
-    match topic.and_then(|topic| topics::led(topic, asked.partition, asked.current_leader_epoch)) {
-        Ok(led) => {
-            if let Some((epoch, offset)) = led.handle.view().end_offset_for(asked.leader_epoch) {
+    match topic.and_then(|topic| {
+        topics::leader_replica(topic, requested.partition, requested.current_leader_epoch)
+    }) {
+        Ok(leader) => {
+            if let Some((epoch, offset)) =
+                leader.handle.view().end_offset_for(requested.leader_epoch)
+            {
                 (end.leader_epoch, end.end_offset) = (epoch, offset.0);
             }
         }

@@ -1,114 +1,118 @@
-//! PushTelemetry: a client's own metrics, which go to this broker's `/metrics` (KIP-714).
+//! PushTelemetry: accepts a client's metrics, which this broker exposes at `/metrics` (KIP-714).
 
-use super::{Call, Reply, code};
-use millrace_quota::telemetry::{Client, Push, Refusal, Subscription};
+use super::{Reply, RequestContext, code};
 use bytes::Bytes;
+use millrace_quota::telemetry::{PushInfo, Subscription, TelemetryClient, TelemetryError};
 use millrace_wire::ErrorCode;
 use millrace_wire::compression::{self, Compression};
 use millrace_wire::messages::{PushTelemetryRequest, PushTelemetryResponse, Uuid};
 use std::time::Instant;
 
-/// What a push may come to when it is decompressed. With [`AT_ONCE`] this bounds the memory for all of them.
+/// Maximum decompressed size of a push. Together with [`MAX_CONCURRENT_PUSHES`], this bounds memory
+/// use.
 const MAX_DECOMPRESSED_BYTES: usize = 4 << 20;
 
-/// So many pushes are decoded at once; the others wait for their turn.
-pub const AT_ONCE: usize = 2;
+/// Maximum number of pushes decoded concurrently. Further pushes wait.
+pub const MAX_CONCURRENT_PUSHES: usize = 2;
 
-/// As much of what a client says of itself as is looked at.
-const MAX_CHARACTERS: usize = 200;
+/// Client-supplied attributes are truncated to this many characters.
+const MAX_ATTRIBUTE_CHARS: usize = 200;
 
-pub async fn handle(call: &Call, request: PushTelemetryRequest) -> Reply<PushTelemetryResponse> {
+pub async fn handle(
+    ctx: &RequestContext,
+    request: PushTelemetryRequest,
+) -> Reply<PushTelemetryResponse> {
     let mut response = PushTelemetryResponse::default();
-    if let Err(error) = push(call, request).await {
+    if let Err(error) = push(ctx, request).await {
         response.error_code = code(error);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn push(call: &Call, request: PushTelemetryRequest) -> Result<(), ErrorCode> {
-    // Kafka reserves these two.
+async fn push(ctx: &RequestContext, request: PushTelemetryRequest) -> Result<(), ErrorCode> {
+    // Kafka reserves these two UUIDs.
     let id = request.client_instance_id;
     if id.is_nil() || id == Uuid::from_u128(1) {
         return Err(ErrorCode::InvalidRequest);
     }
-    let client = client(call, id);
+    let client = client(ctx, id);
     let codec = u8::try_from(request.compression_type).ok();
     let codec = codec.and_then(Compression::from_bits);
-    let max_bytes = call.broker.started_with.telemetry_max_bytes;
-    let push = Push {
+    let max_bytes = ctx.broker.static_config.telemetry_max_bytes;
+    let push = PushInfo {
         subscription_id: request.subscription_id,
         is_terminating: request.terminating,
         is_compression_known: codec.is_some(),
         bytes: request.metrics.len(),
         max_bytes: usize::try_from(max_bytes).unwrap_or(usize::MAX),
     };
-    let image = call.broker.metadata.image();
-    let accepted = call
+    let image = ctx.broker.metadata.image();
+    let accepted = ctx
         .broker
         .telemetry
         .push(Instant::now(), &image, &client, &push);
-    let subscription = accepted.map_err(refused)?;
+    let subscription = accepted.map_err(error_code)?;
     match codec {
         Some(codec) if !request.metrics.is_empty() => {
-            keep(call, client, subscription, codec, request.metrics).await
+            store(ctx, client, subscription, codec, request.metrics).await
         }
         _ => Ok(()),
     }
 }
 
-async fn keep(
-    call: &Call,
-    client: Client,
+async fn store(
+    ctx: &RequestContext,
+    client: TelemetryClient,
     subscription: Subscription,
     codec: Compression,
     metrics: Bytes,
 ) -> Result<(), ErrorCode> {
-    let turn = call.broker.telemetry_turns.acquire().await;
-    let broker = call.broker.clone();
+    let permit = ctx.broker.telemetry_permits.acquire().await;
+    let broker = ctx.broker.clone();
     let work = tokio::task::spawn_blocking(move || {
         let payload = compression::decompress(codec, &metrics, MAX_DECOMPRESSED_BYTES)
             .map_err(|error| error.to_string())?;
-        let kept = broker.telemetry.keep(&client, &subscription, &payload);
-        kept.map_err(|error| error.to_string())
+        let stored = broker.telemetry.store(&client, &subscription, &payload);
+        stored.map_err(|error| error.to_string())
     });
-    let kept = work.await;
-    drop(turn);
-    match kept {
+    let stored = work.await;
+    drop(permit);
+    match stored {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => {
-            tracing::debug!(error, address = %call.caller.address, "a client's metrics cannot be read");
+            tracing::debug!(error, address = %ctx.caller.address, "failed to decode client metrics");
             Err(ErrorCode::InvalidRecord)
         }
         Err(error) => {
-            tracing::error!(%error, "reading a client's metrics panicked");
+            tracing::error!(%error, "task panicked while decoding client metrics");
             Err(ErrorCode::UnknownServerError)
         }
     }
 }
 
-/// The client as subscriptions see it.
-pub fn client(call: &Call, instance: Uuid) -> Client {
-    let short = |text: &str| text.chars().take(MAX_CHARACTERS).collect();
-    let software = call.caller.software.get();
+/// Returns the client attributes that subscriptions match against.
+pub fn client(ctx: &RequestContext, instance: Uuid) -> TelemetryClient {
+    let truncate = |text: &str| text.chars().take(MAX_ATTRIBUTE_CHARS).collect();
+    let software = ctx.caller.software.get();
     let (name, version) = software.map_or(("unknown", "unknown"), |(name, version)| {
         (name.as_str(), version.as_str())
     });
-    Client {
-        client_id: short(call.client_id.as_deref().unwrap_or_default()),
+    TelemetryClient {
+        client_id: truncate(ctx.client_id.as_deref().unwrap_or_default()),
         instance,
-        software_name: short(name),
-        software_version: short(version),
-        source_address: call.caller.address.ip().to_canonical().to_string(),
-        source_port: call.caller.address.port(),
+        software_name: truncate(name),
+        software_version: truncate(version),
+        source_address: ctx.caller.address.ip().to_canonical().to_string(),
+        source_port: ctx.caller.address.port(),
     }
 }
 
-pub fn refused(refusal: Refusal) -> ErrorCode {
-    match refusal {
-        Refusal::TooSoon => ErrorCode::ThrottlingQuotaExceeded,
-        Refusal::Terminated => ErrorCode::InvalidRequest,
-        Refusal::UnknownSubscription => ErrorCode::UnknownSubscriptionId,
-        Refusal::UnsupportedCompression => ErrorCode::UnsupportedCompressionType,
-        Refusal::TooLarge => ErrorCode::TelemetryTooLarge,
+pub fn error_code(rejection: TelemetryError) -> ErrorCode {
+    match rejection {
+        TelemetryError::TooSoon => ErrorCode::ThrottlingQuotaExceeded,
+        TelemetryError::Terminated => ErrorCode::InvalidRequest,
+        TelemetryError::UnknownSubscription => ErrorCode::UnknownSubscriptionId,
+        TelemetryError::UnsupportedCompression => ErrorCode::UnsupportedCompressionType,
+        TelemetryError::TooLarge => ErrorCode::TelemetryTooLarge,
     }
 }

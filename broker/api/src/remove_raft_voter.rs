@@ -1,26 +1,28 @@
-//! RemoveRaftVoter: a broker's vote on the metadata is taken from it by hand (KIP-853). It goes on following the metadata.
+//! RemoveRaftVoter: manually removes a broker from the voters of the metadata quorum (KIP-853). The
+//! broker keeps replicating the metadata as a learner.
 
-use super::refusal::Refused;
-use super::{Call, Reply, voters};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, voters};
 use millrace_cluster::VoterChange;
 use millrace_wire::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: RemoveRaftVoterRequest,
 ) -> Reply<RemoveRaftVoterResponse> {
     let mut response = RemoveRaftVoterResponse::default();
-    (response.error_code, response.error_message) = voters::answer(remove(call, &request).await);
-    Reply::Answer(response)
+    (response.error_code, response.error_message) =
+        voters::error_fields(remove(ctx, &request).await);
+    Reply::Response(response)
 }
 
-async fn remove(call: &Call, request: &RemoveRaftVoterRequest) -> Result<(), Refused> {
-    let broker = &call.broker;
+async fn remove(ctx: &RequestContext, request: &RemoveRaftVoterRequest) -> Result<(), ApiError> {
+    let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
     let (id, directory) = (request.voter_id, request.voter_directory_id);
-    let old = voters::key(broker, cluster_id, id, directory)?;
+    let voter = voters::voter_key(broker, cluster_id, id, directory)?;
     let cluster = broker.replicas.cluster();
     Ok(cluster
-        .change_voters(VoterChange::Remove(old), call.deadline(0))
+        .change_voters(VoterChange::Remove(voter), ctx.deadline(0))
         .await?)
 }

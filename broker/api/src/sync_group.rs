@@ -1,60 +1,61 @@
-//! SyncGroup: the leader of a classic group hands in the assignment, everybody gets their own.
+//! SyncGroup: the leader of a classic group submits the assignment, and each member receives its
+//! share.
 
-use super::groups::{code, name, named, optional, string};
-use super::{Call, Reply};
-use millrace_group::classic::Sync;
-use millrace_group::effects::{Answer, Synced};
+use super::groups::{code, name, optional_name, require_group_id, string};
+use super::{Reply, RequestContext};
 use bytes::Bytes;
+use millrace_group::classic::SyncParams;
+use millrace_group::effects::{DeferredResponse, SyncResult};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
-/// From here on a member says what it takes to be agreed (KIP-559).
-const AGREED: i16 = 5;
+/// The first version in which members send the protocol type and name that they expect (KIP-559).
+const FIRST_VERSION_WITH_PROTOCOL_FIELDS: i16 = 5;
 
-pub async fn handle(call: &Call, request: SyncGroupRequest) -> Reply<SyncGroupResponse> {
-    let synced = match sync(call, request).await {
+pub async fn handle(ctx: &RequestContext, request: SyncGroupRequest) -> Reply<SyncGroupResponse> {
+    let synced = match sync(ctx, request).await {
         Ok(synced) => synced,
-        Err(error) => Synced::failed(error),
+        Err(error) => SyncResult::failed(error),
     };
     let mut response = SyncGroupResponse::default();
     response.error_code = code(synced.error);
     response.protocol_type = synced.protocol_type.as_ref().map(string);
     response.protocol_name = synced.protocol.as_ref().map(string);
     response.assignment = synced.assignment;
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn sync(call: &Call, request: SyncGroupRequest) -> Result<Synced, ErrorCode> {
-    let group = named(&request.group_id)?;
-    if call.version >= AGREED
+async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncResult, ErrorCode> {
+    let group = require_group_id(&request.group_id)?;
+    if ctx.version >= FIRST_VERSION_WITH_PROTOCOL_FIELDS
         && (request.protocol_type.is_none() || request.protocol_name.is_none())
     {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
-    let coordinator = call.broker.groups.of(group).await?;
-    let asked = std::time::Instant::now();
-    let answer = coordinator.ask(|machine, now, effects, ticket| {
-        let assignments = request.assignments.iter().map(|one| {
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let started = std::time::Instant::now();
+    let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
+        let assignments = request.assignments.iter().map(|entry| {
             (
-                name(&one.member_id),
-                Bytes::copy_from_slice(&one.assignment),
+                name(&entry.member_id),
+                Bytes::copy_from_slice(&entry.assignment),
             )
         });
-        let sync = Sync {
+        let sync = SyncParams {
             ticket,
             member_id: name(&request.member_id),
-            instance_id: optional(request.group_instance_id.as_ref()),
+            instance_id: optional_name(request.group_instance_id.as_ref()),
             generation: request.generation_id,
-            protocol_type: optional(request.protocol_type.as_ref()),
-            protocol: optional(request.protocol_name.as_ref()),
+            protocol_type: optional_name(request.protocol_type.as_ref()),
+            protocol: optional_name(request.protocol_name.as_ref()),
             assignments: assignments.collect(),
         };
-        machine.sync(now, effects, group, sync);
+        state_machine.sync(now, effects, group, sync);
     });
-    let answer = answer.await;
-    call.waited(asked.elapsed());
-    match answer? {
-        Answer::Sync(synced) => Ok(synced),
-        Answer::Join(_) => Err(ErrorCode::UnknownServerError),
+    let reply = reply.await;
+    ctx.record_wait(started.elapsed());
+    match reply? {
+        DeferredResponse::Sync(synced) => Ok(synced),
+        DeferredResponse::Join(_) => Err(ErrorCode::UnknownServerError),
     }
 }

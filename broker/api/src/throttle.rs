@@ -1,11 +1,13 @@
-//! What a request takes of its client's quotas, and for how long the client is not heard afterwards (KIP-219): its answer goes out
-//! at once and says so, and its connection is not read from meanwhile, whatever the client makes of it.
+//! Charges requests against client quotas and throttles clients that exceed them (KIP-219).
 //!
-//! Where nothing is set, a request costs a few loads of atomics.
+//! The response is sent immediately with the throttle time. The connection is then muted (not read
+//! from) for that long, whether or not the client backs off.
+//!
+//! If no quotas are set, the cost per request is a few atomic loads.
 
-use super::refusal::Refused;
-use super::{Broker, Call, Serving, observe};
-use millrace_quota::{Kind, Limiter, Who};
+use super::api_error::ApiError;
+use super::{Broker, RequestContext, ResponseFuture, observe};
+use millrace_quota::{ClientIdentity, QuotaKind, QuotaLimiter};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages as m;
 use std::future::poll_fn;
@@ -14,238 +16,260 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Everybody, until somebody logs in.
-const USER: &str = "ANONYMOUS";
+/// The principal of every client, since authentication is not supported yet.
+const ANONYMOUS_USER: &str = "ANONYMOUS";
 
-/// The quotas of a broker, and the clock by which they are measured.
+/// A broker's quota limiter, and the clock that it uses.
 #[derive(Debug)]
 pub struct Quotas {
-    pub limiter: Limiter,
-    began: Instant,
+    pub limiter: QuotaLimiter,
+    started: Instant,
 }
 
 impl Quotas {
-    pub fn new(limiter: Limiter) -> Quotas {
+    pub fn new(limiter: QuotaLimiter) -> Quotas {
         Quotas {
             limiter,
-            began: Instant::now(),
+            started: Instant::now(),
         }
     }
 
     pub fn now_ms(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// Until when a connection is not read from.
+/// The time until which a connection is not read from, on the [`Quotas`] clock.
 #[derive(Clone, Debug, Default)]
 pub struct Mute(Arc<AtomicU64>);
 
 impl Mute {
-    fn until(&self, at_ms: u64) {
+    fn extend_to(&self, at_ms: u64) {
         self.0.fetch_max(at_ms, Ordering::AcqRel);
     }
 
-    /// How long yet.
-    pub fn rest(&self, quotas: &Quotas) -> Option<Duration> {
+    /// Returns the remaining mute time, if any.
+    pub fn remaining(&self, quotas: &Quotas) -> Option<Duration> {
         match self.0.load(Ordering::Acquire) {
             0 => None,
             until_ms => {
-                let rest_ms = until_ms.saturating_sub(quotas.now_ms());
-                (rest_ms > 0).then(|| Duration::from_millis(rest_ms))
+                let remaining_ms = until_ms.saturating_sub(quotas.now_ms());
+                (remaining_ms > 0).then(|| Duration::from_millis(remaining_ms))
             }
         }
     }
 }
 
-/// The time that threads have spent on a request, not that for which it waited.
+/// Measures the thread time spent on a request, excluding the time that it waits.
 #[derive(Debug, Default)]
-pub struct Busy(Mutex<Spent>);
+pub struct ThreadTimer(Mutex<TimerState>);
 
 #[derive(Debug, Default)]
-struct Spent {
-    before: Duration,
-    since: Option<Instant>,
+struct TimerState {
+    accumulated: Duration,
+    running_since: Option<Instant>,
 }
 
-impl Busy {
-    fn lock(&self) -> MutexGuard<'_, Spent> {
+impl ThreadTimer {
+    fn lock(&self) -> MutexGuard<'_, TimerState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Measures what happens in `work`.
-    pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.lock().since = Some(Instant::now());
+    /// Runs `work` and adds its duration to the total.
+    pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.lock().running_since = Some(Instant::now());
         let result = work();
-        let mut spent = self.lock();
-        if let Some(since) = spent.since.take() {
-            spent.before += since.elapsed();
+        let mut state = self.lock();
+        if let Some(running_since) = state.running_since.take() {
+            state.accumulated += running_since.elapsed();
         }
         result
     }
 
-    fn so_far(&self) -> Duration {
-        let spent = self.lock();
-        spent.before + spent.since.map_or(Duration::ZERO, |since| since.elapsed())
+    fn elapsed(&self) -> Duration {
+        let state = self.lock();
+        state.accumulated
+            + state
+                .running_since
+                .map_or(Duration::ZERO, |running_since| running_since.elapsed())
     }
 }
 
-/// Measures every poll.
-pub fn timed(busy: Arc<Busy>, mut serving: Serving) -> Serving {
+/// Wraps `future` so that each poll is added to `timer`.
+pub fn timed(timer: Arc<ThreadTimer>, mut future: ResponseFuture) -> ResponseFuture {
     Box::pin(poll_fn(move |context| {
-        busy.during(|| serving.as_mut().poll(context))
+        timer.measure(|| future.as_mut().poll(context))
     }))
 }
 
-/// What a request is to be throttled for.
+/// The throttling state of one request.
 #[derive(Debug, Default)]
-pub struct Throttle {
-    worst: Mutex<Option<(Kind, u64)>>,
-    /// Measured while somebody has a quota of time.
-    busy: Option<Arc<Busy>>,
-    has_taken_time: AtomicBool,
+pub struct RequestThrottle {
+    /// The longest throttle time so far, in milliseconds, and the quota that caused it.
+    longest: Mutex<Option<(QuotaKind, u64)>>,
+    /// Present only while a request time quota is configured.
+    timer: Option<Arc<ThreadTimer>>,
+    time_charged: AtomicBool,
 }
 
-impl Throttle {
-    /// Of a request that begins now.
-    pub fn new(broker: &Broker) -> Throttle {
-        let is_timed = broker.quotas.limiter.has(Kind::Request);
-        Throttle {
-            worst: Mutex::default(),
-            busy: is_timed.then(Arc::default),
-            has_taken_time: AtomicBool::new(false),
+impl RequestThrottle {
+    /// Creates the state for a request that starts now.
+    pub fn new(broker: &Broker) -> RequestThrottle {
+        let is_timed = broker.quotas.limiter.is_enabled(QuotaKind::Request);
+        RequestThrottle {
+            longest: Mutex::default(),
+            timer: is_timed.then(Arc::default),
+            time_charged: AtomicBool::new(false),
         }
     }
 
-    pub fn busy(&self) -> Option<Arc<Busy>> {
-        self.busy.clone()
+    pub fn timer(&self) -> Option<Arc<ThreadTimer>> {
+        self.timer.clone()
     }
 
-    fn worst(&self) -> MutexGuard<'_, Option<(Kind, u64)>> {
-        self.worst.lock().unwrap_or_else(PoisonError::into_inner)
+    fn longest(&self) -> MutexGuard<'_, Option<(QuotaKind, u64)>> {
+        self.longest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn note(&self, kind: Kind, ms: u64) {
-        let mut worst = self.worst();
-        if ms > worst.map_or(0, |(_, ms)| ms) {
-            *worst = Some((kind, ms));
+    fn record(&self, kind: QuotaKind, ms: u64) {
+        let mut longest = self.longest();
+        if ms > longest.map_or(0, |(_, ms)| ms) {
+            *longest = Some((kind, ms));
         }
     }
 }
 
-impl Call {
-    fn who(&self) -> Who<'_> {
-        Who {
-            user: USER,
+impl RequestContext {
+    fn client(&self) -> ClientIdentity<'_> {
+        ClientIdentity {
+            user: ANONYMOUS_USER,
             client_id: self.client_id.as_deref().unwrap_or_default(),
         }
     }
 
-    /// The request takes so many bytes. It is heard no more from now on, if that is too much.
-    pub(super) fn take_bytes(&self, kind: Kind, bytes: usize) {
+    /// Charges `bytes` against the quota, and mutes the connection immediately if the quota is
+    /// exceeded.
+    pub(super) fn charge_bytes(&self, kind: QuotaKind, bytes: usize) {
         let quotas = &self.broker.quotas;
-        if !quotas.limiter.has(kind) {
+        if !quotas.limiter.is_enabled(kind) {
             return;
         }
         let now_ms = quotas.now_ms();
-        let ms = quotas.limiter.take(kind, self.who(), bytes as f64, now_ms);
+        let ms = quotas
+            .limiter
+            .charge(kind, self.client(), bytes as f64, now_ms);
         if ms > 0 {
-            self.throttle.note(kind, ms);
-            self.caller.mute.until(now_ms.saturating_add(ms));
+            self.throttle.record(kind, ms);
+            self.caller.mute.extend_to(now_ms.saturating_add(ms));
         }
     }
 
-    pub(super) fn give_back(&self, kind: Kind, bytes: usize) {
+    pub(super) fn refund_bytes(&self, kind: QuotaKind, bytes: usize) {
         let quotas = &self.broker.quotas;
         let now_ms = quotas.now_ms();
         quotas
             .limiter
-            .give_back(kind, self.who(), bytes as f64, now_ms);
+            .refund(kind, self.client(), bytes as f64, now_ms);
     }
 
-    /// The bytes beyond which any answer would be too much.
-    pub(super) fn most_bytes(&self, kind: Kind) -> Option<u64> {
-        let most = self.broker.quotas.limiter.most(kind, self.who())?;
-        Some(most as u64)
+    /// Returns the largest response size that can fit within the quota.
+    pub(super) fn max_bytes(&self, kind: QuotaKind) -> Option<u64> {
+        let max = self.broker.quotas.limiter.max_charge(kind, self.client())?;
+        Some(max as u64)
     }
 
-    /// The request takes the time that it has needed, if that is measured, and the first time that it is asked.
-    pub(super) fn take_time(&self) {
-        let Some(busy) = &self.throttle.busy else {
+    /// Charges the request's thread time, if it is being measured. Only the first call has an
+    /// effect.
+    pub(super) fn charge_time(&self) {
+        let Some(timer) = &self.throttle.timer else {
             return;
         };
-        if self.throttle.has_taken_time.swap(true, Ordering::Relaxed) {
+        if self.throttle.time_charged.swap(true, Ordering::Relaxed) {
             return;
         }
         let quotas = &self.broker.quotas;
-        let percent = busy.so_far().as_secs_f64() * 100.0;
+        let percent = timer.elapsed().as_secs_f64() * 100.0;
         let now_ms = quotas.now_ms();
         let ms = quotas
             .limiter
-            .take(Kind::Request, self.who(), percent, now_ms);
-        self.throttle.note(Kind::Request, ms);
+            .charge(QuotaKind::Request, self.client(), percent, now_ms);
+        self.throttle.record(QuotaKind::Request, ms);
     }
 
-    /// Whether the request, as far as it has got, is to be throttled.
+    /// Returns whether the request has exceeded a quota so far.
     pub(super) fn is_throttled(&self) -> bool {
-        self.throttle.worst().is_some()
+        self.throttle.longest().is_some()
     }
 
-    /// Makes or deletes so many partitions. From `strict_since` on an answer can say that it must not be.
-    pub(super) fn mutate(&self, partitions: usize, strict_since: i16) -> Result<(), Refused> {
+    /// Charges the creation or deletion of `partitions` against the controller mutation quota. From
+    /// version `first_strict_version`, an exceeded quota rejects the change. Earlier versions are
+    /// only throttled.
+    pub(super) fn charge_mutations(
+        &self,
+        partitions: usize,
+        first_strict_version: i16,
+    ) -> Result<(), ApiError> {
         let quotas = &self.broker.quotas;
-        let (who, amount, now_ms) = (self.who(), partitions as f64, quotas.now_ms());
-        if self.version < strict_since {
-            let ms = quotas.limiter.mutate_anyway(who, amount, now_ms);
-            self.throttle.note(Kind::ControllerMutation, ms);
+        let (client, amount, now_ms) = (self.client(), partitions as f64, quotas.now_ms());
+        if self.version < first_strict_version {
+            let ms = quotas
+                .limiter
+                .charge_mutations_permissive(client, amount, now_ms);
+            self.throttle.record(QuotaKind::ControllerMutation, ms);
             return Ok(());
         }
-        quotas.limiter.mutate(who, amount, now_ms).map_err(|ms| {
-            self.throttle.note(Kind::ControllerMutation, ms);
-            ErrorCode::ThrottlingQuotaExceeded.into()
-        })
+        quotas
+            .limiter
+            .charge_mutations_strict(client, amount, now_ms)
+            .map_err(|ms| {
+                self.throttle.record(QuotaKind::ControllerMutation, ms);
+                ErrorCode::ThrottlingQuotaExceeded.into()
+            })
     }
 
-    /// Whether anybody has such a quota.
-    pub(super) fn is_limited(&self, kind: Kind) -> bool {
-        self.broker.quotas.limiter.has(kind)
+    /// Returns whether any quota of this kind is configured.
+    pub(super) fn has_quota(&self, kind: QuotaKind) -> bool {
+        self.broker.quotas.limiter.is_enabled(kind)
     }
 }
 
-/// The request is answered: takes its time, tells its client, and does not hear it for so long.
-pub fn finish(call: &Call, response: &mut impl Throttled) {
-    call.take_time();
-    let ms = mute(call);
+/// Completes a request: charges its thread time, sets the response's throttle time, and mutes the
+/// connection for that long.
+pub fn finish(ctx: &RequestContext, response: &mut impl Throttled) {
+    ctx.charge_time();
+    let ms = mute(ctx);
     if ms > 0 {
         response.set_throttle_time_ms(i32::try_from(ms).unwrap_or(i32::MAX));
     }
 }
 
-/// The same for a request without an answer. As in Kafka its time is not counted.
-pub fn mute(call: &Call) -> u64 {
-    let Some((kind, ms)) = *call.throttle.worst() else {
+/// Mutes the connection if the request exceeded a quota, and returns the throttle time in
+/// milliseconds. Called directly for requests without a response, whose thread time is not charged,
+/// as in Kafka.
+pub fn mute(ctx: &RequestContext) -> u64 {
+    let Some((kind, ms)) = *ctx.throttle.longest() else {
         return 0;
     };
-    let broker = &call.broker;
+    let broker = &ctx.broker;
     let until_ms = broker.quotas.now_ms().saturating_add(ms);
-    call.caller.mute.until(until_ms);
+    ctx.caller.mute.extend_to(until_ms);
     broker.metrics.throttles.throttled(kind as usize, ms);
     tracing::debug!(
         quota = kind.name(),
         ms,
-        client_id = observe::brief(call.client_id.as_ref()),
-        address = %call.caller.address,
+        client_id = observe::truncate_client_id(ctx.client_id.as_ref()),
+        address = %ctx.caller.address,
         "client throttled"
     );
     ms
 }
 
-/// Keeps up with what is set until `stop`.
-pub async fn follow(broker: Arc<Broker>, stop: CancellationToken) {
+/// Applies quota changes from the metadata until `stop` is canceled.
+pub async fn watch_quotas(broker: Arc<Broker>, stop: CancellationToken) {
     let mut images = broker.metadata.watch();
     loop {
         let quotas = images.borrow_and_update().quotas.clone();
-        broker.quotas.limiter.follow(&quotas);
+        broker.quotas.limiter.update(&quotas);
         tokio::select! {
             () = stop.cancelled() => return,
             changed = images.changed() => if changed.is_err() {
@@ -255,12 +279,12 @@ pub async fn follow(broker: Arc<Broker>, stop: CancellationToken) {
     }
 }
 
-/// An answer that says for how long its client is not heard, in those versions that can.
+/// A response that reports a throttle time, in the versions that have the field.
 pub trait Throttled {
     fn set_throttle_time_ms(&mut self, ms: i32);
 }
 
-/// It has no place for it.
+/// This response has no throttle time field.
 impl Throttled for m::DescribeQuorumResponse {
     fn set_throttle_time_ms(&mut self, _: i32) {}
 }
@@ -278,9 +302,9 @@ macro_rules! throttled {
             use millrace_wire::messages as m;
             use super::*;
 
-            /// Older versions leave it out; none refuses it.
+            /// Older versions omit the field, and no version fails to encode it.
             #[test]
-            fn every_version_of_every_answer_can_be_throttled() {
+            fn throttle_time_encodes_in_every_response_version() {
                 use m::traits::{Encodable as _, Message as _};
                 $({
                     let mut response = m::$response::default();
@@ -295,36 +319,36 @@ macro_rules! throttled {
             }
 
             #[test]
-            fn metrics_know_the_kinds_by_their_place() {
-                for (place, name) in millrace_common::metrics::THROTTLE_KINDS.into_iter().enumerate() {
-                    assert_eq!(Kind::ALL[place].name(), name);
+            fn metric_labels_match_quota_kind_order() {
+                for (index, name) in millrace_common::metrics::THROTTLE_KINDS.into_iter().enumerate() {
+                    assert_eq!(QuotaKind::ALL[index].name(), name);
                 }
             }
 
             #[test]
-            fn a_mute_only_grows() {
-                let quotas = Quotas::new(Limiter::new(
-                    millrace_quota::Windows::new(11, 1),
-                    millrace_quota::Windows::new(11, 1),
+            fn mute_is_never_shortened() {
+                let quotas = Quotas::new(QuotaLimiter::new(
+                    millrace_quota::QuotaWindows::new(11, 1),
+                    millrace_quota::QuotaWindows::new(11, 1),
                 ));
                 let mute = Mute::default();
-                assert_eq!(mute.rest(&quotas), None);
-                mute.until(1_000_000);
-                mute.until(10);
-                assert!(mute.rest(&quotas).is_some_and(|rest| rest.as_secs() > 900));
+                assert_eq!(mute.remaining(&quotas), None);
+                mute.extend_to(1_000_000);
+                mute.extend_to(10);
+                assert!(mute.remaining(&quotas).is_some_and(|left| left.as_secs() > 900));
             }
 
             #[test]
-            fn time_is_counted_while_it_passes() {
-                let busy = Busy::default();
-                let inside = busy.during(|| {
+            fn timer_counts_only_while_measuring() {
+                let timer = ThreadTimer::default();
+                let inside = timer.measure(|| {
                     std::thread::sleep(Duration::from_millis(2));
-                    busy.so_far()
+                    timer.elapsed()
                 });
                 assert!(inside >= Duration::from_millis(2));
-                let after = busy.so_far();
+                let after = timer.elapsed();
                 assert!(after >= inside);
-                assert_eq!(busy.so_far(), after, "it rests");
+                assert_eq!(timer.elapsed(), after, "the timer is stopped");
             }
         }
     };

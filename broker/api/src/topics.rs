@@ -1,13 +1,13 @@
-//! Finding topics and partitions for requests, and making topics.
+//! Topic and partition lookup for request handlers, and topic creation.
 
+use super::api_error::ApiError;
 use super::broker::Broker;
-use super::refusal::Refused;
 use millrace_cluster::Cluster;
+use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
 use millrace_config::topic_name;
-use millrace_replica as replica;
-use millrace_metadata::{Command, NewTopic, Output, Placement, Topic};
+use millrace_metadata::{MetadataCommand, MetadataOutput, NewTopic, Placement, Topic};
 use millrace_partition::{Positions, Role};
-use millrace_cluster::reconcile::{HostedTopic, Hosting};
+use millrace_replica as replica;
 use millrace_wire::ErrorCode;
 use millrace_wire::uuid::{self, Uuid};
 use std::collections::BTreeSet;
@@ -15,39 +15,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long who made a topic waits for its replicas. They come without him, too.
-pub const REPLICAS_PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum wait for this broker to create or delete replicas. The work continues after a timeout.
+pub const REPLICA_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// And how long, at most, for them to be led.
-const LEADERS_PATIENCE: Duration = Duration::from_millis(250);
+/// Maximum wait for the local replicas to have leaders.
+const LOCAL_LEADER_WAIT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The same for what was just made: a client that is told of a partition without a leader may take that for an error.
-const TOLD_PATIENCE: Duration = Duration::from_secs(1);
+/// Maximum wait for a new topic's leaders to be known. Some clients treat a partition without a
+/// leader as an error.
+const NEW_TOPIC_LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How many partitions one request may make, as in Kafka.
+/// Maximum number of partitions that one request may create, as in Kafka.
 pub const MAX_PARTITIONS_PER_REQUEST: u64 = 10_000;
 
-/// A replica on this broker that a client may be served from, as of the moment it was looked at.
-pub struct Held {
+/// A local replica that can serve a request, with its positions at the time of the lookup.
+pub struct LocalReplica {
     pub topic: Arc<HostedTopic>,
-    pub handle: replica::Handle,
+    pub handle: replica::PartitionHandle,
     pub positions: Positions,
 }
 
-impl Held {
+impl LocalReplica {
     pub fn epoch(&self) -> i32 {
         epoch(&self.positions)
     }
 }
 
-/// The leader epoch as of the moment `positions` were looked at.
+/// Returns the leader epoch at the time that `positions` was read.
 pub fn epoch(positions: &Positions) -> i32 {
     positions.leader_epoch()
 }
 
-/// A topic as a request names it: by id from some version on, by name before.
+/// Looks up a topic by ID or by name, depending on the request version.
 pub fn find<'a>(
-    hosting: &'a Hosting,
+    hosting: &'a HostedTopics,
     name: &str,
     id: &Uuid,
     by_id: bool,
@@ -60,46 +61,50 @@ pub fn find<'a>(
     }
 }
 
-/// The partition, if it is led here and the client knows no other leader than the present one (KIP-320). `epoch` is -1 when
-/// the client does not say.
-pub fn led(topic: &Arc<HostedTopic>, partition: i32, client_epoch: i32) -> Result<Held, ErrorCode> {
-    let held = held(topic, partition, client_epoch)?;
-    match held.positions.leads() {
-        true => Ok(held),
+/// Returns the local replica if it is the leader and the client's leader epoch is current
+/// (KIP-320). `client_epoch` is -1 if the client sent none.
+pub fn leader_replica(
+    topic: &Arc<HostedTopic>,
+    partition: i32,
+    client_epoch: i32,
+) -> Result<LocalReplica, ErrorCode> {
+    let replica = local_replica(topic, partition, client_epoch)?;
+    match replica.positions.is_serving_leader() {
+        true => Ok(replica),
         false => Err(ErrorCode::NotLeaderOrFollower),
     }
 }
 
-/// The same for who may read from a follower, too (KIP-392): from one whose leader is there, as far as this broker can see. Another one
-/// may be cut off, and its readers would not learn of anything new.
-pub fn led_or_followed(
+/// Like [`leader_replica`], but also accepts a follower (KIP-392) whose leader appears to be alive.
+/// Any other follower may be partitioned, and its consumers would never see new records.
+pub fn readable_replica(
     cluster: &Cluster,
     topic: &Arc<HostedTopic>,
     partition: i32,
     client_epoch: i32,
-) -> Result<Held, ErrorCode> {
-    let held = held(topic, partition, client_epoch)?;
-    let is_served = match held.positions.role {
-        Role::Leader => held.positions.leads(),
+) -> Result<LocalReplica, ErrorCode> {
+    let replica = local_replica(topic, partition, client_epoch)?;
+    let is_readable = match replica.positions.role {
+        Role::Leader => replica.positions.is_serving_leader(),
         Role::Follower { leader } => {
-            let broker = held.handle.broker_of(leader);
+            let broker = replica.handle.broker_of(leader);
             broker.is_some_and(|broker| cluster.is_up(broker))
         }
         Role::Leaderless => false,
     };
-    match is_served {
-        true => Ok(held),
+    match is_readable {
+        true => Ok(replica),
         false => Err(ErrorCode::NotLeaderOrFollower),
     }
 }
 
-/// The same whoever leads it.
-pub fn held(
+/// Returns the local replica in any role, after checking the client's leader epoch.
+pub fn local_replica(
     topic: &Arc<HostedTopic>,
     partition: i32,
     client_epoch: i32,
-) -> Result<Held, ErrorCode> {
-    if !topic.has(partition) {
+) -> Result<LocalReplica, ErrorCode> {
+    if !topic.has_partition(partition) {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
     let handle = topic
@@ -116,14 +121,14 @@ pub fn held(
     if handle.fault().is_some() {
         return Err(ErrorCode::KafkaStorageError);
     }
-    Ok(Held {
+    Ok(LocalReplica {
         topic: topic.clone(),
         handle: handle.clone(),
         positions,
     })
 }
 
-/// Which other broker leads a partition, and in which epoch, as far as this one has heard.
+/// Returns the leader and its epoch, if another broker is known to lead the partition.
 pub fn leader_elsewhere(
     broker: &Broker,
     topic: &HostedTopic,
@@ -132,13 +137,14 @@ pub fn leader_elsewhere(
     let index = usize::try_from(partition).ok()?;
     let group = topic.topic.partitions.get(index)?.group;
     let cluster = broker.replicas.cluster();
-    let lead = cluster.leaders().of(group)?;
+    let lead = cluster.leaders().get(group)?;
     let is_other = lead.broker != cluster.me() && cluster.may_be_up(lead.broker);
     is_other.then(|| (lead.broker, lead.epoch()))
 }
 
-/// The same, when the leadership has just left this broker, as soon as its heir is heard of.
-pub async fn heir(
+/// Like [`leader_elsewhere`], but waits for the new leader to be announced after this broker has
+/// lost leadership.
+pub async fn await_new_leader(
     broker: &Broker,
     topic: &Arc<HostedTopic>,
     partition: i32,
@@ -147,30 +153,30 @@ pub async fn heir(
     let index = usize::try_from(partition).ok()?;
     let group = topic.topic.partitions.get(index)?.group;
     let cluster = broker.replicas.cluster();
-    let told = || leader_elsewhere(broker, topic, partition);
-    let is_known = || told().is_some() || led(topic, partition, -1).is_ok();
+    let announced = || leader_elsewhere(broker, topic, partition);
+    let is_known = || announced().is_some() || leader_replica(topic, partition, -1).is_ok();
     let leaders = cluster.leaders();
     leaders
-        .heir_is_known(group, cluster.me(), deadline, is_known)
+        .wait_for_successor(group, cluster.me(), deadline, is_known)
         .await;
-    told().filter(|_| led(topic, partition, -1).is_err())
+    announced().filter(|_| leader_replica(topic, partition, -1).is_err())
 }
 
-/// What occurs more than once.
-pub fn repeated<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
+/// Returns the items that occur more than once.
+pub fn duplicates<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
-    let mut twice = BTreeSet::new();
+    let mut duplicated = BTreeSet::new();
     for item in items {
         if let Some(item) = seen.replace(item) {
-            twice.insert(item);
+            duplicated.insert(item);
         }
     }
-    twice
+    duplicated
 }
 
 impl Broker {
-    /// Makes a topic with the broker's defaults, as Metadata does by setting.
-    pub async fn auto_create(&self, name: &str) -> Result<Arc<Topic>, Refused> {
+    /// Creates a topic with the broker's defaults, for auto-creation by Metadata requests.
+    pub async fn auto_create_topic(&self, name: &str) -> Result<Arc<Topic>, ApiError> {
         let config = self.config();
         let new = NewTopic {
             name: name.to_owned(),
@@ -182,25 +188,31 @@ impl Broker {
             ),
             configs: Default::default(),
         };
-        self.create(new).await
+        self.create_topic(new).await
     }
 
-    /// Makes a topic whose name and settings were checked, and waits for its replicas here.
-    pub async fn create(&self, new: NewTopic) -> Result<Arc<Topic>, Refused> {
+    /// Creates a topic whose configs are already validated, and waits for its local replicas.
+    pub async fn create_topic(&self, new: NewTopic) -> Result<Arc<Topic>, ApiError> {
         topic_name::check(&new.name)
-            .map_err(|error| Refused::new(ErrorCode::InvalidTopicException, error.to_string()))?;
-        let deadline = Instant::now() + REPLICAS_PATIENCE;
-        match self.change(Command::CreateTopic(new), deadline).await? {
-            Output::Topic(topic) => {
-                self.await_made([&*topic.name], deadline).await;
+            .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+        let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;
+        match self
+            .change_metadata(MetadataCommand::CreateTopic(new), deadline)
+            .await?
+        {
+            MetadataOutput::Topic(topic) => {
+                self.await_created([&*topic.name], deadline).await;
                 Ok(topic)
             }
-            Output::Done | Output::ProducerIds(_) => Err(ErrorCode::UnknownServerError.into()),
+            MetadataOutput::Done | MetadataOutput::ProducerIds(_) => {
+                Err(ErrorCode::UnknownServerError.into())
+            }
         }
     }
 
-    /// Returns when these topics' replicas are made here and this broker can tell who leads each partition, or when that takes too long.
-    pub async fn await_made<'a>(
+    /// Waits until the topics' local replicas exist and every partition's leader is known, or until
+    /// a timeout.
+    pub async fn await_created<'a>(
         &self,
         topics: impl IntoIterator<Item = &'a str>,
         deadline: Instant,
@@ -210,27 +222,32 @@ impl Broker {
         let topics = topics.into_iter().filter_map(|name| image.topic(name));
         let partitions = topics.flat_map(|topic| &topic.partitions);
         let groups: Vec<_> = partitions.map(|partition| partition.group).collect();
-        let deadline = deadline.min(Instant::now() + TOLD_PATIENCE);
-        self.replicas.cluster().are_led(&groups, deadline).await;
-    }
-
-    /// Returns when this broker's replicas are as the metadata now says, or when that takes too long.
-    pub async fn await_replicas(&self) {
-        self.await_replicas_until(Instant::now() + REPLICAS_PATIENCE)
+        let deadline = deadline.min(Instant::now() + NEW_TOPIC_LEADER_WAIT_TIMEOUT);
+        self.replicas
+            .cluster()
+            .wait_for_leaders(&groups, deadline)
             .await;
     }
 
-    /// The same for a client that waits until `deadline`.
+    /// Waits until this broker's replicas match the current metadata, or until a timeout.
+    pub async fn await_replicas(&self) {
+        self.await_replicas_until(Instant::now() + REPLICA_WAIT_TIMEOUT)
+            .await;
+    }
+
+    /// Like [`Broker::await_replicas`], but waits no later than `deadline`.
     pub async fn await_replicas_until(&self, deadline: Instant) {
         let version = self.metadata.image().version;
-        let deadline = deadline.min(Instant::now() + REPLICAS_PATIENCE);
+        let deadline = deadline.min(Instant::now() + REPLICA_WAIT_TIMEOUT);
         let caught_up = self.replicas.caught_up(version);
         if tokio::time::timeout_at(deadline, caught_up).await.is_err() {
-            tracing::warn!("replicas are not made or deleted yet; that goes on");
+            tracing::warn!(
+                "timed out waiting for replicas to be created or deleted; continuing in the background"
+            );
         }
-        // Most clients write to a topic as soon as they are told of it.
-        let deadline = deadline.min(Instant::now() + LEADERS_PATIENCE);
-        self.replicas.settled(deadline).await;
+        // Most clients produce to a topic as soon as they learn that it exists.
+        let deadline = deadline.min(Instant::now() + LOCAL_LEADER_WAIT_TIMEOUT);
+        self.replicas.wait_for_leaders(deadline).await;
     }
 }
 
@@ -239,8 +256,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_occurs_more_than_once_is_found_once() {
-        let twice = repeated(["a", "b", "a", "c", "a", "b"].into_iter());
-        assert_eq!(twice, BTreeSet::from(["a", "b"]));
+    fn each_duplicate_is_reported_once() {
+        let duplicated = duplicates(["a", "b", "a", "c", "a", "b"].into_iter());
+        assert_eq!(duplicated, BTreeSet::from(["a", "b"]));
     }
 }

@@ -1,34 +1,35 @@
-//! UnregisterBroker: the cluster forgets a broker that is no more.
+//! UnregisterBroker: removes a decommissioned broker from the cluster metadata.
 
-use super::refusal::Refused;
-use super::{Call, Reply, code, text};
-use millrace_metadata::Command;
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
+use millrace_metadata::MetadataCommand;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: UnregisterBrokerRequest,
 ) -> Reply<UnregisterBrokerResponse> {
     let mut response = UnregisterBrokerResponse::default();
     response.error_message = None;
-    match unregister(call, request.broker_id.0).await {
+    match unregister(ctx, request.broker_id.0).await {
         Ok(()) => tracing::info!(broker = request.broker_id.0, "broker unregistered"),
-        Err(refused) => {
-            response.error_code = code(refused.code);
-            response.error_message = Some(text(refused.message));
+        Err(api_error) => {
+            response.error_code = code(api_error.code);
+            response.error_message = Some(text(api_error.message));
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-async fn unregister(call: &Call, id: i32) -> Result<(), Refused> {
-    // Kafka takes a living broker's registration away, and leaves it running without one. Nobody gains by that.
-    if call.broker.replicas.cluster().is_up(id) {
-        let why = format!("Broker ID {id} is alive: stop it first");
-        return Err(Refused::new(ErrorCode::InvalidRequest, why));
+async fn unregister(ctx: &RequestContext, id: i32) -> Result<(), ApiError> {
+    // Kafka would unregister a live broker and leave it running unregistered. That is never useful,
+    // so it is rejected here.
+    if ctx.broker.replicas.cluster().is_up(id) {
+        let reason = format!("Broker ID {id} is alive; stop it before unregistering it.");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     }
-    let command = Command::UnregisterBroker(id);
-    call.broker.change(command, call.deadline(0)).await?;
+    let command = MetadataCommand::UnregisterBroker(id);
+    ctx.broker.change_metadata(command, ctx.deadline(0)).await?;
     Ok(())
 }

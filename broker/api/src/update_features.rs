@@ -1,25 +1,32 @@
-//! UpdateFeatures: the cluster goes to other levels of features (KIP-584), all that is asked for or nothing.
+//! UpdateFeatures: changes the cluster's finalized feature levels (KIP-584). All updates in a
+//! request are applied atomically.
 
-use super::refusal::Refused;
-use super::{Call, Reply, code, text};
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
 use millrace_metadata::features::{Direction, FeatureUpdate};
-use millrace_metadata::{Command, preview};
+use millrace_metadata::{MetadataCommand, preview};
 use millrace_wire::messages::update_features_request::FeatureUpdateKey;
 use millrace_wire::messages::update_features_response::UpdatableFeatureResult;
 use millrace_wire::messages::{StrBytes, UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-/// From here on the direction is said in so many words (KIP-778); before, only whether down is allowed.
-const WITH_TYPE: i16 = 1;
-/// From here on there is one answer for all features.
-const AS_ONE: i16 = 2;
+/// The first version with an explicit upgrade type (KIP-778). Version 0 only has an allow-downgrade
+/// flag.
+const FIRST_VERSION_WITH_UPGRADE_TYPE: i16 = 1;
+/// The first version with a single result for all features.
+const FIRST_VERSION_WITH_SINGLE_RESULT: i16 = 2;
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-pub async fn handle(call: &Call, request: UpdateFeaturesRequest) -> Reply<UpdateFeaturesResponse> {
-    let asked = request.feature_updates.iter();
-    let updates: Vec<FeatureUpdate> = asked.map(|key| update(key, call.version)).collect();
+pub async fn handle(
+    ctx: &RequestContext,
+    request: UpdateFeaturesRequest,
+) -> Reply<UpdateFeaturesResponse> {
+    let requested = request.feature_updates.iter();
+    let updates: Vec<FeatureUpdate> = requested
+        .map(|key| parse_update(key, ctx.version))
+        .collect();
     let names: Vec<StrBytes> = request
         .feature_updates
         .into_iter()
@@ -27,23 +34,25 @@ pub async fn handle(call: &Call, request: UpdateFeaturesRequest) -> Reply<Update
         .collect();
     let mut response = UpdateFeaturesResponse::default();
     response.error_message = None;
-    match change(call, updates, request.timeout_ms, request.validate_only).await {
-        Ok(()) if call.version < AS_ONE => {
-            response.results = names.into_iter().map(done).collect();
+    match apply_updates(ctx, updates, request.timeout_ms, request.validate_only).await {
+        Ok(()) if ctx.version < FIRST_VERSION_WITH_SINGLE_RESULT => {
+            response.results = names.into_iter().map(success_result).collect();
         }
         Ok(()) => {}
-        Err(refused) => {
-            response.error_code = code(refused.code);
-            response.error_message = Some(text(refused.message));
+        Err(api_error) => {
+            response.error_code = code(api_error.code);
+            response.error_message = Some(text(api_error.message));
         }
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-fn update(key: &FeatureUpdateKey, version: i16) -> FeatureUpdate {
+fn parse_update(key: &FeatureUpdateKey, version: i16) -> FeatureUpdate {
     let direction = match key.upgrade_type {
-        _ if version < WITH_TYPE && key.allow_downgrade => Some(Direction::Down),
-        _ if version < WITH_TYPE => Some(Direction::Up),
+        _ if version < FIRST_VERSION_WITH_UPGRADE_TYPE && key.allow_downgrade => {
+            Some(Direction::Down)
+        }
+        _ if version < FIRST_VERSION_WITH_UPGRADE_TYPE => Some(Direction::Up),
         UPGRADE => Some(Direction::Up),
         SAFE_DOWNGRADE | UNSAFE_DOWNGRADE => Some(Direction::Down),
         _ => None,
@@ -55,14 +64,14 @@ fn update(key: &FeatureUpdateKey, version: i16) -> FeatureUpdate {
     }
 }
 
-async fn change(
-    call: &Call,
+async fn apply_updates(
+    ctx: &RequestContext,
     updates: Vec<FeatureUpdate>,
     timeout_ms: i32,
     validate_only: bool,
-) -> Result<(), Refused> {
-    let broker = &call.broker;
-    let command = Command::UpdateFeatures {
+) -> Result<(), ApiError> {
+    let broker = &ctx.broker;
+    let command = MetadataCommand::UpdateFeatures {
         controller: broker.id(),
         updates: updates.clone(),
     };
@@ -70,15 +79,17 @@ async fn change(
         preview(&broker.metadata.image(), command)?;
         return Ok(());
     }
-    broker.change(command, call.deadline(timeout_ms)).await?;
+    broker
+        .change_metadata(command, ctx.deadline(timeout_ms))
+        .await?;
     for FeatureUpdate { feature, level, .. } in updates {
-        tracing::info!(feature, level, "a feature is at this level now");
+        tracing::info!(feature, level, "feature level updated");
     }
     Ok(())
 }
 
-/// Kafka has a word for nothing being wrong.
-fn done(feature: StrBytes) -> UpdatableFeatureResult {
+/// Builds a successful result. Kafka sends the message "NONE" on success.
+fn success_result(feature: StrBytes) -> UpdatableFeatureResult {
     let mut result = UpdatableFeatureResult::default();
     result.feature = feature;
     result.error_message = Some(text("NONE"));

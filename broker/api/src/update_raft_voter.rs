@@ -1,52 +1,53 @@
-//! UpdateRaftVoter: a voter on the metadata is reached elsewhere (KIP-853).
+//! UpdateRaftVoter: changes the address of a voter in the metadata quorum (KIP-853).
 //!
-//! Brokers say so themselves when they start; this is for who says it for them. What they say at their next start counts again.
+//! Brokers register their own address at startup, so this API is only needed to change it on their
+//! behalf. A broker's next registration overrides the change.
 
-use super::refusal::Refused;
-use super::{Broker, Call, Reply, code, text, voters};
-use millrace_cluster::Standing;
-use millrace_metadata::{self as metadata, Command};
+use super::api_error::ApiError;
+use super::{Broker, Reply, RequestContext, code, text, voters};
+use millrace_cluster::QuorumDescription;
+use millrace_metadata::{self as metadata, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::update_raft_voter_response::CurrentLeader;
 use millrace_wire::messages::{BrokerId, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use std::cmp::Ordering;
 
 pub async fn handle(
-    call: &Call,
+    ctx: &RequestContext,
     request: UpdateRaftVoterRequest,
 ) -> Reply<UpdateRaftVoterResponse> {
-    let broker = &call.broker;
+    let broker = &ctx.broker;
     let mut response = UpdateRaftVoterResponse::default();
-    let standing = broker.replicas.cluster().metadata_standing().await;
-    let done = match &standing {
-        Some(standing) => {
-            response.current_leader = leader(broker, standing);
-            update(call, standing, &request).await
+    let status = broker.replicas.cluster().describe_quorum().await;
+    let result = match &status {
+        Some(status) => {
+            response.current_leader = leader(broker, status);
+            update(ctx, status, &request).await
         }
         None => Err(ErrorCode::NotLeaderOrFollower.into()),
     };
-    if let Err(refused) = done {
-        // The answer has no place for words.
+    if let Err(api_error) = result {
+        // The response has no message field, so log the reason.
         tracing::info!(
             voter = request.voter_id,
-            reason = refused.message,
-            "a voter is not updated"
+            reason = api_error.message,
+            "voter update rejected"
         );
-        response.error_code = code(refused.code);
+        response.error_code = code(api_error.code);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
 async fn update(
-    call: &Call,
-    standing: &Standing,
+    ctx: &RequestContext,
+    status: &QuorumDescription,
     request: &UpdateRaftVoterRequest,
-) -> Result<(), Refused> {
-    let broker = &call.broker;
+) -> Result<(), ApiError> {
+    let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
     let (id, directory) = (request.voter_id, request.voter_directory_id);
-    let voter = voters::key(broker, cluster_id, id, directory)?;
-    match request.current_leader_epoch.cmp(&epoch(standing)) {
+    let voter = voters::voter_key(broker, cluster_id, id, directory)?;
+    match request.current_leader_epoch.cmp(&epoch(status)) {
         Ordering::Less => return Err(ErrorCode::FencedLeaderEpoch.into()),
         Ordering::Greater => return Err(ErrorCode::UnknownLeaderEpoch.into()),
         Ordering::Equal => {}
@@ -54,19 +55,20 @@ async fn update(
     let levels = &request.k_raft_version_feature;
     let (min, max) = (levels.min_supported_version, levels.max_supported_version);
     if min < 0 || max < min {
-        let why = format!("levels {min} to {max} of kraft.version are no range");
-        return Err(Refused::new(ErrorCode::InvalidRequest, why));
+        let message = format!("{min} to {max} is not a valid range of kraft.version levels");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let listeners = request.listeners.iter();
-    let peer = voters::endpoint(
+    let peer = voters::peer_endpoint(
         broker,
-        listeners.map(|one| (&one.name, &one.host, one.port)),
+        listeners.map(|entry| (&entry.name, &entry.host, entry.port)),
     )?;
     let image = broker.metadata.image();
     let known = image.brokers.get(&voter.broker).filter(|known| {
-        let mut replicas = standing.replicas.iter();
-        let votes = replicas.any(|one| one.is_voter && one.replica == known.metadata_replica);
-        votes && known.metadata_directory == voter.directory
+        let mut replicas = status.replicas.iter();
+        let is_voter =
+            replicas.any(|entry| entry.is_voter && entry.replica == known.metadata_replica);
+        is_voter && known.metadata_directory == voter.directory
     });
     let known = known.ok_or(ErrorCode::VoterNotFound)?;
     let moved = metadata::Broker {
@@ -74,21 +76,21 @@ async fn update(
         ..(**known).clone()
     };
     broker
-        .change(Command::RegisterBroker(moved), call.deadline(0))
+        .change_metadata(MetadataCommand::RegisterBroker(moved), ctx.deadline(0))
         .await?;
     Ok(())
 }
 
-fn epoch(standing: &Standing) -> i32 {
-    i32::try_from(standing.term).unwrap_or(i32::MAX)
+fn epoch(status: &QuorumDescription) -> i32 {
+    i32::try_from(status.term).unwrap_or(i32::MAX)
 }
 
-fn leader(broker: &Broker, standing: &Standing) -> CurrentLeader {
+fn leader(broker: &Broker, status: &QuorumDescription) -> CurrentLeader {
     let mut leader = CurrentLeader::default();
-    leader.leader_id = BrokerId(standing.leader);
-    leader.leader_epoch = epoch(standing);
+    leader.leader_id = BrokerId(status.leader);
+    leader.leader_epoch = epoch(status);
     let image = broker.metadata.image();
-    let known = image.brokers.get(&standing.leader);
+    let known = image.brokers.get(&status.leader);
     if let Some(peer) = known.and_then(|known| known.peer.as_ref()) {
         leader.host = text(&*peer.host);
         leader.port = peer.port.into();

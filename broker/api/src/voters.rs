@@ -1,27 +1,28 @@
-//! What requests that change who votes on the metadata have in common (KIP-853).
+//! Helpers shared by the APIs that change the metadata quorum's voters (KIP-853).
 
-use super::refusal::Refused;
+use super::api_error::ApiError;
 use super::{Broker, text};
 use millrace_cluster::VoterKey;
 use millrace_metadata::Endpoint;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{StrBytes, Uuid};
 
-/// Which replica of the metadata is meant, if all is said that must be.
-pub fn key(
+/// Validates the cluster ID and the voter's IDs, and returns the voter's key.
+pub fn voter_key(
     broker: &Broker,
     cluster_id: Option<&StrBytes>,
     id: i32,
     directory: Uuid,
-) -> Result<VoterKey, Refused> {
-    let ours = &broker.cluster_id;
-    if let Some(given) = cluster_id.filter(|given| ***given != **ours) {
-        let why = format!("The given id \"{given}\" doesn't match the cluster id \"{ours}\"");
-        return Err(Refused::new(ErrorCode::InconsistentClusterId, why));
+) -> Result<VoterKey, ApiError> {
+    let expected = &broker.cluster_id;
+    if let Some(given) = cluster_id.filter(|given| ***given != **expected) {
+        let reason =
+            format!("The request is for cluster '{given}', but this is cluster '{expected}'.");
+        return Err(ApiError::new(ErrorCode::InconsistentClusterId, reason));
     }
     if id < 0 || directory.is_nil() {
-        let why = "the request names no voter: that is an id from 0 on, and the id of the directory with its metadata";
-        return Err(Refused::new(ErrorCode::InvalidRequest, why));
+        let reason = "The request must identify the voter by a non-negative broker ID and the ID of its metadata directory.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     }
     Ok(VoterKey {
         broker: id,
@@ -29,24 +30,25 @@ pub fn key(
     })
 }
 
-/// The one of a voter's listeners that others find it at: it has the name that it has here.
-pub fn endpoint<'a>(
+/// Picks the voter's inter-broker endpoint: the listener with the same name as this broker's
+/// inter-broker listener.
+pub fn peer_endpoint<'a>(
     broker: &Broker,
     mut listeners: impl Iterator<Item = (&'a StrBytes, &'a StrBytes, u16)>,
-) -> Result<Option<Endpoint>, Refused> {
+) -> Result<Option<Endpoint>, ApiError> {
     let image = broker.metadata.image();
     let own = image.brokers.get(&broker.id());
     let Some(own) = own.and_then(|own| own.peer.clone()) else {
-        // One that is alone is found nowhere.
+        // A standalone broker has no inter-broker listener.
         return Ok(None);
     };
     let named = listeners.find(|(name, ..)| name.eq_ignore_ascii_case(&own.listener));
     let Some((_, host, port)) = named else {
-        let why = format!(
-            "the request has no endpoint for listener {}, at which controllers find each other",
+        let reason = format!(
+            "The request has no endpoint for listener {}, which the controllers use to reach each other.",
             own.listener
         );
-        return Err(Refused::new(ErrorCode::InvalidRequest, why));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     };
     Ok(Some(Endpoint {
         host: host.to_string(),
@@ -55,10 +57,10 @@ pub fn endpoint<'a>(
     }))
 }
 
-/// A code, and the words for it where there are any.
-pub fn answer(done: Result<(), Refused>) -> (i16, Option<StrBytes>) {
-    match done {
+/// Converts a result to a response's error code and message.
+pub fn error_fields(result: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
+    match result {
         Ok(()) => (0, None),
-        Err(refused) => (refused.code.code(), Some(text(refused.message))),
+        Err(api_error) => (api_error.code.code(), Some(text(api_error.message))),
     }
 }

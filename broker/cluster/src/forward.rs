@@ -1,26 +1,26 @@
-//! Commands for the metadata go to the broker whose replica leads it.
+//! Forwards metadata commands to the active controller.
 
-use super::hub::{COMMAND, decode, encode};
+use super::dispatcher::{FORWARD_COMMAND, decode, encode};
 use super::{Cluster, Inner};
-use millrace_metadata::{self as metadata, Command, Done};
-use millrace_raft::Failure;
 use millrace_common::ports::PeerId;
+use millrace_metadata::{self as metadata, CommandResponse, MetadataCommand};
+use millrace_raft::RaftError;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a leader may take to commit a change.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long the active controller may take to commit a command.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    pub(super) fn forward(&self, metadata: &metadata::Handle) {
-        // Not held: it has the handle itself.
+    pub(super) fn enable_forwarding(&self, metadata: &metadata::MetadataHandle) {
+        // A weak reference avoids a cycle, because `Inner` holds the metadata handle.
         let inner = Arc::downgrade(&self.inner);
-        metadata.forward_with(Box::new(move |leader, command| {
+        metadata.set_forwarder(Box::new(move |leader, command| {
             let inner = inner.upgrade();
             Box::pin(async move {
                 match inner {
-                    Some(inner) => inner.hand_over(leader, command).await,
-                    None => Err(Failure::Stopped),
+                    Some(inner) => inner.forward_command(leader, command).await,
+                    None => Err(RaftError::Stopped),
                 }
             })
         }));
@@ -28,16 +28,23 @@ impl Cluster {
 }
 
 impl Inner {
-    async fn hand_over(&self, leader: PeerId, command: Command) -> Result<Done, metadata::Error> {
-        let unknown = || Failure::NotLeader { leader: 0 };
+    async fn forward_command(
+        &self,
+        leader: PeerId,
+        command: MetadataCommand,
+    ) -> Result<CommandResponse, metadata::MetadataError> {
+        let unknown = || RaftError::NotLeader { leader: 0 };
         let broker = self.broker_of(leader).ok_or_else(unknown)?;
         let peers = self.peers();
         let body = encode(&command);
-        let answer = peers.ask(broker, COMMAND, body, PATIENCE).await;
-        let answer = answer.map_err(|error| {
-            tracing::debug!(broker, %error, "a command does not reach who leads the metadata");
-            Failure::Stopped
+        let response = peers
+            .request(broker, FORWARD_COMMAND, body, FORWARD_TIMEOUT)
+            .await;
+        let response = response.map_err(|error| {
+            tracing::debug!(broker, %error, "cannot forward a command to the active controller");
+            RaftError::Stopped
         })?;
-        decode::<Result<Done, metadata::Error>>(broker, &answer).unwrap_or(Err(Failure::Stopped))
+        decode::<Result<CommandResponse, metadata::MetadataError>>(broker, &response)
+            .unwrap_or(Err(RaftError::Stopped))
     }
 }

@@ -1,41 +1,44 @@
-//! A disk that hangs, or has no room, is a failure, although its broker is there: what is led on it goes to others, and does not come
-//! back soon.
+//! Disk health monitoring. A stalled or full disk counts as a failure even though its broker is
+//! alive. Its leaderships are transferred to other brokers and do not return until it has been
+//! healthy for a while.
 
-use super::hub::{decode, encode};
-use super::succession::Heirs;
+use super::dispatcher::{decode, encode};
+use super::failover::TransferTargets;
 use super::{Cluster, Inner};
-use millrace_replica::Handle;
-use millrace_metadata::BrokerId;
 use bytes::Bytes;
+use millrace_metadata::BrokerId;
+use millrace_replica::PartitionHandle;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How often it is looked.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the disks are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A write that has been under way for so long is no hiccup.
-pub(super) const HANG: Duration = Duration::from_secs(1);
+/// A disk is stalled when a write has been in progress for this long.
+pub(super) const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// One that takes longer than that hangs. Until then it may be as slow as all others, and a leadership that moves costs more syncs than one that waits: it goes
-/// only to a disk that has been well for some time.
-const SLOW: Duration = Duration::from_secs(5);
+/// After this long, a stalled disk is considered hung. Before that, other disks may be just as
+/// slow, and a transfer costs more syncs than waiting, so leadership only moves to brokers that
+/// have been healthy for a while.
+const HANG_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// A disk that has failed so may do it again: for so long others are better leaders.
-const RECOVERY: Duration = Duration::from_secs(30);
+/// A disk that stalled may stall again, so other brokers are preferred as leaders for this long.
+const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
 
-/// Every so many looks the same leaderships are offered to the next heir.
-const LOOKS_PER_HEIR: usize = 4;
+/// The number of checks before a transfer is retried with the next target.
+const CHECKS_PER_TARGET: usize = 4;
 
-/// What a broker says of itself with each pulse, when there is something to say. Later releases may add fields.
+/// The health status in a broker's keepalives. It is omitted when the broker is healthy. Later
+/// releases may add fields.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-struct Said {
-    /// A disk takes nothing at this moment.
+struct HealthReport {
+    /// A disk is stalled or full right now.
     #[serde(default)]
     is_stuck: bool,
-    /// A disk does not, or did not a while ago; or the broker is about to end.
+    /// A disk is or recently was stalled or full, or the broker is shutting down.
     #[serde(default)]
     is_slow: bool,
     #[serde(default)]
@@ -43,37 +46,38 @@ struct Said {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Health {
-    /// This broker has a disk that hangs, or is full, or was not long ago.
+pub(super) struct DiskHealth {
+    /// Set while a local disk is stalled or full, and for the recovery period afterwards.
     slow_until: Mutex<Option<Instant>>,
     is_stuck: AtomicBool,
-    /// This broker is about to end.
+    /// This broker is shutting down.
     is_leaving: AtomicBool,
-    /// The others that are slow, with all that they said.
-    slow: Mutex<BTreeMap<BrokerId, Said>>,
+    /// The latest report of each other broker that is slow.
+    slow: Mutex<BTreeMap<BrokerId, HealthReport>>,
 }
 
-impl Health {
+impl DiskHealth {
     fn slow_until(&self) -> MutexGuard<'_, Option<Instant>> {
         self.slow_until
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn slow(&self) -> MutexGuard<'_, BTreeMap<BrokerId, Said>> {
+    fn slow(&self) -> MutexGuard<'_, BTreeMap<BrokerId, HealthReport>> {
         self.slow.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Any other is a better leader from now on: of brokers that end together none hands over to the next.
-    pub(super) fn leave(&self) {
+    /// Marks this broker as shutting down. Other brokers then prefer different transfer targets, so
+    /// brokers that stop together do not pass leaderships to each other.
+    pub(super) fn mark_leaving(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn pulse(&self) -> Bytes {
+    pub(super) fn keepalive_payload(&self) -> Bytes {
         let is_leaving = self.is_leaving.load(Ordering::Relaxed);
         let is_slow = self.slow_until().is_some() || is_leaving;
         match is_slow {
-            true => encode(&Said {
+            true => encode(&HealthReport {
                 is_stuck: self.is_stuck.load(Ordering::Relaxed),
                 is_slow,
                 is_leaving,
@@ -82,51 +86,58 @@ impl Health {
         }
     }
 
-    /// True when that broker says for the first time that it is about to end.
-    pub(super) fn pulsed(&self, from: BrokerId, body: &[u8]) -> bool {
-        let said = match body {
-            [] => Some(Said::default()),
-            body => decode::<Said>(from, body),
+    /// Processes a keepalive from another broker. Returns true the first time it reports that it is
+    /// shutting down.
+    pub(super) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
+        let report = match body {
+            [] => Some(HealthReport::default()),
+            body => decode::<HealthReport>(from, body),
         };
-        let Some(said) = said else {
+        let Some(report) = report else {
             return false;
         };
-        let before = match said.is_slow {
-            true => self.slow().insert(from, said),
+        let before = match report.is_slow {
+            true => self.slow().insert(from, report),
             false => self.slow().remove(&from),
         };
-        said.is_leaving && !before.is_some_and(|before| before.is_leaving)
+        report.is_leaving && !before.is_some_and(|before| before.is_leaving)
     }
 
-    pub(super) fn lost(&self, broker: BrokerId) {
+    pub(super) fn on_broker_down(&self, broker: BrokerId) {
         self.slow().remove(&broker);
     }
 
-    /// Whether others are better leaders than that broker.
+    /// Returns true if other brokers should be preferred over `broker` as leaders.
     pub(super) fn is_slow(&self, broker: BrokerId) -> bool {
         self.slow().contains_key(&broker)
     }
 
-    /// Whether anybody is.
+    /// Returns true if `broker` has a disk that is stalled or full right now.
     pub(super) fn is_stuck(&self, broker: BrokerId) -> bool {
-        self.slow().get(&broker).is_some_and(|said| said.is_stuck)
+        self.slow()
+            .get(&broker)
+            .is_some_and(|report| report.is_stuck)
     }
 
-    /// Whether that broker, which may be `me`, is about to end.
+    /// Returns true if `broker`, which may be this broker (`me`), is shutting down.
     pub(super) fn is_leaving(&self, broker: BrokerId, me: BrokerId) -> bool {
         match broker == me {
             true => self.is_leaving.load(Ordering::Relaxed),
-            false => self.slow().get(&broker).is_some_and(|said| said.is_leaving),
+            false => self
+                .slow()
+                .get(&broker)
+                .is_some_and(|report| report.is_leaving),
         }
     }
 
-    /// Whether a disk does nothing now. True when that makes this broker a slow one, or ends it.
-    fn look(&self, is_stuck: bool, now: Instant) -> bool {
+    /// Records whether a local disk is currently stalled or full. Returns true if this broker
+    /// became slow or stopped being slow.
+    fn update(&self, is_stuck: bool, now: Instant) -> bool {
         self.is_stuck.store(is_stuck, Ordering::Relaxed);
         let mut slow_until = self.slow_until();
         let before = slow_until.is_some();
         if is_stuck {
-            *slow_until = Some(now + RECOVERY);
+            *slow_until = Some(now + RECOVERY_PERIOD);
         } else {
             *slow_until = slow_until.filter(|until| now < *until);
         }
@@ -135,57 +146,60 @@ impl Health {
 }
 
 impl Cluster {
-    pub(super) fn watch_disks(&self) {
+    pub(super) fn spawn_disk_monitor(&self) {
         let inner = self.inner.clone();
         self.inner.tasks.spawn(async move {
-            let mut looks = 0;
+            let mut checks = 0;
             loop {
                 tokio::select! {
                     () = inner.stop.cancelled() => return,
-                    () = tokio::time::sleep(LOOK_INTERVAL) => {}
+                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 }
-                inner.look_at_disks(&mut looks).await;
+                inner.check_disks(&mut checks).await;
             }
         });
     }
 }
 
 impl Inner {
-    /// `looks` counts those since a disk began to hang.
-    async fn look_at_disks(&self, looks: &mut usize) {
+    /// Checks the disks and transfers leaderships away from unhealthy disks. `checks` counts the
+    /// checks since a disk became unhealthy.
+    async fn check_disks(&self, checks: &mut usize) {
         let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
             return;
         };
-        let writing_for = engine.writing_for();
-        let (hangs, is_full) = (writing_for >= HANG, !engine.has_room());
-        if self.health.look(hangs || is_full, Instant::now()) {
-            match hangs || is_full {
+        let write_duration = engine.current_write_duration();
+        let (is_stalled, is_full) = (write_duration >= STALL_THRESHOLD, !engine.has_free_space());
+        if self.health.update(is_stalled || is_full, Instant::now()) {
+            match is_stalled || is_full {
                 true => tracing::warn!(
                     is_full,
-                    write_takes = ?writing_for,
-                    "a disk takes nothing: others are to lead what is led on it"
+                    write_duration = ?write_duration,
+                    "log directory stalled or full; transferring its leaderships"
                 ),
-                false => tracing::info!("all disks have been well for some time"),
+                false => tracing::info!("all log directories are healthy again"),
             }
         }
-        if !hangs && !is_full {
-            *looks = 0;
+        if !is_stalled && !is_full {
+            *checks = 0;
             return;
         }
-        if looks.is_multiple_of(LOOKS_PER_HEIR) {
-            let offer = Some(*looks / LOOKS_PER_HEIR);
-            let is_stuck = |handle: &Handle| handle.writing_for() >= HANG || !handle.has_room();
-            let heirs = match is_full || writing_for >= SLOW {
-                true => Heirs::Unstuck,
-                false => Heirs::Well,
+        if checks.is_multiple_of(CHECKS_PER_TARGET) {
+            let attempt = Some(*checks / CHECKS_PER_TARGET);
+            let is_stuck = |handle: &PartitionHandle| {
+                handle.current_write_duration() >= STALL_THRESHOLD || !handle.has_free_space()
             };
-            self.hand_over_partitions(&engine, offer, is_stuck, heirs);
-            if engine.writing_metadata_for() >= HANG {
-                self.hand_over_metadata(&engine, metadata, offer, heirs)
+            let targets = match is_full || write_duration >= HANG_THRESHOLD {
+                true => TransferTargets::NotStuck,
+                false => TransferTargets::Healthy,
+            };
+            self.transfer_partition_leaderships(&engine, attempt, is_stuck, targets);
+            if engine.metadata_write_duration() >= STALL_THRESHOLD {
+                self.transfer_metadata_leadership(&engine, metadata, attempt, targets)
                     .await;
             }
         }
-        *looks += 1;
+        *checks += 1;
     }
 }
 
@@ -194,14 +208,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_whose_disk_hung_says_so_until_it_has_been_well_for_some_time() {
-        let (health, start) = (Health::default(), Instant::now());
-        let other = Health::default();
+    fn broker_reports_slow_until_the_recovery_period_ends() {
+        let (health, start) = (DiskHealth::default(), Instant::now());
+        let other = DiskHealth::default();
         let at = |seconds: u64, is_stuck: bool| {
             let now = start + Duration::from_secs(seconds);
-            let is_news = health.look(is_stuck, now);
-            other.pulsed(7, &health.pulse());
-            (is_news, other.is_slow(7), other.is_stuck(7))
+            let changed = health.update(is_stuck, now);
+            other.on_keepalive(7, &health.keepalive_payload());
+            (changed, other.is_slow(7), other.is_stuck(7))
         };
         assert_eq!(at(0, false), (false, false, false));
         assert_eq!(at(5, true), (true, true, true));
@@ -212,20 +226,23 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_ends_is_the_worst_heir() {
-        let (health, other) = (Health::default(), Health::default());
-        health.leave();
-        assert!(other.pulsed(7, &health.pulse()), "that is news");
-        assert!(!other.pulsed(7, &health.pulse()));
+    fn leaving_broker_is_reported_as_slow() {
+        let (health, other) = (DiskHealth::default(), DiskHealth::default());
+        health.mark_leaving();
+        assert!(
+            other.on_keepalive(7, &health.keepalive_payload()),
+            "the first shutdown report is a change"
+        );
+        assert!(!other.on_keepalive(7, &health.keepalive_payload()));
         assert!(other.is_slow(7) && !other.is_stuck(7) && other.is_leaving(7, 1));
     }
 
     #[test]
-    fn what_a_broker_said_of_its_disk_goes_with_it() {
-        let health = Health::default();
-        health.pulsed(7, br#"{"is_slow":true,"later":1}"#);
+    fn health_report_is_dropped_when_the_broker_goes_down() {
+        let health = DiskHealth::default();
+        health.on_keepalive(7, br#"{"is_slow":true,"later":1}"#);
         assert!(health.is_slow(7));
-        health.lost(7);
+        health.on_broker_down(7);
         assert!(!health.is_slow(7));
     }
 }

@@ -1,11 +1,12 @@
-//! Who leads each partition, as their leaders tell: at once when that changes, and all of it to a broker that comes.
+//! The cache of partition leaders, built from leader announcements. A leader announces each change
+//! immediately, and sends all of its leaderships to a broker that connects.
 
-use super::hub::{LEADERS, encode};
+use super::dispatcher::{ANNOUNCE_LEADERS, encode};
 use super::{Cluster, Inner, lock};
-use millrace_metadata::{BrokerId, Image, Partition};
+use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_partition::epochs::leader_epoch_of;
-use millrace_common::ports::GroupId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
@@ -15,134 +16,147 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How long news wait for others of their kind.
-const GATHERING: Duration = Duration::from_millis(2);
+/// How long announcements linger so that they can be batched.
+const ANNOUNCEMENT_LINGER: Duration = Duration::from_millis(2);
 
-/// An heir that was not heard of for so long is not waited for.
-const HEIR_PATIENCE: Duration = Duration::from_secs(1);
+/// How long to wait for a successor to announce itself.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How many are told at once.
-const MAX_TOLD: usize = 2_000;
+/// The maximum number of announcements per message.
+const MAX_ANNOUNCEMENTS_PER_MESSAGE: usize = 2_000;
 
-/// What the metadata here does not confirm yet is remembered for so long, and of so many partitions: a broker that comes is told of all before
-/// it has the metadata. What comes beyond that is passed over.
-const EARLY_PATIENCE: Duration = Duration::from_secs(60);
-const MAX_EARLY: usize = 500_000;
+/// Announcements that the local metadata does not confirm yet are kept for this long, up to
+/// `MAX_UNCONFIRMED` of them. Further announcements are dropped. They occur because a broker that
+/// connects receives all announcements before it has the metadata.
+const UNCONFIRMED_TTL: Duration = Duration::from_secs(60);
+const MAX_UNCONFIRMED: usize = 500_000;
 
-/// The leader of a partition.
+/// The leader and in-sync replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lead {
+pub struct LeaderAndIsr {
     pub term: u64,
     pub broker: BrokerId,
-    /// The brokers whose replicas are in sync, by their ids.
+    /// The ids of the brokers whose replicas are in sync.
     pub in_sync: Arc<[BrokerId]>,
 }
 
-impl Lead {
-    /// The leader epoch, as clients know it.
+impl LeaderAndIsr {
+    /// Returns the leader epoch that clients see.
     pub fn epoch(&self) -> i32 {
         leader_epoch_of(self.term).unwrap_or(-1)
     }
 }
 
-/// What a broker says of groups that it leads.
+/// A broker's announcements for the groups that it leads.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Rumours {
-    led: Vec<Rumour>,
+pub(super) struct LeaderAnnouncements {
+    led: Vec<LeaderAnnouncement>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Rumour {
+struct LeaderAnnouncement {
     group: GroupId,
     term: u64,
     in_sync: Vec<BrokerId>,
 }
 
-/// As far as this broker has heard.
+/// The most recently announced leader of each partition.
 #[derive(Debug, Default)]
-pub struct Leaders {
-    known: RwLock<HashMap<GroupId, Lead>>,
-    /// When this broker was seen to have given up what it led last, as long as nobody else is known to lead it.
-    given_up: Mutex<HashMap<GroupId, Instant>>,
-    /// Brokers that say that they lead what, by the metadata here, they have no replica of. It may be behind.
-    early: Mutex<HashMap<(GroupId, BrokerId), (Lead, Instant)>>,
-    /// Told after something was learned.
-    news: Notify,
+pub struct LeaderCache {
+    known: RwLock<HashMap<GroupId, LeaderAndIsr>>,
+    /// When this broker was seen to have stepped down, for each partition whose next leader is not
+    /// known yet.
+    stepped_down: Mutex<HashMap<GroupId, Instant>>,
+    /// Announcements from brokers that have no replica of the partition according to the local
+    /// metadata, which may be behind.
+    unconfirmed: Mutex<HashMap<(GroupId, BrokerId), (LeaderAndIsr, Instant)>>,
+    /// Signaled after announcements are processed.
+    updated: Notify,
 }
 
-impl Leaders {
-    pub fn of(&self, group: GroupId) -> Option<Lead> {
+impl LeaderCache {
+    pub fn get(&self, group: GroupId) -> Option<LeaderAndIsr> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         known.get(&group).cloned()
     }
 
-    /// True when that is news.
-    pub(super) fn learn(&self, group: GroupId, lead: Lead) -> bool {
+    /// Stores `leader` unless a later term is known. Returns true if the cache changed.
+    pub(super) fn update(&self, group: GroupId, leader: LeaderAndIsr) -> bool {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match known.get(&group) {
-            Some(before) if before.term > lead.term || *before == lead => false,
+            Some(before) if before.term > leader.term || *before == leader => false,
             _ => {
-                known.insert(group, lead);
-                self.given_up().remove(&group);
+                known.insert(group, leader);
+                self.stepped_down().remove(&group);
                 true
             }
         }
     }
 
-    /// A broker is believed of partitions that it has a replica of.
-    pub(super) fn hear(&self, from: BrokerId, rumours: Rumours, image: &Image) {
-        for rumour in rumours.led {
-            let Rumour {
+    /// Processes announcements from a broker. They are accepted only for partitions of which it has
+    /// a replica.
+    pub(super) fn on_announcements(
+        &self,
+        from: BrokerId,
+        announcements: LeaderAnnouncements,
+        image: &MetadataImage,
+    ) {
+        for announcement in announcements.led {
+            let LeaderAnnouncement {
                 group,
                 term,
                 in_sync,
-            } = rumour;
-            let lead = Lead {
+            } = announcement;
+            let leader = LeaderAndIsr {
                 term,
                 broker: from,
                 in_sync: in_sync.into(),
             };
             match has_replica(image, group, from) {
                 true => {
-                    self.learn(group, lead);
+                    self.update(group, leader);
                 }
-                false => self.wait_for_metadata(group, lead),
+                false => self.hold_unconfirmed(group, leader),
             }
         }
-        self.news.notify_waiters();
+        self.updated.notify_waiters();
     }
 
-    fn wait_for_metadata(&self, group: GroupId, lead: Lead) {
-        let mut early = self.early();
-        let key = (group, lead.broker);
-        if early.len() < MAX_EARLY || early.contains_key(&key) {
-            early.insert(key, (lead, Instant::now()));
+    fn hold_unconfirmed(&self, group: GroupId, leader: LeaderAndIsr) {
+        let mut unconfirmed = self.unconfirmed();
+        let key = (group, leader.broker);
+        if unconfirmed.len() < MAX_UNCONFIRMED || unconfirmed.contains_key(&key) {
+            unconfirmed.insert(key, (leader, Instant::now()));
         }
     }
 
-    /// There is newer metadata: it may confirm what was heard before.
-    pub(super) fn confirm(&self, image: &Image) {
-        let mut early = self.early();
-        if early.is_empty() {
+    /// Accepts the unconfirmed announcements that the new metadata image confirms, and drops
+    /// expired announcements.
+    pub(super) fn confirm(&self, image: &MetadataImage) {
+        let mut unconfirmed = self.unconfirmed();
+        if unconfirmed.is_empty() {
             return;
         }
-        let confirmed = early.extract_if(|(group, from), _| has_replica(image, *group, *from));
+        let confirmed =
+            unconfirmed.extract_if(|(group, from), _| has_replica(image, *group, *from));
         let confirmed: Vec<_> = confirmed.collect();
-        early.retain(|_, (_, since)| since.elapsed() < EARLY_PATIENCE);
-        drop(early);
-        for ((group, _), (lead, _)) in confirmed {
-            self.learn(group, lead);
+        unconfirmed.retain(|_, (_, since)| since.elapsed() < UNCONFIRMED_TTL);
+        drop(unconfirmed);
+        for ((group, _), (leader, _)) in confirmed {
+            self.update(group, leader);
         }
-        self.news.notify_waiters();
+        self.updated.notify_waiters();
     }
 
-    fn early(&self) -> MutexGuard<'_, HashMap<(GroupId, BrokerId), (Lead, Instant)>> {
-        self.early.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unconfirmed(&self) -> MutexGuard<'_, HashMap<(GroupId, BrokerId), (LeaderAndIsr, Instant)>> {
+        self.unconfirmed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns when `is_known` says so of what this broker has heard, when nobody is about to follow `me` as the leader of the group, or at the
-    /// deadline.
-    pub async fn heir_is_known(
+    /// Waits until `is_known` returns true, no successor to `me` is expected for the group, or the
+    /// deadline passes.
+    pub async fn wait_for_successor(
         &self,
         group: GroupId,
         me: BrokerId,
@@ -150,82 +164,93 @@ impl Leaders {
         is_known: impl Fn() -> bool,
     ) {
         loop {
-            let mut news = pin!(self.news.notified());
-            // From here on nothing is missed.
-            news.as_mut().enable();
-            let is_settled = is_known() || !self.is_on_its_way(group, me);
-            if is_settled || tokio::time::timeout_at(deadline, news).await.is_err() {
+            let mut updated = pin!(self.updated.notified());
+            // Register before checking, so that no wakeup is lost.
+            updated.as_mut().enable();
+            let is_settled = is_known() || !self.expects_successor(group, me);
+            if is_settled || tokio::time::timeout_at(deadline, updated).await.is_err() {
                 return;
             }
         }
     }
 
-    fn given_up(&self) -> MutexGuard<'_, HashMap<GroupId, Instant>> {
-        self.given_up.lock().unwrap_or_else(PoisonError::into_inner)
+    fn stepped_down(&self) -> MutexGuard<'_, HashMap<GroupId, Instant>> {
+        self.stepped_down
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `me` does not lead it. If it is known as the last that did, its heir has yet to be heard of.
-    fn note_given_up(&self, group: GroupId, me: BrokerId) {
-        if self.of(group).is_some_and(|lead| lead.broker == me) {
-            self.given_up().entry(group).or_insert_with(Instant::now);
+    /// Records that `me` does not lead the group. If it is the last known leader, a successor has
+    /// yet to announce itself.
+    fn record_step_down(&self, group: GroupId, me: BrokerId) {
+        if self.get(group).is_some_and(|leader| leader.broker == me) {
+            self.stepped_down()
+                .entry(group)
+                .or_insert_with(Instant::now);
         }
     }
 
-    /// Whether `me`, which does not lead it, led it a moment ago: somebody else will before long.
-    fn is_on_its_way(&self, group: GroupId, me: BrokerId) -> bool {
-        self.of(group).is_some_and(|lead| lead.broker == me)
+    /// Given that `me` does not lead the group, returns true if it did so recently and a successor
+    /// is expected soon.
+    fn expects_successor(&self, group: GroupId, me: BrokerId) -> bool {
+        self.get(group).is_some_and(|leader| leader.broker == me)
             && self
-                .given_up()
+                .stepped_down()
                 .get(&group)
-                .is_none_or(|since| since.elapsed() < HEIR_PATIENCE)
+                .is_none_or(|since| since.elapsed() < SUCCESSOR_TIMEOUT)
     }
 
-    fn led_by(&self, broker: BrokerId) -> Vec<(GroupId, Lead)> {
+    fn led_by(&self, broker: BrokerId) -> Vec<(GroupId, LeaderAndIsr)> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        let led = known.iter().filter(|(_, lead)| lead.broker == broker);
-        led.map(|(group, lead)| (*group, lead.clone())).collect()
+        let led = known.iter().filter(|(_, leader)| leader.broker == broker);
+        led.map(|(group, leader)| (*group, leader.clone()))
+            .collect()
     }
 
-    /// When there are many of them: the metadata here may be behind what leaders tell, but not by twice as many.
-    fn forget_deleted(&self, image: &Image) {
+    /// Removes deleted partitions once the cache has more than twice as many entries as the
+    /// metadata has partitions. The metadata may lag behind the announcements, but not by that
+    /// much.
+    fn prune_deleted(&self, image: &MetadataImage) {
         let topics = image.topics.values();
         let partitions: usize = topics.clone().map(|topic| topic.partitions.len()).sum();
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        if known.len() <= 2 * partitions + MAX_TOLD {
+        if known.len() <= 2 * partitions + MAX_ANNOUNCEMENTS_PER_MESSAGE {
             return;
         }
         let partitions = topics.flat_map(|topic| &topic.partitions);
-        let there: BTreeSet<GroupId> = partitions.map(|partition| partition.group).collect();
-        known.retain(|group, _| there.contains(group));
-        self.given_up().retain(|group, _| there.contains(group));
+        let existing: BTreeSet<GroupId> = partitions.map(|partition| partition.group).collect();
+        known.retain(|group, _| existing.contains(group));
+        self.stepped_down()
+            .retain(|group, _| existing.contains(group));
     }
 }
 
-fn has_replica(image: &Image, group: GroupId, broker: BrokerId) -> bool {
+fn has_replica(image: &MetadataImage, group: GroupId, broker: BrokerId) -> bool {
     let partition = image.partition_of(group);
     partition.is_some_and(|partition| partition.replicas.contains(&broker))
 }
 
 impl Cluster {
-    /// Whether a partition lost its leader a moment ago, and has the majority that elects another one.
-    pub fn elects(&self, partition: &Partition) -> bool {
+    /// Returns true if the partition recently lost its leader and a majority is up to elect a new
+    /// leader.
+    pub fn is_electing(&self, partition: &Partition) -> bool {
         let leaders = self.leaders();
-        let is_late = match leaders.of(partition.group) {
-            Some(lead) if lead.broker == self.me() => {
-                leaders.is_on_its_way(partition.group, lead.broker)
+        let lost_leader_recently = match leaders.get(partition.group) {
+            Some(leader) if leader.broker == self.me() => {
+                leaders.expects_successor(partition.group, leader.broker)
             }
-            Some(lead) => {
-                let lost_at = lock(&self.inner.lost_at).get(&lead.broker).copied();
-                lost_at.is_some_and(|at| at.elapsed() < HEIR_PATIENCE)
+            Some(leader) => {
+                let down_since = lock(&self.inner.down_since).get(&leader.broker).copied();
+                down_since.is_some_and(|at| at.elapsed() < SUCCESSOR_TIMEOUT)
             }
             None => false,
         };
         let up = partition.replicas.iter().filter(|id| self.is_up(**id));
-        is_late && up.count() > partition.replicas.len() / 2
+        lost_leader_recently && up.count() > partition.replicas.len() / 2
     }
 
-    /// Tells the others what this broker comes to lead, as soon as it does.
-    pub(super) fn spread_leaders(&self) {
+    /// Spawns the task that announces this broker's new leaderships to the other brokers.
+    pub(super) fn spawn_leader_announcer(&self) {
         let inner = self.inner.clone();
         self.inner.tasks.spawn(async move {
             let Some(engine) = inner.engine() else {
@@ -234,100 +259,101 @@ impl Cluster {
             loop {
                 tokio::select! {
                     () = inner.stop.cancelled() => return,
-                    () = engine.turnovers().any() => {}
+                    () = engine.role_changes().wait() => {}
                 }
-                tokio::time::sleep(GATHERING).await;
-                let changed = engine.turnovers().take();
-                inner.note_led(&changed);
-                inner.forget_deleted();
+                tokio::time::sleep(ANNOUNCEMENT_LINGER).await;
+                let changed = engine.role_changes().take();
+                inner.on_role_changes(&changed);
+                inner.prune_deleted();
             }
         });
     }
 }
 
 impl Inner {
-    fn forget_deleted(&self) {
+    fn prune_deleted(&self) {
         if let Some(metadata) = self.metadata.get() {
-            self.leaders.forget_deleted(&metadata.image());
+            self.leaders.prune_deleted(&metadata.image());
         }
     }
 
-    /// Looks at replicas here whose role has changed.
-    fn note_led(&self, groups: &BTreeSet<GroupId>) {
+    /// Handles role changes of local replicas and announces new leaderships.
+    fn on_role_changes(&self, groups: &BTreeSet<GroupId>) {
         let Some(engine) = self.engine() else {
             return;
         };
-        let mut news = Vec::new();
+        let mut changed = Vec::new();
         for group in groups {
             let Some(handle) = engine.partition(*group) else {
                 continue;
             };
             let positions = handle.positions();
             if positions.role != Role::Leader {
-                self.leaders.note_given_up(*group, self.me);
+                self.leaders.record_step_down(*group, self.me);
             }
-            if positions.role != Role::Leader || !positions.is_current {
+            if positions.role != Role::Leader || !positions.has_committed_in_term {
                 continue;
             }
-            let before = self.leaders.of(*group);
+            let before = self.leaders.get(*group);
             let in_sync = match before {
-                Some(lead) if lead.term == positions.term => lead.in_sync,
-                // Until more is known: who is there.
+                Some(leader) if leader.term == positions.term => leader.in_sync,
+                // Until follower progress is known, assume that all replicas on live brokers are in
+                // sync.
                 _ => {
-                    self.won.fetch_add(1, Ordering::Relaxed);
+                    self.elections_won.fetch_add(1, Ordering::Relaxed);
                     self.members_up(&handle)
                 }
             };
-            let lead = Lead {
+            let leader = LeaderAndIsr {
                 term: positions.term,
                 broker: self.me,
                 in_sync,
             };
-            self.leaders.learn(*group, lead.clone());
-            news.push((*group, lead));
+            self.leaders.update(*group, leader.clone());
+            changed.push((*group, leader));
         }
-        self.tell(&news, None);
+        self.announce(&changed, None);
     }
 
-    /// This broker's replica leads, and these are in sync.
-    pub(super) fn note_in_sync(&self, found: Vec<(GroupId, Lead)>) {
-        let mut news = found;
-        news.retain(|(group, lead)| self.leaders.learn(*group, lead.clone()));
-        self.tell(&news, None);
+    /// Updates the ISR of partitions led by this broker and announces any changes.
+    pub(super) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
+        let mut changed = updates;
+        changed.retain(|(group, leader)| self.leaders.update(*group, leader.clone()));
+        self.announce(&changed, None);
     }
 
-    pub(super) fn tell_leaders_to(&self, broker: BrokerId) {
-        self.tell(&self.leaders.led_by(self.me), Some(broker));
+    pub(super) fn announce_leaders_to(&self, broker: BrokerId) {
+        self.announce(&self.leaders.led_by(self.me), Some(broker));
     }
 
-    fn tell(&self, led: &[(GroupId, Lead)], to: Option<BrokerId>) {
+    fn announce(&self, led: &[(GroupId, LeaderAndIsr)], to: Option<BrokerId>) {
         let to: Vec<BrokerId> = match to {
-            Some(one) => vec![one],
+            Some(broker) => vec![broker],
             None => self.up().keys().copied().collect(),
         };
-        for some in led.chunks(MAX_TOLD) {
-            let led = some.iter().map(|(group, lead)| Rumour {
+        for chunk in led.chunks(MAX_ANNOUNCEMENTS_PER_MESSAGE) {
+            let led = chunk.iter().map(|(group, leader)| LeaderAnnouncement {
                 group: *group,
-                term: lead.term,
-                in_sync: lead.in_sync.to_vec(),
+                term: leader.term,
+                in_sync: leader.in_sync.to_vec(),
             });
-            let body = encode(&Rumours { led: led.collect() });
+            let body = encode(&LeaderAnnouncements { led: led.collect() });
             for broker in &to {
-                // One that hangs hears all of it when it is back.
-                self.peers().post_note(*broker, LEADERS, body.clone());
+                // An unresponsive broker receives all announcements again when it recovers.
+                self.peers().notify(*broker, ANNOUNCE_LEADERS, body.clone());
             }
         }
     }
 
-    pub(super) fn members_up(&self, handle: &millrace_replica::Handle) -> Arc<[BrokerId]> {
+    pub(super) fn members_up(&self, handle: &millrace_replica::PartitionHandle) -> Arc<[BrokerId]> {
         let members = handle.members();
         if members.is_empty() {
-            // A partition that has no other replica.
+            // A single-replica partition.
             return [self.me].into();
         }
-        let there = members.iter().map(|(_, broker)| *broker);
-        let there = there.filter(|broker| self.is_up(*broker));
-        there.collect()
+        let alive = members.iter().map(|(_, broker)| *broker);
+        let alive = alive.filter(|broker| self.is_up(*broker));
+        alive.collect()
     }
 }
 
@@ -336,8 +362,8 @@ mod tests {
     use super::*;
     use millrace_metadata::Topic;
 
-    fn lead(term: u64, broker: BrokerId) -> Lead {
-        Lead {
+    fn leader(term: u64, broker: BrokerId) -> LeaderAndIsr {
+        LeaderAndIsr {
             term,
             broker,
             in_sync: [broker].into(),
@@ -345,38 +371,38 @@ mod tests {
     }
 
     #[test]
-    fn an_older_leader_is_no_news() {
-        let leaders = Leaders::default();
+    fn older_term_does_not_replace_the_leader() {
+        let leaders = LeaderCache::default();
         let group = GroupId(4);
-        assert!(leaders.learn(group, lead(3, 1)));
-        assert!(!leaders.learn(group, lead(2, 2)));
-        assert!(!leaders.learn(group, lead(3, 1)));
-        assert_eq!(leaders.of(group), Some(lead(3, 1)));
-        assert!(leaders.learn(group, lead(5, 2)));
-        assert_eq!(leaders.of(group), Some(lead(5, 2)));
+        assert!(leaders.update(group, leader(3, 1)));
+        assert!(!leaders.update(group, leader(2, 2)));
+        assert!(!leaders.update(group, leader(3, 1)));
+        assert_eq!(leaders.get(group), Some(leader(3, 1)));
+        assert!(leaders.update(group, leader(5, 2)));
+        assert_eq!(leaders.get(group), Some(leader(5, 2)));
         assert_eq!(leaders.led_by(1), []);
     }
 
     #[test]
-    fn a_broker_is_believed_once_the_metadata_says_that_it_has_a_replica() {
-        let leaders = Leaders::default();
+    fn announcement_is_accepted_once_the_metadata_confirms_the_replica() {
+        let leaders = LeaderCache::default();
         let group = GroupId(1);
-        let rumours = |term| {
+        let announcements = |term| {
             let in_sync = Vec::new();
-            Rumours {
-                led: vec![Rumour {
+            LeaderAnnouncements {
+                led: vec![LeaderAnnouncement {
                     group,
                     term,
                     in_sync,
                 }],
             }
         };
-        let before = Image::default();
-        leaders.hear(5, rumours(3), &before);
-        leaders.hear(6, rumours(9), &before);
+        let before = MetadataImage::default();
+        leaders.on_announcements(5, announcements(3), &before);
+        leaders.on_announcements(6, announcements(9), &before);
         leaders.confirm(&before);
-        assert_eq!(leaders.of(group), None);
-        // The partition is there, and broker 6 has none of its replicas.
+        assert_eq!(leaders.get(group), None);
+        // The partition now exists, and broker 6 has no replica of it.
         let partition = Partition {
             group,
             replicas: vec![4, 5],
@@ -385,20 +411,24 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
-            made: vec![4, 5],
+            created: vec![4, 5],
         };
-        let image = Image::with(Topic {
+        let image = MetadataImage::with(Topic {
             id: uuid::Uuid::from_u128(7),
             name: "known".to_owned(),
             partitions: vec![partition],
             configs: Default::default(),
         });
         leaders.confirm(&image);
-        let known = leaders.of(group).map(|lead| (lead.broker, lead.term));
+        let known = leaders
+            .get(group)
+            .map(|leader| (leader.broker, leader.term));
         assert_eq!(known, Some((5, 3)));
-        leaders.hear(6, rumours(10), &image);
-        leaders.hear(4, rumours(4), &image);
-        let known = leaders.of(group).map(|lead| (lead.broker, lead.term));
+        leaders.on_announcements(6, announcements(10), &image);
+        leaders.on_announcements(4, announcements(4), &image);
+        let known = leaders
+            .get(group)
+            .map(|leader| (leader.broker, leader.term));
         assert_eq!(known, Some((4, 4)));
     }
 }

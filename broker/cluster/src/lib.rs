@@ -1,55 +1,62 @@
-//! This broker among the others: who is there, who leads what, and what is asked of whom.
+//! Cluster coordination: how this broker finds the other brokers, tracks which are alive, and
+//! manages leadership and replicas together with them.
 //!
-//! `hub.rs` hears what other brokers say; `meeting.rs` finds those that are not known by id; `copies.rs` keeps out brokers whose disks were put
-//! back to an older state; `founding.rs` is how the metadata's first voters come together and how later brokers join them; `voting.rs` is who votes
-//! on it by hand; `forward.rs` hands commands to who leads the metadata; `leaders.rs` knows who leads each partition, by what their leaders
-//! tell; `succession.rs` sees to it that a partition whose leader is lost has another one soon, and hands leaderships over before this broker
-//! ends; `health.rs` sees to it that a disk that hangs leads nothing; `preference.rs` gives leaderships back to whom they are meant for; `sync.rs` says which replicas are in sync;
-//! `members.rs` makes those members of a partition's group that the metadata says should be; `shipping/` sends records to
-//! followers that are far behind; `reseed.rs` gives up replicas here that are damaged, for new ones; `impact/` says what a restart of brokers would take.
+//! - **Quorum:** discovers brokers, bootstraps and joins the metadata quorum, manages its voters,
+//!   forwards commands to the active controller, and rejects brokers whose disks were rolled back.
+//! - **Leadership:** tracks and announces partition leaders, fails over when a broker goes down,
+//!   transfers leadership away from a stalled disk or a broker that is shutting down, and restores
+//!   preferred leaders.
+//! - **ISR:** tracks in-sync replicas, keeps each partition's raft membership in line with the
+//!   metadata, and rebuilds corrupt replicas.
+//! - **Snapshot:** transfers records in bulk to followers that are too far behind to catch up from
+//!   the raft log.
 //!
-//! What decides here without a socket or a clock is open to the simulation, which plays it with faults: `voters.rs` says who founds a cluster,
-//! who is let in and who votes on the metadata; `members.rs` which change of a group's members comes next; `turns.rs` who stands for election.
+//! The dispatcher routes incoming inter-broker messages to these areas. The restart impact check
+//! reports which brokers can be restarted safely.
 //!
-//! **Invariant:** nothing that is known here by hearsay decides what is committed: raft does. A rumour that is wrong sends a client to the
-//! wrong broker, which says so; and nobody is believed to lead what he has no replica of.
+//! The decisions about bootstrap, voters, membership changes and election slots are pure functions
+//! without sockets or clocks, so the simulation can run them under injected faults.
+//!
+//! **Invariant:** only raft decides what is committed. Leader announcements never do. A wrong
+//! announcement sends a client to the wrong broker, which responds with an error. A broker's claim
+//! to lead a partition is accepted only if it has a replica of that partition.
 
-pub mod reconcile;
-mod copies;
+mod bootstrap;
+mod discovery;
+mod dispatcher;
+pub mod election_slots;
+mod failover;
 mod forward;
-mod founding;
 mod health;
-mod hub;
 pub mod impact;
+mod isr;
 mod leaders;
-mod meeting;
 pub mod members;
-mod preference;
-mod reseed;
-mod shipping;
-mod standing;
-mod succession;
-mod sync;
-pub mod turns;
+mod preferred_leader;
+mod quorum_status;
+mod rebuild;
+pub mod reconcile;
+mod snapshot;
+mod stale_disk;
+mod voter_admin;
 pub mod voters;
-mod voting;
 
-pub use founding::Error as FoundingError;
-pub use leaders::{Lead, Leaders};
-pub use preference::PreferError;
-pub use shipping::{ShippingStats, Throttled, Throttles};
-pub use standing::{Quorum, Standing, Standpoint};
-pub use voting::{VoterChange, VoterKey, VoterRefusal};
+pub use bootstrap::Error as BootstrapError;
+pub use leaders::{LeaderAndIsr, LeaderCache};
+pub use preferred_leader::PreferredElectionError;
+pub use quorum_status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
+pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, ThrottleSpec};
+pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
-use millrace_replica::{self as replica, Courier, Engine, Network};
-use millrace_metadata::{self as metadata, BrokerId};
-use millrace_rpc::{self as rpc, Address, AskError, Lane, Peers};
-use millrace_common::ports::{GroupId, PeerId, Transport};
 use bytes::Bytes;
-use health::Health;
-use meeting::Meetings;
+use discovery::Discovery;
+use health::DiskHealth;
+use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_metadata::{self as metadata, BrokerId};
+use millrace_replica::{self as replica, Engine, Network, RaftTransport};
+use millrace_rpc::{self as rpc, Lane, PeerAddress, Peers, RpcError};
 use raft::eraftpb::Message;
-use shipping::{Asked, Shipping, Ways};
+use snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -58,37 +65,38 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Longer than clients wait for one answer, most of them.
-const LISTED: Duration = Duration::from_secs(12);
+/// How long a down broker is still listed in Metadata responses. It is longer than most clients
+/// wait for one response.
+const DOWN_BROKER_LISTING_PERIOD: Duration = Duration::from_secs(12);
 
-/// Of who only wants to know whether a broker is there.
-const THERE_PATIENCE: Duration = Duration::from_millis(100);
-const LOOKING: Duration = Duration::from_millis(1);
+/// The timeout for a liveness probe.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
+const PROBE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// One of the brokers that the settings name.
+/// One of the initial controllers named in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Controller {
+pub struct InitialController {
     pub id: BrokerId,
-    pub address: Address,
+    pub address: PeerAddress,
 }
 
-pub struct Settings {
-    pub peers: rpc::Settings,
-    /// The raft peer that this broker's replica of the metadata is.
+pub struct ClusterSettings {
+    pub peers: rpc::PeerSettings,
+    /// The raft peer id of this broker's metadata replica.
     pub metadata_replica: PeerId,
-    /// With whom the metadata began, or is to begin; this broker may be one of them.
-    pub controllers: Vec<Controller>,
-    /// Where others are to be found, whoever they are.
-    pub bootstrap: Vec<Address>,
-    /// Whether this broker's replica of the metadata may vote.
+    /// The initial controllers, which bootstrap the metadata quorum. They may include this broker.
+    pub controllers: Vec<InitialController>,
+    /// Addresses at which to discover other brokers, whose ids need not be known.
+    pub bootstrap: Vec<PeerAddress>,
+    /// Whether this broker's metadata replica may become a voter.
     pub is_controller: bool,
     /// `replica.lag.time.max.ms`
-    pub lag: Duration,
-    /// How fast records go to followers that are far behind, all together.
+    pub max_replica_lag: Duration,
+    /// The total rate limit for snapshot transfers to lagging followers.
     pub catch_up_bytes_per_second: u64,
 }
 
-/// Cheap to clone.
+/// A handle to this broker's view of the cluster. It is cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -97,52 +105,54 @@ pub struct Cluster {
 struct Inner {
     me: BrokerId,
     metadata_replica: PeerId,
-    /// Of this process, by chance.
-    run: u64,
-    /// The last entry that the replica of the metadata here had when this process began.
-    log_end: OnceLock<u64>,
-    /// The run of each replica of the metadata, as its broker said last.
-    runs: Mutex<BTreeMap<PeerId, u64>>,
-    /// Where others will be listened to.
+    /// A random id for this run of the broker process.
+    incarnation: u64,
+    /// The last log index of the local metadata replica when this process started.
+    startup_last_index: OnceLock<u64>,
+    /// The incarnation most recently reported for each metadata replica.
+    incarnations: Mutex<BTreeMap<PeerId, u64>>,
+    /// The inter-broker listeners, held until networking starts.
     listeners: Mutex<Vec<TcpListener>>,
-    controllers: Vec<Controller>,
-    bootstrap: Vec<Address>,
-    meetings: Meetings,
-    /// One task at a time says whom to dial.
-    looking: Mutex<()>,
-    /// Whether this broker's replica of the metadata belongs to it.
+    controllers: Vec<InitialController>,
+    bootstrap: Vec<PeerAddress>,
+    discovery: Discovery,
+    /// Serializes updates to the set of brokers to dial.
+    dial_lock: Mutex<()>,
+    /// Whether the local metadata replica is a member of the metadata raft group.
     has_joined: AtomicBool,
     is_controller: bool,
-    /// Whether clients are served: not yet, or not for long any more, when this broker starts or ends.
+    /// Whether clients are being served. False during startup and shutdown.
     is_serving: AtomicBool,
-    lag: Duration,
-    leaders: Leaders,
-    health: Health,
-    /// Damaged replicas that were given up for new ones, since the start.
-    reseeded: AtomicU64,
-    /// How often a broker has come or gone.
-    comings_and_goings: AtomicU64,
-    /// How often a replica here came to lead, since the start.
-    won: AtomicU64,
-    /// The brokers that are connected, and what they said of themselves.
-    up: Mutex<BTreeMap<BrokerId, hub::About>>,
-    /// When the others were lost; all of them when this broker began.
-    lost_at: Mutex<BTreeMap<BrokerId, Instant>>,
-    began: Instant,
+    max_replica_lag: Duration,
+    leaders: LeaderCache,
+    health: DiskHealth,
+    /// The number of corrupt replicas abandoned for a rebuild since startup.
+    rebuilt_replicas: AtomicU64,
+    /// The number of times a broker has connected or disconnected.
+    connectivity_changes: AtomicU64,
+    /// The number of partition elections won by local replicas since startup.
+    elections_won: AtomicU64,
+    /// The connected brokers and their handshake information.
+    up: Mutex<BTreeMap<BrokerId, dispatcher::BrokerInfo>>,
+    /// When each broker last went down. Brokers without an entry count as down since `started_at`.
+    down_since: Mutex<BTreeMap<BrokerId, Instant>>,
+    started_at: Instant,
     peers: OnceLock<Peers>,
-    shipping: OnceLock<Shipping>,
-    /// Not held: who closes the engine must be the last to have it, and raft's couriers lead back here.
+    snapshot_transfer: OnceLock<SnapshotTransfer>,
+    /// A weak reference, because the code that closes the engine must hold the last strong
+    /// reference, and the engine's raft transports point back here.
     engine: OnceLock<Weak<Engine>>,
-    metadata: OnceLock<metadata::Handle>,
+    metadata: OnceLock<metadata::MetadataHandle>,
     runtime: tokio::runtime::Handle,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
 
 impl Cluster {
-    /// Nothing is heard or said before [`Cluster::join`]: others are told first of all what this broker has.
+    /// Creates the cluster state. No messages are exchanged before [`Cluster::join`], because the
+    /// handshake reports the state of the local metadata replica.
     pub fn start(
-        settings: Settings,
+        settings: ClusterSettings,
         listeners: Vec<TcpListener>,
         stop: CancellationToken,
         tasks: &TaskTracker,
@@ -150,90 +160,92 @@ impl Cluster {
         let inner = Arc::new(Inner {
             me: settings.peers.broker,
             metadata_replica: settings.metadata_replica,
-            run: uuid::Uuid::new_v4().as_u64_pair().0,
-            log_end: OnceLock::new(),
-            runs: Mutex::default(),
+            incarnation: uuid::Uuid::new_v4().as_u64_pair().0,
+            startup_last_index: OnceLock::new(),
+            incarnations: Mutex::default(),
             listeners: Mutex::new(listeners),
             controllers: settings.controllers,
             bootstrap: settings.bootstrap,
-            meetings: Meetings::default(),
-            looking: Mutex::default(),
+            discovery: Discovery::default(),
+            dial_lock: Mutex::default(),
             has_joined: AtomicBool::new(false),
             is_controller: settings.is_controller,
             is_serving: AtomicBool::new(false),
-            lag: settings.lag,
-            leaders: Leaders::default(),
-            health: Health::default(),
-            reseeded: AtomicU64::new(0),
-            comings_and_goings: AtomicU64::new(0),
-            won: AtomicU64::new(0),
+            max_replica_lag: settings.max_replica_lag,
+            leaders: LeaderCache::default(),
+            health: DiskHealth::default(),
+            rebuilt_replicas: AtomicU64::new(0),
+            connectivity_changes: AtomicU64::new(0),
+            elections_won: AtomicU64::new(0),
             up: Mutex::default(),
-            lost_at: Mutex::default(),
-            began: Instant::now(),
+            down_since: Mutex::default(),
+            started_at: Instant::now(),
             peers: OnceLock::new(),
-            shipping: OnceLock::new(),
+            snapshot_transfer: OnceLock::new(),
             engine: OnceLock::new(),
             metadata: OnceLock::new(),
             runtime: tokio::runtime::Handle::current(),
             stop: stop.clone(),
             tasks: tasks.clone(),
         });
-        let handler = Arc::new(hub::Hub(inner.clone()));
+        let handler = Arc::new(dispatcher::Dispatcher(inner.clone()));
         let peers = Peers::start(settings.peers, Vec::new(), handler, stop.clone(), tasks);
-        let ways = Box::new(ShippingWays(peers.clone()));
-        let shipping = shipping::Settings::new(settings.catch_up_bytes_per_second);
-        let shipping = Shipping::new(ways, shipping, stop, tasks);
-        // The first and only time.
+        let transport = Box::new(PeerSnapshotTransport(peers.clone()));
+        let transfer_settings = snapshot::TransferSettings::new(settings.catch_up_bytes_per_second);
+        let snapshot_transfer = SnapshotTransfer::new(transport, transfer_settings, stop, tasks);
+        // These cells are set only here.
         let _ = inner.peers.set(peers);
-        let _ = inner.shipping.set(shipping);
+        let _ = inner.snapshot_transfer.set(snapshot_transfer);
         Cluster { inner }
     }
 
-    /// Listens to other brokers, and looks for those that the settings or the metadata name.
-    fn open(&self) {
+    /// Starts accepting inter-broker connections and dials the brokers named in the configuration
+    /// or the metadata.
+    fn start_networking(&self) {
         let listeners = std::mem::take(&mut *lock(&self.inner.listeners));
         self.inner.peers().listen(listeners);
-        self.inner.look_for();
-        self.seek();
+        self.inner.dial_known_brokers();
+        self.spawn_discovery();
     }
 
-    /// What the engine's raft messages go through.
+    /// Returns the network for the engine's raft messages.
     pub fn network(&self) -> Arc<dyn Network> {
-        Arc::new(Wires(self.inner.clone()))
+        Arc::new(ClusterNetwork(self.inner.clone()))
     }
 
-    /// From now on what others say reaches the engine, and commands the one who leads the metadata. Returns when this broker's replica of
-    /// the metadata belongs to it.
+    /// Routes incoming messages to the engine and metadata commands to the active controller.
+    /// Returns once the local metadata replica is a member of the metadata raft group.
     pub async fn join(
         &self,
         engine: Arc<Engine>,
-        metadata: &metadata::Handle,
-    ) -> Result<(), FoundingError> {
+        metadata: &metadata::MetadataHandle,
+    ) -> Result<(), BootstrapError> {
         let _ = self.inner.engine.set(Arc::downgrade(&engine));
-        if let Some(shipping) = self.inner.shipping.get() {
-            shipping.serve(&engine);
+        if let Some(snapshot_transfer) = self.inner.snapshot_transfer.get() {
+            snapshot_transfer.set_engine(&engine);
         }
         let _ = self.inner.metadata.set(metadata.clone());
-        let log_end = match engine.has_metadata() {
-            true => self.metadata_log_end(metadata).await?,
+        let startup_last_index = match engine.has_metadata() {
+            true => self.metadata_last_index(metadata).await?,
             false => 0,
         };
-        let _ = self.inner.log_end.set(log_end);
-        self.open();
-        self.forward(metadata);
-        self.found(&engine, metadata).await?;
+        let _ = self.inner.startup_last_index.set(startup_last_index);
+        self.start_networking();
+        self.enable_forwarding(metadata);
+        self.bootstrap_or_join(&engine, metadata).await?;
         self.inner.has_joined.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Follows the metadata, and tells of what this broker leads, until the end.
-    pub fn follow(&self, metadata: &metadata::Handle) {
+    /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
+    /// monitoring the ISR, the quorum, disks and corrupt replicas.
+    pub fn spawn_tasks(&self, metadata: &metadata::MetadataHandle) {
         let (cluster, mut images) = (self.clone(), metadata.watch());
         let stop = self.inner.stop.clone();
         self.inner.tasks.spawn(async move {
             loop {
                 let image = images.borrow_and_update().clone();
-                cluster.inner.look_for();
+                cluster.inner.dial_known_brokers();
                 cluster.leaders().confirm(&image);
                 tokio::select! {
                     () = stop.cancelled() => return,
@@ -241,89 +253,93 @@ impl Cluster {
                 }
             }
         });
-        self.spread_leaders();
-        self.watch_followers();
-        self.keep_members();
-        self.watch_disks();
-        self.watch_damage();
+        self.spawn_leader_announcer();
+        self.spawn_isr_monitor();
+        self.spawn_quorum_maintenance();
+        self.spawn_disk_monitor();
+        self.spawn_corruption_monitor();
     }
 
     pub fn me(&self) -> BrokerId {
         self.inner.me
     }
 
-    /// Whether a broker is there, as far as this one can see. It itself is.
+    /// Returns true if `broker` is connected or is this broker.
     pub fn is_up(&self, broker: BrokerId) -> bool {
         self.inner.is_up(broker)
     }
 
-    /// Whether a broker is there now, and not only a moment ago: it is asked. One that takes its time is there, and so is, for who may be cut off himself, every one.
-    pub async fn is_there(&self, broker: BrokerId) -> bool {
+    /// Probes `broker` to check that it is alive right now. A probe timeout counts as alive. If
+    /// this broker may be partitioned, all brokers count as alive.
+    pub async fn is_alive(&self, broker: BrokerId) -> bool {
         if broker != self.me() && self.is_up(broker) {
-            let question = hub::encode(&());
+            let request = dispatcher::encode(&());
             let peers = self.inner.peers();
-            let asked = peers.ask(broker, hub::THERE, question, THERE_PATIENCE);
-            if let Err(AskError::NotConnected | AskError::Lost) = asked.await {
-                // This is heard of in a moment, unless only one of the two ways to it is broken.
-                let deadline = Instant::now() + THERE_PATIENCE;
+            let response = peers.request(broker, dispatcher::PING, request, PROBE_TIMEOUT);
+            if let Err(RpcError::NotConnected | RpcError::ConnectionLost) = response.await {
+                // The disconnect is reported shortly, unless only one of the two connections to the
+                // broker is broken.
+                let deadline = Instant::now() + PROBE_TIMEOUT;
                 while self.is_up(broker) && Instant::now() < deadline {
-                    tokio::time::sleep(LOOKING).await;
+                    tokio::time::sleep(PROBE_POLL_INTERVAL).await;
                 }
             }
         }
         self.may_be_up(broker)
     }
 
-    /// Whether clients may be sent to a broker. Who sees no more than half of the brokers may be the one that is cut off, and names all of them:
-    /// a client that asked it would else know of nobody but this broker, and stay with it.
+    /// Returns true if clients may be directed to `broker`. A broker that sees no more than half of
+    /// the cluster may itself be partitioned, so it reports all brokers as up. Otherwise its
+    /// clients would know of no other broker and could never leave.
     pub fn may_be_up(&self, broker: BrokerId) -> bool {
-        self.inner.is_up(broker) || self.inner.may_be_cut_off()
+        self.inner.is_up(broker) || self.inner.may_be_partitioned()
     }
 
-    /// Whether clients are told where a broker is: also for a while after it was lost, as by Kafka. librdkafka takes one that is missing for removed for good,
-    /// and may wait for itself for ever when it finds leaders meanwhile (its issue 5476).
+    /// Returns true if `broker` is listed in Metadata responses. As in Kafka, a broker stays listed
+    /// for a while after it goes down. librdkafka treats a missing broker as permanently removed,
+    /// and can deadlock if it handles a leader change at the same time (librdkafka issue 5476).
     pub fn is_listed(&self, broker: BrokerId) -> bool {
         self.may_be_up(broker) || {
-            let lost_at = lock(&self.inner.lost_at).get(&broker).copied();
-            lost_at.unwrap_or(self.inner.began).elapsed() < LISTED
+            let down_since = lock(&self.inner.down_since).get(&broker).copied();
+            down_since.unwrap_or(self.inner.started_at).elapsed() < DOWN_BROKER_LISTING_PERIOD
         }
     }
 
-    /// Those that are there.
+    /// Returns the connected brokers, including this broker.
     pub fn up(&self) -> BTreeSet<BrokerId> {
         let mut up: BTreeSet<BrokerId> = self.inner.up().keys().copied().collect();
         up.insert(self.inner.me);
         up
     }
 
-    /// How many brokers there are to be at least.
-    pub fn expected(&self) -> usize {
+    /// Returns the minimum expected cluster size, which is the number of initial controllers.
+    pub fn initial_controller_count(&self) -> usize {
         self.inner.controllers.len()
     }
 
-    pub fn leaders(&self) -> &Leaders {
+    pub fn leaders(&self) -> &LeaderCache {
         &self.inner.leaders
     }
 
-    /// How often a replica here came to lead its partition, since the start.
+    /// Returns the number of partition elections won by local replicas since startup.
     pub fn elections_won(&self) -> u64 {
-        self.inner.won.load(Ordering::Relaxed)
+        self.inner.elections_won.load(Ordering::Relaxed)
     }
 
     pub fn peers(&self) -> &Peers {
         self.inner.peers()
     }
 
-    /// From now on new replicas are filled no faster than this.
-    pub fn throttle(&self, throttles: Throttles) {
-        if let Some(shipping) = self.inner.shipping.get() {
-            shipping.throttle(throttles);
+    /// Sets the rate limits for filling new replicas.
+    pub fn set_throttles(&self, throttles: ReplicationThrottles) {
+        if let Some(snapshot_transfer) = self.inner.snapshot_transfer.get() {
+            snapshot_transfer.set_throttles(throttles);
         }
     }
 
-    pub fn shipping_stats(&self) -> ShippingStats {
-        let shipping = self.inner.shipping.get();
-        shipping.map_or_else(ShippingStats::default, Shipping::stats)
+    pub fn snapshot_stats(&self) -> SnapshotTransferStats {
+        let snapshot_transfer = self.inner.snapshot_transfer.get();
+        snapshot_transfer.map_or_else(SnapshotTransferStats::default, SnapshotTransfer::stats)
     }
 }
 
@@ -333,24 +349,27 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Inner {
     fn peers(&self) -> &Peers {
-        self.peers.get().expect("set before anybody else has this")
+        self.peers
+            .get()
+            .expect("peers is set before the cluster is shared")
     }
 
-    /// Dials all brokers that are known.
-    fn look_for(&self) {
+    /// Dials all known brokers.
+    fn dial_known_brokers(&self) {
         {
-            // Who knew less must not have the last word.
-            let _one = lock(&self.looking);
-            self.peers().set_addresses(self.others());
+            // Hold the lock so that an older address list cannot overwrite a newer list.
+            let _guard = lock(&self.dial_lock);
+            self.peers().set_addresses(self.known_addresses());
         }
-        self.tell_routes();
+        self.update_metadata_routes();
     }
 
-    /// Where all other brokers are that are known, the newest address first: as they said to this one, by the metadata, by the settings.
-    fn others(&self) -> BTreeMap<BrokerId, Vec<Address>> {
-        let mut others = self.meetings.known();
-        let mut add = |broker: BrokerId, address: Address| {
-            let addresses: &mut Vec<Address> = others.entry(broker).or_default();
+    /// Returns the addresses of all other known brokers, most recent source first: discovery, then
+    /// the metadata, then the configuration.
+    fn known_addresses(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
+        let mut others = self.discovery.known();
+        let mut add = |broker: BrokerId, address: PeerAddress| {
+            let addresses: &mut Vec<PeerAddress> = others.entry(broker).or_default();
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -359,7 +378,7 @@ impl Inner {
             for broker in metadata.image().brokers.values() {
                 if let Some(peer) = &broker.peer {
                     let (host, port) = (peer.host.clone(), peer.port);
-                    add(broker.id, Address { host, port });
+                    add(broker.id, PeerAddress { host, port });
                 }
             }
         }
@@ -374,27 +393,27 @@ impl Inner {
         self.engine.get()?.upgrade()
     }
 
-    fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, hub::About>> {
+    fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, dispatcher::BrokerInfo>> {
         lock(&self.up)
     }
 
-    /// Whether a broker is there, as far as this one can see. It itself is.
+    /// Returns true if `broker` is connected or is this broker.
     fn is_up(&self, broker: BrokerId) -> bool {
         broker == self.me || self.up().contains_key(&broker)
     }
 
-    fn may_be_cut_off(&self) -> bool {
+    fn may_be_partitioned(&self) -> bool {
         let metadata = self.metadata.get();
         let known = metadata.map_or(0, |metadata| metadata.image().brokers.len());
-        let there = self.up().len() + 1;
-        there * 2 <= known
+        let alive = self.up().len() + 1;
+        alive * 2 <= known
     }
 
-    /// Whether another broker that is there has this replica of the metadata.
+    /// Returns true if another connected broker hosts this metadata replica.
     fn is_connected(&self, metadata_replica: PeerId) -> bool {
         let up = self.up();
         up.values()
-            .any(|about| about.metadata_replica == metadata_replica)
+            .any(|info| info.metadata_replica == metadata_replica)
     }
 
     fn broker_of(&self, metadata_replica: PeerId) -> Option<BrokerId> {
@@ -403,11 +422,11 @@ impl Inner {
         found.map(|(_, broker)| *broker)
     }
 
-    /// Which replica of the metadata is on which broker: as brokers said when they came, or as is written.
+    /// Maps metadata replicas to brokers, using handshakes first and the metadata image second.
     fn metadata_members(&self) -> Vec<(PeerId, BrokerId)> {
         let mut members: Vec<(PeerId, BrokerId)> = vec![(self.metadata_replica, self.me)];
         let up = self.up();
-        members.extend(up.iter().map(|(id, about)| (about.metadata_replica, *id)));
+        members.extend(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
         drop(up);
         if let Some(metadata) = self.metadata.get() {
             for broker in metadata.image().brokers.values() {
@@ -422,19 +441,19 @@ impl Inner {
         members
     }
 
-    fn tell_routes(&self) {
+    fn update_metadata_routes(&self) {
         if let Some(engine) = self.engine() {
             engine.set_metadata_members(self.metadata_members());
         }
     }
 
-    /// The partitions here that have a replica on `broker`, too.
-    fn shared_with(&self, broker: BrokerId) -> Vec<GroupId> {
+    /// Returns the local partitions that also have a replica on `broker`.
+    fn partitions_shared_with(&self, broker: BrokerId) -> Vec<GroupId> {
         let Some(engine) = self.engine() else {
             return Vec::new();
         };
         let partitions = engine.partitions().into_iter();
-        let is_shared = |handle: &replica::Handle| {
+        let is_shared = |handle: &replica::PartitionHandle| {
             let members = handle.members();
             members.iter().any(|(_, other)| *other == broker)
         };
@@ -442,8 +461,8 @@ impl Inner {
         shared.map(|handle| handle.group()).collect()
     }
 
-    /// The replicas here that follow one on `broker`.
-    fn followers_of(&self, broker: BrokerId) -> Vec<(replica::Handle, PeerId)> {
+    /// Returns the local followers whose leader is on `broker`, each with the leader's peer id.
+    fn followers_of(&self, broker: BrokerId) -> Vec<(replica::PartitionHandle, PeerId)> {
         let Some(engine) = self.engine() else {
             return Vec::new();
         };
@@ -459,83 +478,88 @@ impl Inner {
     }
 }
 
-/// The way of raft's messages.
-struct Wires(Arc<Inner>);
+/// Provides the engine with raft transports over the peer connections.
+struct ClusterNetwork(Arc<Inner>);
 
-impl Network for Wires {
-    fn for_partitions(&self) -> Box<dyn Courier> {
-        Box::new(Route {
-            courier: self.0.peers().transport(Lane::Bulk),
-            shipping: self.0.shipping.get().cloned(),
-            watch: Some(self.0.clone()),
+impl Network for ClusterNetwork {
+    fn for_partitions(&self) -> Box<dyn RaftTransport> {
+        Box::new(ClusterTransport {
+            transport: self.0.peers().transport(Lane::Bulk),
+            snapshot_transfer: self.0.snapshot_transfer.get().cloned(),
+            liveness: Some(self.0.clone()),
         })
     }
 
-    fn for_metadata(&self) -> Box<dyn Courier> {
-        Box::new(Route {
-            courier: self.0.peers().transport(Lane::Urgent),
-            // The metadata's snapshot holds everything.
-            shipping: None,
-            // It is one group, and all rests on it: it ticks.
-            watch: None,
+    fn for_metadata(&self) -> Box<dyn RaftTransport> {
+        Box::new(ClusterTransport {
+            transport: self.0.peers().transport(Lane::Urgent),
+            // A metadata snapshot is self-contained and needs no record transfer.
+            snapshot_transfer: None,
+            // The metadata group never quiesces: it is a single group, and everything depends on
+            // it.
+            liveness: None,
         })
     }
 }
 
-struct Route {
-    courier: rpc::Courier,
-    /// What takes snapshots that only name records.
-    shipping: Option<Shipping>,
-    /// Who sees the brokers.
-    watch: Option<Arc<Inner>>,
+struct ClusterTransport {
+    transport: rpc::PeerTransport,
+    /// Handles partition snapshots, which refer to records instead of containing them.
+    snapshot_transfer: Option<SnapshotTransfer>,
+    /// The source of broker liveness. Groups can quiesce only if it is set.
+    liveness: Option<Arc<Inner>>,
 }
 
-impl Transport for Route {
+impl Transport for ClusterTransport {
     fn send(&mut self, group: GroupId, mut messages: Vec<Message>) {
-        if let Some(shipping) = &self.shipping
-            && messages.iter().any(Shipping::concerns)
+        if let Some(snapshot_transfer) = &self.snapshot_transfer
+            && messages.iter().any(SnapshotTransfer::is_snapshot)
         {
-            let snapshots = messages.extract_if(.., |message| Shipping::concerns(message));
-            snapshots.for_each(|message| shipping.take(group, message));
+            let snapshots =
+                messages.extract_if(.., |message| SnapshotTransfer::is_snapshot(message));
+            snapshots.for_each(|message| snapshot_transfer.enqueue(group, message));
         }
-        self.courier.send(group, messages);
+        self.transport.send(group, messages);
     }
 
     fn flush(&mut self) {
-        self.courier.flush();
+        self.transport.flush();
     }
 
     fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
-        let Some(watch) = &self.watch else {
+        let Some(liveness) = &self.liveness else {
             return false;
         };
-        let broker = self.courier.broker_of(group, peer);
-        broker.is_some_and(|broker| watch.is_up(broker))
+        let broker = self.transport.broker_of(group, peer);
+        broker.is_some_and(|broker| liveness.is_up(broker))
     }
 }
 
-impl Courier for Route {
+impl RaftTransport for ClusterTransport {
     fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
-        self.courier.set_route(group, members.iter().copied());
+        self.transport.set_route(group, members.iter().copied());
     }
 
-    fn forget(&mut self, group: GroupId) {
-        self.courier.forget(group);
+    fn remove_route(&mut self, group: GroupId) {
+        self.transport.remove_route(group);
     }
 }
 
-/// The way of what is shipped.
-struct ShippingWays(Peers);
+/// Carries snapshot transfers over the peer connections.
+struct PeerSnapshotTransport(Peers);
 
-impl Ways for ShippingWays {
-    fn ask(&self, to: BrokerId, question: Bytes, timeout: Duration) -> Asked<'_> {
-        Box::pin(self.0.ask_in_bulk(to, hub::SHIP, question, timeout))
+impl SnapshotTransport for PeerSnapshotTransport {
+    fn request(&self, to: BrokerId, request: Bytes, timeout: Duration) -> ResponseFuture<'_> {
+        Box::pin(
+            self.0
+                .bulk_request(to, dispatcher::SNAPSHOT_TRANSFER, request, timeout),
+        )
     }
 
-    fn post(&self, to: BrokerId, group: GroupId, message: Message) {
-        let mut courier = self.0.transport(Lane::Bulk);
-        courier.set_route(group, std::iter::once((message.to, to)));
-        courier.send(group, vec![message]);
-        courier.flush();
+    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message) {
+        let mut transport = self.0.transport(Lane::Bulk);
+        transport.set_route(group, std::iter::once((message.to, to)));
+        transport.send(group, vec![message]);
+        transport.flush();
     }
 }

@@ -1,80 +1,95 @@
-//! Who is a member of a group, and how that changes. A partition's leader sees to it that its group has the members that the metadata
-//! says: those that are new learn first, and vote when they have caught up; only then the others go.
+//! Plans raft membership changes. A partition's leader moves its group toward the replica set in
+//! the metadata. New replicas join as learners and become voters once they have caught up. Only
+//! then are the old replicas removed.
 
 use millrace_common::ports::PeerId;
-use millrace_raft::{Progress, Status};
+use millrace_raft::{PeerProgress, RaftStatus};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2};
 use std::collections::BTreeSet;
 
-/// How far behind its leader a replica may be that is to vote.
-const CLOSE_ENTRIES: u64 = 1_000;
+/// The maximum number of entries that a learner may lag and still be promoted to voter.
+const MAX_PROMOTION_LAG: u64 = 1_000;
 
-/// Whether a replica has so much of its leader's log that it may vote.
-pub fn is_close(one: &Progress, leader: &Status) -> bool {
-    one.matched + CLOSE_ENTRIES >= leader.last_index
+/// Returns true if a replica is close enough to the leader's log end to become a voter.
+pub fn is_caught_up(replica: &PeerProgress, leader: &RaftStatus) -> bool {
+    replica.matched + MAX_PROMOTION_LAG >= leader.last_index
 }
 
-/// Whether the members are those that it is to have, all with a vote, and can do without those that were.
-pub fn is_whole(status: &Status, wanted: &[PeerId]) -> bool {
-    let now = &status.membership;
-    let voters: BTreeSet<PeerId> = now.voters.iter().copied().collect();
-    let is_settled =
-        now.learners.is_empty() && now.voters_outgoing.is_empty() && now.learners_next.is_empty();
-    is_settled && status.is_membership_kept && voters == wanted.iter().copied().collect()
+/// Returns true if the voters are exactly `desired`, there are no learners, and the group no longer
+/// depends on removed members.
+pub fn is_converged(status: &RaftStatus, desired: &[PeerId]) -> bool {
+    let current = &status.membership;
+    let voters: BTreeSet<PeerId> = current.voters.iter().copied().collect();
+    let is_settled = current.learners.is_empty()
+        && current.voters_outgoing.is_empty()
+        && current.learners_next.is_empty();
+    is_settled && status.is_membership_durable && voters == desired.iter().copied().collect()
 }
 
-/// The next step; `None` when there is none, or one is under way. `leaving` are those whose brokers are about to end.
-pub fn mend(status: &Status, wanted: &[PeerId], leaving: &[PeerId]) -> Option<ConfChangeV2> {
-    let now = &status.membership;
-    if !now.voters_outgoing.is_empty() || !now.learners_next.is_empty() {
+/// Returns the next membership change, or `None` if none is needed or a change is in progress.
+/// `leaving` lists the peers whose brokers are shutting down.
+pub fn next_change(
+    status: &RaftStatus,
+    desired: &[PeerId],
+    leaving: &[PeerId],
+) -> Option<ConfChangeV2> {
+    let current = &status.membership;
+    if !current.voters_outgoing.is_empty() || !current.learners_next.is_empty() {
         return None;
     }
-    if let Some(peer) = yielding(status, leaving) {
+    if let Some(peer) = voter_to_demote(status, leaving) {
         return Some(change(vec![single(ConfChangeType::AddLearnerNode, peer)]));
     }
-    let wanted: BTreeSet<PeerId> = wanted.iter().copied().collect();
-    let voters: BTreeSet<PeerId> = now.voters.iter().copied().collect();
-    let learners: BTreeSet<PeerId> = now.learners.iter().copied().collect();
+    let desired: BTreeSet<PeerId> = desired.iter().copied().collect();
+    let voters: BTreeSet<PeerId> = current.voters.iter().copied().collect();
+    let learners: BTreeSet<PeerId> = current.learners.iter().copied().collect();
     let mut changes = Vec::new();
     let is_new = |peer: &&PeerId| !voters.contains(peer) && !learners.contains(peer);
-    for peer in wanted.iter().filter(is_new) {
+    for peer in desired.iter().filter(is_new) {
         changes.push(single(ConfChangeType::AddLearnerNode, *peer));
     }
     if changes.is_empty() {
         let is_ready = |peer: &PeerId| {
             let mut progress = status.progress.iter();
-            let is_there = |one: &Progress| {
-                one.is_active && one.matched > 0 && is_close(one, status) && !leaving.contains(peer)
+            let is_promotable = |replica: &PeerProgress| {
+                replica.is_active
+                    && replica.matched > 0
+                    && is_caught_up(replica, status)
+                    && !leaving.contains(peer)
             };
-            progress.any(|one| one.peer == *peer && is_there(one))
+            progress.any(|replica| replica.peer == *peer && is_promotable(replica))
         };
-        let mut to_vote: Vec<PeerId> = learners.intersection(&wanted).copied().collect();
+        let mut to_promote: Vec<PeerId> = learners.intersection(&desired).copied().collect();
         let members = voters.union(&learners);
-        let to_go: Vec<&PeerId> = members.filter(|peer| !wanted.contains(peer)).collect();
-        match to_go.is_empty() {
-            // One that is not there keeps no other from voting: each vote more is one more disk that has what is acknowledged.
-            true => to_vote.retain(is_ready),
-            false if !to_vote.iter().all(is_ready) => return None,
+        let to_remove: Vec<&PeerId> = members.filter(|peer| !desired.contains(peer)).collect();
+        match to_remove.is_empty() {
+            // Promote the learners that are ready without waiting for the others, because each
+            // extra voter adds a copy of acknowledged data.
+            true => to_promote.retain(is_ready),
+            false if !to_promote.iter().all(is_ready) => return None,
             false => {}
         }
-        let to_vote = to_vote.into_iter();
-        changes.extend(to_vote.map(|peer| single(ConfChangeType::AddNode, peer)));
-        let to_go = to_go.into_iter();
-        changes.extend(to_go.map(|peer| single(ConfChangeType::RemoveNode, *peer)));
+        let to_promote = to_promote.into_iter();
+        changes.extend(to_promote.map(|peer| single(ConfChangeType::AddNode, peer)));
+        let to_remove = to_remove.into_iter();
+        changes.extend(to_remove.map(|peer| single(ConfChangeType::RemoveNode, *peer)));
     }
     (!changes.is_empty()).then(|| change(changes))
 }
 
-/// Of two voters neither can do without the other: one that is about to end gives up its vote, and gets it back when it has caught up.
-fn yielding(status: &Status, leaving: &[PeerId]) -> Option<PeerId> {
+/// Returns the voter to demote, if any. A group with two voters needs both for a majority, so a
+/// voter that is shutting down becomes a learner. It is promoted again when it has caught up.
+fn voter_to_demote(status: &RaftStatus, leaving: &[PeerId]) -> Option<PeerId> {
     let voters = &status.membership.voters;
-    let is_alone = leaving.contains(&status.peer);
-    let mut yielding = voters.iter().filter(|peer| leaving.contains(peer));
-    let one = yielding.next().filter(|_| voters.len() == 2 && !is_alone);
-    one.copied()
+    let is_leader_leaving = leaving.contains(&status.peer);
+    let mut leaving_voters = voters.iter().filter(|peer| leaving.contains(peer));
+    let replica = leaving_voters
+        .next()
+        .filter(|_| voters.len() == 2 && !is_leader_leaving);
+    replica.copied()
 }
 
-/// All of them at once.
+/// Combines `changes` into one atomic membership change.
 pub fn change(changes: Vec<ConfChangeSingle>) -> ConfChangeV2 {
     let mut change = ConfChangeV2::default();
     change.set_changes(changes.into());
@@ -91,20 +106,20 @@ pub fn single(kind: ConfChangeType, peer: PeerId) -> ConfChangeSingle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_raft::Role;
+    use millrace_raft::RaftRole;
     use raft::eraftpb::ConfState;
 
-    fn status(voters: &[PeerId], learners: &[PeerId], matched: &[(PeerId, u64)]) -> Status {
-        let progress = |(peer, matched): &(PeerId, u64)| Progress {
+    fn status(voters: &[PeerId], learners: &[PeerId], matched: &[(PeerId, u64)]) -> RaftStatus {
+        let progress = |(peer, matched): &(PeerId, u64)| PeerProgress {
             peer: *peer,
             is_voter: voters.contains(peer),
             matched: *matched,
             is_active: true,
             awaits_snapshot: false,
         };
-        Status {
+        RaftStatus {
             peer: 1,
-            role: Role::Leader,
+            role: RaftRole::Leader,
             term: 2,
             leader: 1,
             commit: 5_000,
@@ -116,35 +131,35 @@ mod tests {
                 learners: learners.to_vec(),
                 ..ConfState::default()
             },
-            is_membership_kept: true,
+            is_membership_durable: true,
             progress: matched.iter().map(progress).collect(),
         }
     }
 
-    fn steps(status: &Status, wanted: &[PeerId]) -> Vec<(ConfChangeType, PeerId)> {
-        ending(status, wanted, &[])
+    fn steps(status: &RaftStatus, desired: &[PeerId]) -> Vec<(ConfChangeType, PeerId)> {
+        steps_when_leaving(status, desired, &[])
     }
 
-    fn ending(
-        status: &Status,
-        wanted: &[PeerId],
+    fn steps_when_leaving(
+        status: &RaftStatus,
+        desired: &[PeerId],
         leaving: &[PeerId],
     ) -> Vec<(ConfChangeType, PeerId)> {
-        let change = mend(status, wanted, leaving).unwrap_or_default();
+        let change = next_change(status, desired, leaving).unwrap_or_default();
         let changes = change.changes.iter();
         changes
-            .map(|one| (one.get_change_type(), one.node_id))
+            .map(|replica| (replica.get_change_type(), replica.node_id))
             .collect()
     }
 
     #[test]
-    fn what_is_as_it_should_be_is_left_alone() {
+    fn desired_membership_needs_no_change() {
         let status = status(&[1, 2, 3], &[], &[(1, 5_000), (2, 5_000), (3, 0)]);
         assert_eq!(steps(&status, &[1, 2, 3]), []);
     }
 
     #[test]
-    fn a_new_replica_learns_before_it_votes_and_the_old_one_goes_when_it_does() {
+    fn new_replica_catches_up_as_a_learner_before_replacing_the_old() {
         use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
         let matched = [(1, 5_000), (2, 5_000), (3, 100)];
         let before = status(&[1, 2, 3], &[], &matched);
@@ -166,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_goes_each_votes_as_soon_as_it_can() {
+    fn learners_are_promoted_individually_when_no_member_is_removed() {
         use ConfChangeType::{AddNode, RemoveNode};
         let matched = [(1, 5_000), (4, 5_000), (5, 0)];
         let alone = status(&[1], &[4, 5], &matched);
         assert_eq!(steps(&alone, &[1, 4, 5]), [(AddNode, 4)]);
         let both = status(&[1], &[4, 5], &[(1, 5_000), (4, 5_000), (5, 4_900)]);
         assert_eq!(steps(&both, &[1, 4, 5]), [(AddNode, 4), (AddNode, 5)]);
-        // Where one is to go, too, nothing is lost by waiting for all.
+        // If a member is also being removed, waiting for all learners loses nothing.
         assert_eq!(steps(&alone, &[4, 5]), []);
         assert_eq!(
             steps(&both, &[4, 5]),
@@ -182,21 +197,25 @@ mod tests {
     }
 
     #[test]
-    fn one_of_two_that_ends_gives_up_its_vote_until_it_is_back() {
+    fn leaving_voter_of_two_is_demoted_until_it_returns() {
         use ConfChangeType::{AddLearnerNode, AddNode};
         let both = status(&[1, 2], &[], &[(1, 5_000), (2, 5_000)]);
-        assert_eq!(ending(&both, &[1, 2], &[2]), [(AddLearnerNode, 2)]);
+        assert_eq!(
+            steps_when_leaving(&both, &[1, 2], &[2]),
+            [(AddLearnerNode, 2)]
+        );
         let alone = status(&[1], &[2], &[(1, 5_000), (2, 5_000)]);
-        assert_eq!(ending(&alone, &[1, 2], &[2]), []);
-        assert_eq!(ending(&alone, &[1, 2], &[]), [(AddNode, 2)]);
-        // Who leads ends, too, or is enough without it.
-        assert_eq!(ending(&both, &[1, 2], &[1, 2]), []);
+        assert_eq!(steps_when_leaving(&alone, &[1, 2], &[2]), []);
+        assert_eq!(steps_when_leaving(&alone, &[1, 2], &[]), [(AddNode, 2)]);
+        // No demotion if the leader is also shutting down, or if a majority remains without the
+        // voter.
+        assert_eq!(steps_when_leaving(&both, &[1, 2], &[1, 2]), []);
         let three = status(&[1, 2, 3], &[], &[(1, 5_000), (2, 5_000), (3, 5_000)]);
-        assert_eq!(ending(&three, &[1, 2, 3], &[2]), []);
+        assert_eq!(steps_when_leaving(&three, &[1, 2, 3], &[2]), []);
     }
 
     #[test]
-    fn a_change_under_way_is_waited_for() {
+    fn no_change_while_another_is_in_progress() {
         let mut joint = status(&[1, 2, 4], &[], &[(1, 5_000), (2, 5_000), (4, 5_000)]);
         joint.membership.voters_outgoing = vec![1, 2, 3];
         assert_eq!(steps(&joint, &[1, 2, 5]), []);

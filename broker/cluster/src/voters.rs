@@ -1,69 +1,79 @@
-//! Who is to vote on the metadata.
+//! Pure functions that choose the voters of the metadata quorum.
 
 use super::members::single;
-use millrace_metadata::BrokerId;
 use millrace_common::ports::PeerId;
+use millrace_metadata::BrokerId;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// More voters make changes slower, and bear the loss of no broker more than five do in most clusters.
+/// More voters would slow down every change, and most clusters need no more fault tolerance than
+/// five provide.
 const MAX_VOTERS: usize = 5;
 
-/// What one of the first controllers says.
+/// The state reported by one of the initial controllers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
-    /// Nothing yet, or that it cannot say.
-    Nothing,
-    KnowsACluster,
-    /// It knows of no cluster; that is what its replica of the metadata is called.
-    IsNew(PeerId),
+pub enum ControllerState {
+    /// It has not responded, or cannot tell yet.
+    Unknown,
+    InCluster,
+    /// It knows of no cluster. The value is the id of its metadata replica.
+    Empty(PeerId),
 }
 
-/// What the broker does that decides who the first voters are.
+/// The next action of the broker that chooses the initial voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Beginning {
-    /// For these.
+pub enum BootstrapDecision {
+    /// Wait for these brokers.
     Wait(Vec<BrokerId>),
-    /// The cluster that there is already.
+    /// Join the existing cluster.
     Join,
-    /// A cluster of these voters.
-    Found(Vec<PeerId>),
+    /// Bootstrap a new cluster with these voters.
+    Bootstrap(Vec<PeerId>),
 }
 
-/// `own` is the replica of the broker that asks, `others` are all the other first controllers.
-pub fn begin(own: PeerId, others: &BTreeMap<BrokerId, Heard>) -> Beginning {
-    if others.values().any(|heard| *heard == Heard::KnowsACluster) {
-        return Beginning::Join;
+/// Decides whether to bootstrap a cluster. `own` is this broker's replica, and `others` has the
+/// states of all other initial controllers.
+pub fn decide_bootstrap(
+    own: PeerId,
+    others: &BTreeMap<BrokerId, ControllerState>,
+) -> BootstrapDecision {
+    if others
+        .values()
+        .any(|state| *state == ControllerState::InCluster)
+    {
+        return BootstrapDecision::Join;
     }
     let mut voters = vec![own];
     let mut missing = Vec::new();
-    for (broker, heard) in others {
-        match heard {
-            Heard::IsNew(replica) => voters.push(*replica),
+    for (broker, state) in others {
+        match state {
+            ControllerState::Empty(replica) => voters.push(*replica),
             _ => missing.push(*broker),
         }
     }
     match missing.is_empty() {
-        true => Beginning::Found(voters),
-        false => Beginning::Wait(missing),
+        true => BootstrapDecision::Bootstrap(voters),
+        false => BootstrapDecision::Wait(missing),
     }
 }
 
-/// Makes a broker's replica a learner of the metadata; `before`, which the broker had until now, is no member any more.
+/// Returns the changes that add `replica` as a learner and remove the broker's `previous` replica.
 pub fn admit(
     members: &BTreeSet<PeerId>,
     replica: PeerId,
-    before: Option<PeerId>,
+    previous: Option<PeerId>,
 ) -> Vec<ConfChangeSingle> {
     let mut changes = vec![single(ConfChangeType::AddLearnerNode, replica)];
-    let before = before.filter(|before| members.contains(before));
-    changes.extend(before.map(|before| single(ConfChangeType::RemoveNode, before)));
+    let previous = previous.filter(|previous| members.contains(previous));
+    changes.extend(previous.map(|previous| single(ConfChangeType::RemoveNode, previous)));
     changes
 }
 
-/// An odd number of voters, as many as there can be; those that are lost give way to those that are ready. They go on as learners: one that
-/// comes back with all it had takes itself for a voter, so it does not ask to be let in, and would hear of nobody.
-pub fn better_voters(
+/// Returns the changes that grow the voters to the largest possible odd number and replace `lost`
+/// voters with `ready` learners. Replaced voters are demoted instead of removed. A voter that
+/// returns with its data still considers itself a member and does not ask to join, so it would
+/// never be contacted again.
+pub fn plan_voter_changes(
     voters: &[PeerId],
     lost: &[PeerId],
     ready: &[PeerId],
@@ -91,31 +101,42 @@ mod tests {
     use super::*;
 
     fn kinds(changes: &[ConfChangeSingle]) -> Vec<(bool, PeerId)> {
-        let adds = |one: &ConfChangeSingle| one.get_change_type() == ConfChangeType::AddNode;
-        changes.iter().map(|one| (adds(one), one.node_id)).collect()
+        let adds = |change: &ConfChangeSingle| change.get_change_type() == ConfChangeType::AddNode;
+        changes
+            .iter()
+            .map(|change| (adds(change), change.node_id))
+            .collect()
     }
 
     #[test]
-    fn a_cluster_begins_once_and_with_all() {
-        use Heard::{IsNew, KnowsACluster, Nothing};
-        let begin = |others: &[(BrokerId, Heard)]| begin(10, &others.iter().copied().collect());
-        assert_eq!(begin(&[]), Beginning::Found(vec![10]));
-        let all = [(2, IsNew(20)), (3, IsNew(30))];
-        assert_eq!(begin(&all), Beginning::Found(vec![10, 20, 30]));
-        let some = [(2, IsNew(20)), (3, Nothing)];
-        assert_eq!(begin(&some), Beginning::Wait(vec![3]));
-        let late = [(2, Nothing), (3, KnowsACluster)];
-        assert_eq!(begin(&late), Beginning::Join);
+    fn bootstrap_requires_all_initial_controllers_to_be_empty() {
+        use ControllerState::{Empty, InCluster, Unknown};
+        let decide_bootstrap = |others: &[(BrokerId, ControllerState)]| {
+            decide_bootstrap(10, &others.iter().copied().collect())
+        };
+        assert_eq!(
+            decide_bootstrap(&[]),
+            BootstrapDecision::Bootstrap(vec![10])
+        );
+        let all = [(2, Empty(20)), (3, Empty(30))];
+        assert_eq!(
+            decide_bootstrap(&all),
+            BootstrapDecision::Bootstrap(vec![10, 20, 30])
+        );
+        let some = [(2, Empty(20)), (3, Unknown)];
+        assert_eq!(decide_bootstrap(&some), BootstrapDecision::Wait(vec![3]));
+        let late = [(2, Unknown), (3, InCluster)];
+        assert_eq!(decide_bootstrap(&late), BootstrapDecision::Join);
     }
 
     #[test]
-    fn who_comes_with_a_new_directory_takes_the_place_of_what_it_was() {
+    fn reformatted_broker_replaces_its_previous_replica() {
         let members = BTreeSet::from([1, 2, 3]);
-        let admitted = |before| {
-            let changes = admit(&members, 9, before);
+        let admitted = |previous| {
+            let changes = admit(&members, 9, previous);
             let changes = changes.iter();
             changes
-                .map(|one| (one.get_change_type(), one.node_id))
+                .map(|change| (change.get_change_type(), change.node_id))
                 .collect::<Vec<_>>()
         };
         use ConfChangeType::{AddLearnerNode, RemoveNode};
@@ -126,28 +147,31 @@ mod tests {
 
     #[test]
     fn voters_are_odd_and_at_most_five() {
-        assert_eq!(kinds(&better_voters(&[1], &[], &[2])), []);
+        assert_eq!(kinds(&plan_voter_changes(&[1], &[], &[2])), []);
         assert_eq!(
-            kinds(&better_voters(&[1], &[], &[2, 3])),
+            kinds(&plan_voter_changes(&[1], &[], &[2, 3])),
             [(true, 2), (true, 3)]
         );
-        assert_eq!(kinds(&better_voters(&[1, 2], &[], &[3])), [(true, 3)]);
+        assert_eq!(kinds(&plan_voter_changes(&[1, 2], &[], &[3])), [(true, 3)]);
         assert_eq!(
-            kinds(&better_voters(&[1, 2, 3], &[], &[4, 5, 6])),
+            kinds(&plan_voter_changes(&[1, 2, 3], &[], &[4, 5, 6])),
             [(true, 4), (true, 5)]
         );
-        assert_eq!(kinds(&better_voters(&[1, 2, 3, 4, 5], &[], &[6, 7])), []);
+        assert_eq!(
+            kinds(&plan_voter_changes(&[1, 2, 3, 4, 5], &[], &[6, 7])),
+            []
+        );
     }
 
     #[test]
-    fn a_lost_voter_gives_way_to_one_that_is_ready() {
-        assert_eq!(kinds(&better_voters(&[1, 2, 3], &[2], &[])), []);
-        let changes = better_voters(&[1, 2, 3], &[2], &[9]);
+    fn lost_voter_is_replaced_by_a_ready_learner() {
+        assert_eq!(kinds(&plan_voter_changes(&[1, 2, 3], &[2], &[])), []);
+        let changes = plan_voter_changes(&[1, 2, 3], &[2], &[9]);
         assert_eq!(kinds(&changes), [(false, 2), (true, 9)]);
         assert_eq!(
             changes[0].get_change_type(),
             ConfChangeType::AddLearnerNode,
-            "it hears of what happens when it is back"
+            "the replaced voter stays a learner, so it catches up when it returns"
         );
     }
 }

@@ -1,104 +1,110 @@
-//! What all connections together may hold in memory.
+//! A memory budget shared by all connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// One permit is this many bytes: a semaphore counts to 2^29 at least, and a permit a byte would be one atomic too many.
+/// Bytes per semaphore permit. A semaphore is only guaranteed to count to 2^29, so one permit per
+/// byte would not be enough.
 const UNIT_BYTES: usize = 1024;
 
-/// Who can do with this much need not wait for those who hold more.
-pub const MODEST_BYTES: usize = 2 << 20;
+/// Reservations up to this size never wait behind larger ones.
+pub const MEDIUM_CLASS_BYTES: usize = 2 << 20;
 
-/// Up to which size, and how many eighths of the budget: who wants little does not wait behind those who want much.
-const CLASSES: [(usize, usize); 4] = [
+/// The size classes: each one's largest reservation and its share of the budget in eighths.
+/// Separate classes keep small reservations from waiting behind large ones.
+const SIZE_CLASSES: [(usize, usize); 4] = [
     (4 << 10, 1),
     (64 << 10, 2),
-    (MODEST_BYTES, 2),
+    (MEDIUM_CLASS_BYTES, 2),
     (usize::MAX, 3),
 ];
 
-/// Bytes that may be taken, and come back when what was taken is dropped. Who finds none waits in line, with those who want
-/// about as much.
+/// A pool of bytes from which memory is reserved. A reservation is released when it is dropped. If
+/// its size class is exhausted, the caller waits in that class's queue.
 #[derive(Clone, Debug)]
-pub struct Budget {
-    classes: Arc<[Class; CLASSES.len()]>,
+pub struct MemoryBudget {
+    classes: Arc<[SizeClass; SIZE_CLASSES.len()]>,
     limit_bytes: usize,
 }
 
 #[derive(Debug)]
-struct Class {
+struct SizeClass {
     permits: Arc<Semaphore>,
     units: u32,
     waiting: Arc<AtomicUsize>,
 }
 
-/// Bytes taken from a budget.
+/// Bytes reserved from a budget.
 #[derive(Debug)]
-pub struct Share {
+pub struct Reservation {
     _permit: OwnedSemaphorePermit,
     waiting: Arc<AtomicUsize>,
 }
 
-impl Share {
-    /// Whether others wait for what is held here.
-    pub fn is_wanted(&self) -> bool {
+impl Reservation {
+    /// Returns whether other callers are waiting for memory in this reservation's size class.
+    pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 }
 
-/// One that waits; no longer when it is dropped.
-struct Waiting<'a>(&'a AtomicUsize);
+/// Counts a caller as waiting until it is dropped.
+struct WaitingGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Budget {
-    pub fn new(limit_bytes: usize) -> Budget {
-        Budget {
-            classes: Arc::new(CLASSES.map(|(_, eighths)| Class::new(limit_bytes / 8 * eighths))),
+impl MemoryBudget {
+    pub fn new(limit_bytes: usize) -> MemoryBudget {
+        MemoryBudget {
+            classes: Arc::new(
+                SIZE_CLASSES.map(|(_, eighths)| SizeClass::new(limit_bytes / 8 * eighths)),
+            ),
             limit_bytes,
         }
     }
 
-    /// Waits until `bytes` are free. More than there are in all is as many as there are: what must be done is done alone.
-    pub async fn take(&self, bytes: usize) -> Share {
-        let (class, wanted) = self.class(bytes);
-        let permit = match class.permits.clone().try_acquire_many_owned(wanted) {
+    /// Reserves `bytes`, waiting until they are free. A request larger than its size class reserves
+    /// the whole class, so it still runs, but alone.
+    pub async fn reserve(&self, bytes: usize) -> Reservation {
+        let (class, needed) = self.class(bytes);
+        let permit = match class.permits.clone().try_acquire_many_owned(needed) {
             Ok(permit) => permit,
             Err(_) => {
                 class.waiting.fetch_add(1, Ordering::Relaxed);
-                let _waiting = Waiting(&class.waiting);
-                let permits = class.permits.clone().acquire_many_owned(wanted);
+                let _waiting = WaitingGuard(&class.waiting);
+                let permits = class.permits.clone().acquire_many_owned(needed);
                 permits.await.expect("the semaphore is never closed")
             }
         };
-        class.share(permit)
+        class.reservation(permit)
     }
 
-    /// For what need not be done: `None` when others might soon have to wait for it.
-    pub fn take_spare(&self, bytes: usize) -> Option<Share> {
-        let (class, wanted) = self.class(bytes);
-        if class.permits.available_permits() < (wanted + class.units / 2) as usize {
+    /// Reserves memory for optional work. Returns `None` if that would leave less than half of the
+    /// size class free.
+    pub fn try_reserve_spare(&self, bytes: usize) -> Option<Reservation> {
+        let (class, needed) = self.class(bytes);
+        if class.permits.available_permits() < (needed + class.units / 2) as usize {
             return None;
         }
-        let permit = class.permits.clone().try_acquire_many_owned(wanted).ok()?;
-        Some(class.share(permit))
+        let permit = class.permits.clone().try_acquire_many_owned(needed).ok()?;
+        Some(class.reservation(permit))
     }
 
-    /// Whether so many are free at the moment.
-    pub fn has(&self, bytes: usize) -> bool {
-        let (class, wanted) = self.class(bytes);
-        class.permits.available_permits() >= wanted as usize
+    /// Returns whether `bytes` could be reserved right now.
+    pub fn is_available(&self, bytes: usize) -> bool {
+        let (class, needed) = self.class(bytes);
+        class.permits.available_permits() >= needed as usize
     }
 
-    /// That of this size, and the units to take from it.
-    fn class(&self, bytes: usize) -> (&Class, u32) {
-        let of_size = CLASSES.iter().position(|(up_to, _)| bytes <= *up_to);
-        let class = &self.classes[of_size.unwrap_or(CLASSES.len() - 1)];
+    /// Returns the size class for `bytes` and the number of permits to take from it.
+    fn class(&self, bytes: usize) -> (&SizeClass, u32) {
+        let index = SIZE_CLASSES.iter().position(|(up_to, _)| bytes <= *up_to);
+        let class = &self.classes[index.unwrap_or(SIZE_CLASSES.len() - 1)];
         (class, units(bytes).min(class.units))
     }
 
@@ -106,28 +112,28 @@ impl Budget {
         self.limit_bytes
     }
 
-    pub fn taken_bytes(&self) -> usize {
-        let taken = self
+    pub fn reserved_bytes(&self) -> usize {
+        let reserved = self
             .classes
             .iter()
             .map(|class| class.units as usize - class.permits.available_permits());
-        taken.sum::<usize>() * UNIT_BYTES
+        reserved.sum::<usize>() * UNIT_BYTES
     }
 }
 
-impl Class {
-    fn new(bytes: usize) -> Class {
-        // One at least: else nothing of this size would ever be done.
+impl SizeClass {
+    fn new(bytes: usize) -> SizeClass {
+        // At least one permit, or reservations in this class could never succeed.
         let units = units(bytes).max(1);
-        Class {
+        SizeClass {
             permits: Arc::new(Semaphore::new(units as usize)),
             units,
             waiting: Arc::default(),
         }
     }
 
-    fn share(&self, permit: OwnedSemaphorePermit) -> Share {
-        Share {
+    fn reservation(&self, permit: OwnedSemaphorePermit) -> Reservation {
+        Reservation {
             _permit: permit,
             waiting: self.waiting.clone(),
         }
@@ -144,67 +150,67 @@ mod tests {
 
     const SMALL: usize = 1024;
 
-    /// The smallest have eight units of it.
-    fn budget() -> Budget {
-        Budget::new(64 * UNIT_BYTES)
+    /// Returns a budget whose smallest size class has eight permits.
+    fn budget() -> MemoryBudget {
+        MemoryBudget::new(64 * UNIT_BYTES)
     }
 
     #[tokio::test]
-    async fn what_is_taken_comes_back_when_it_is_dropped() {
+    async fn dropping_a_reservation_releases_it() {
         let budget = budget();
-        let mut some = Vec::new();
+        let mut reservations = Vec::new();
         for _ in 0..8 {
-            some.push(budget.take(SMALL).await);
+            reservations.push(budget.reserve(SMALL).await);
         }
-        assert_eq!(budget.taken_bytes(), 8 * UNIT_BYTES);
-        assert!(!some[0].is_wanted());
+        assert_eq!(budget.reserved_bytes(), 8 * UNIT_BYTES);
+        assert!(!reservations[0].has_waiters());
         let late = budget.clone();
-        let waits = tokio::spawn(async move { late.take(SMALL).await });
+        let waits = tokio::spawn(async move { late.reserve(SMALL).await });
         tokio::task::yield_now().await;
         assert!(!waits.is_finished());
-        assert!(some[0].is_wanted());
-        some.pop();
+        assert!(reservations[0].has_waiters());
+        reservations.pop();
         let last = waits.await.expect("it does not panic");
-        assert!(!last.is_wanted());
-        drop((some, last));
-        assert_eq!(budget.taken_bytes(), 0);
+        assert!(!last.has_waiters());
+        drop((reservations, last));
+        assert_eq!(budget.reserved_bytes(), 0);
     }
 
     #[tokio::test]
-    async fn there_is_less_while_there_is_no_more() {
-        let budget = Budget::new(64 << 20);
-        assert!(budget.has(usize::MAX));
-        let all = budget.take(usize::MAX).await;
-        assert!(!budget.has(MODEST_BYTES + 1));
-        assert!(budget.has(MODEST_BYTES));
+    async fn smaller_class_stays_available_when_the_largest_is_exhausted() {
+        let budget = MemoryBudget::new(64 << 20);
+        assert!(budget.is_available(usize::MAX));
+        let all = budget.reserve(usize::MAX).await;
+        assert!(!budget.is_available(MEDIUM_CLASS_BYTES + 1));
+        assert!(budget.is_available(MEDIUM_CLASS_BYTES));
         drop(all);
-        assert!(budget.has(MODEST_BYTES + 1));
+        assert!(budget.is_available(MEDIUM_CLASS_BYTES + 1));
     }
 
     #[tokio::test]
-    async fn who_no_longer_waits_is_not_counted() {
+    async fn cancelled_waiter_is_not_counted() {
         let budget = budget();
-        let all = budget.take(usize::MAX).await;
-        let wait = tokio::time::timeout(std::time::Duration::ZERO, budget.take(usize::MAX));
+        let all = budget.reserve(usize::MAX).await;
+        let wait = tokio::time::timeout(std::time::Duration::ZERO, budget.reserve(usize::MAX));
         assert!(wait.await.is_err());
-        assert!(!all.is_wanted());
+        assert!(!all.has_waiters());
     }
 
     #[tokio::test]
-    async fn who_wants_little_does_not_wait_behind_those_who_want_much() {
+    async fn small_reservation_does_not_wait_behind_large_ones() {
         let budget = budget();
-        let much = budget.take(usize::MAX).await;
-        let little = budget.take(SMALL).await;
-        assert_eq!(budget.taken_bytes(), (24 + 1) * UNIT_BYTES);
-        drop((much, little));
+        let large = budget.reserve(usize::MAX).await;
+        let small = budget.reserve(SMALL).await;
+        assert_eq!(budget.reserved_bytes(), (24 + 1) * UNIT_BYTES);
+        drop((large, small));
     }
 
     #[tokio::test]
-    async fn a_budget_of_nothing_still_lets_one_through() {
-        let budget = Budget::new(0);
+    async fn zero_budget_still_admits_one_reservation() {
+        let budget = MemoryBudget::new(0);
         for bytes in [0, 1, SMALL, 1 << 20, usize::MAX] {
-            drop(budget.take(bytes).await);
+            drop(budget.reserve(bytes).await);
         }
-        assert_eq!(budget.taken_bytes(), 0);
+        assert_eq!(budget.reserved_bytes(), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! The broker's clock as Kafka counts: milliseconds since 1970.
+//! The wall clock in Kafka's format: milliseconds since the Unix epoch.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

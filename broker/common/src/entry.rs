@@ -1,5 +1,6 @@
-//! The header that each raft entry of a partition carries in its `context`, so that storage can map offsets to entries
-//! without reading batches. An entry without a header (a new leader's empty one, a membership change) occupies no offset.
+//! The header that each raft entry of a partition carries in its `context`. It lets storage map
+//! offsets to entries without parsing record batches. An entry without a header (a new leader's
+//! empty entry, or a membership change) occupies no offsets.
 
 use super::ids::Offset;
 use super::varint;
@@ -7,9 +8,11 @@ use bytes::{Buf, BufMut, Bytes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// `data` is one or more Kafka record batches, as the client sent them but for base offset and leader epoch.
+    /// `data` holds one or more Kafka record batches. They are as the client sent them, except for
+    /// the base offset and leader epoch.
     Batches,
-    /// The partition's log start moves to `base_offset` (DeleteRecords, retention). Occupies no offset.
+    /// Advances the log start offset to `base_offset` (DeleteRecords, retention). Occupies no
+    /// offsets.
     LogStart,
 }
 
@@ -17,32 +20,32 @@ pub enum EntryKind {
 pub struct EntryHeader {
     pub kind: EntryKind,
     pub base_offset: Offset,
-    /// How many offsets the entry occupies.
-    pub offsets: u32,
-    /// The largest timestamp in it, or -1.
+    /// The number of offsets that the entry occupies.
+    pub offset_count: u32,
+    /// The largest timestamp in the entry, or -1.
     pub max_timestamp_ms: i64,
 }
 
-/// A kind and three numbers, each at its longest: 64, 32 and 64 bits.
+/// The maximum encoded size: one kind byte and three varints of 64, 32 and 64 bits.
 const MAX_LEN: usize = 1 + varint::MAX_LEN + 5 + varint::MAX_LEN;
 
 impl EntryHeader {
     pub fn next_offset(&self) -> Offset {
-        self.base_offset + i64::from(self.offsets)
+        self.base_offset + i64::from(self.offset_count)
     }
 
-    /// The header of an entry that holds what `next` holds, too, which begins where this one ends. `None` when that is more
-    /// than an entry takes.
-    pub fn join(&self, next: &EntryHeader) -> Option<EntryHeader> {
+    /// Returns the header of this entry merged with `next`, which must start where this one ends.
+    /// Returns `None` if the offset count would overflow.
+    pub fn merge(&self, next: &EntryHeader) -> Option<EntryHeader> {
         debug_assert_eq!(self.next_offset(), next.base_offset);
         Some(EntryHeader {
-            offsets: self.offsets.checked_add(next.offsets)?,
+            offset_count: self.offset_count.checked_add(next.offset_count)?,
             max_timestamp_ms: self.max_timestamp_ms.max(next.max_timestamp_ms),
             ..*self
         })
     }
 
-    /// Numbers that are small most of the time take few bytes: the header lies beside each entry in the log.
+    /// Encodes the header. It uses varints because it is stored with every entry in the log.
     pub fn encode(&self) -> Bytes {
         let mut bytes = [0; MAX_LEN];
         let mut out = &mut bytes[..];
@@ -51,13 +54,14 @@ impl EntryHeader {
             EntryKind::LogStart => 2,
         });
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
-        varint::put(&mut out, u64::from(self.offsets));
+        varint::put(&mut out, u64::from(self.offset_count));
         varint::put(&mut out, varint::zigzag(self.max_timestamp_ms));
         let len = MAX_LEN - out.len();
         Bytes::copy_from_slice(&bytes[..len])
     }
 
-    /// `None` for an entry that is not the partition's own: it has no context.
+    /// Decodes an entry's context. Returns `None` if the context is empty, which means that raft
+    /// created the entry.
     pub fn decode(context: &[u8]) -> Result<Option<EntryHeader>, HeaderError> {
         let Some((kind, mut rest)) = context.split_first() else {
             return Ok(None);
@@ -77,7 +81,7 @@ impl EntryHeader {
             true => Ok(Some(EntryHeader {
                 kind,
                 base_offset: Offset(varint::unzigzag(base)),
-                offsets,
+                offset_count: offsets,
                 max_timestamp_ms: varint::unzigzag(timestamp),
             })),
             false => Err(malformed),
@@ -85,21 +89,23 @@ impl EntryHeader {
     }
 }
 
-/// An entry's header that this release cannot read. Guessing would lose records.
+/// An entry header that this release cannot decode. Guessing its meaning could lose records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    #[error("entry header of {bytes} bytes is not a kind, an offset, a count and a timestamp")]
+    #[error(
+        "malformed entry header of {bytes} bytes: expected a kind, an offset, a count and a timestamp"
+    )]
     Malformed { bytes: usize },
-    #[error("entry is of kind {0}, which this release does not know")]
+    #[error("entry has kind {0}, which this release does not support")]
     Kind(u8),
 }
 
-/// What storage must know of a state machine's snapshot: its first bytes.
+/// The first bytes of a state machine snapshot, which are the only part that storage interprets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// The offset behind the last record: where the log starts anew.
+    /// The offset after the last record. The log continues here once the snapshot is installed.
     pub next_offset: Offset,
-    /// The first offset that is still wanted.
+    /// The log start offset.
     pub log_start: Offset,
 }
 
@@ -130,16 +136,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_header_decodes_to_what_was_encoded(base: i64, offsets: u32, max_timestamp_ms: i64, records: bool) {
+        fn header_round_trips(base: i64, offsets: u32, max_timestamp_ms: i64, records: bool) {
             let kind = if records { EntryKind::Batches } else { EntryKind::LogStart };
-            let header = EntryHeader { kind, base_offset: Offset(base), offsets, max_timestamp_ms };
+            let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms };
             prop_assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
         }
 
         #[test]
-        fn other_bytes_are_refused(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 3u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 3u8..) {
             let (base, offsets, max_timestamp_ms) = header;
-            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offsets, max_timestamp_ms };
+            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms };
             let bytes = header.encode();
             prop_assert!(EntryHeader::decode(&bytes[..bytes.len().saturating_sub(cut).max(1)]).is_err());
             prop_assert!(EntryHeader::decode(&[&bytes[..], &[extra]].concat()).is_err());
@@ -147,7 +153,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_the_decoder_panic(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn decoder_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             let _ = EntryHeader::decode(&bytes);
         }
     }

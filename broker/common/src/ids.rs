@@ -1,9 +1,9 @@
-//! Positions and ids that storage and what is above it share.
+//! Position types shared by the storage layer and the layers above it.
 
 use std::fmt;
 use std::ops::{Add, Sub};
 
-/// Kafka's position of a record in its partition.
+/// A Kafka offset: the position of a record in its partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset(pub i64);
 

@@ -5,11 +5,11 @@
 
 pub mod budget;
 pub mod clock;
-pub mod complaints;
 pub mod entry;
 pub mod ids;
+pub mod injected;
 pub mod log_filter;
+pub mod log_limiter;
 pub mod metrics;
-pub mod planted;
 pub mod ports;
 pub mod varint;

@@ -1,73 +1,77 @@
-//! What is logged, changed while the broker runs: as one text over HTTP, or by logger, as Kafka's tools do.
+//! Changes the log filter at runtime, either as one filter string over HTTP or per logger, as
+//! Kafka's tools do.
 
 use std::collections::BTreeMap;
 use std::str::FromStr as _;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
-/// What has no level of its own.
+/// The name of the default logger, which covers all modules without a level of their own.
 pub const ROOT: &str = "root";
 
-/// Modules by their paths, and [`ROOT`].
-pub type Levels = BTreeMap<String, LevelFilter>;
+/// Log levels by module path, plus [`ROOT`].
+pub type LogLevels = BTreeMap<String, LevelFilter>;
 
-/// Holds the filter of the process's log.
+/// A handle to the process's log filter.
 #[derive(Clone)]
 pub struct LogFilter {
     handle: reload::Handle<EnvFilter, Registry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum LogFilterError {
     #[error(
-        "nothing was sent; write a level or a filter, as in info, or info,millrace_broker::net=debug"
+        "the filter is empty; use a level or a filter, such as info or info,millrace_api::net=debug"
     )]
     Empty,
     #[error(
-        "{0:?} is no level; there are error, warn, info, debug, trace and off, and target=level as in millrace_broker::net=debug"
+        "{0:?} is not a log level; use error, warn, info, debug, trace or off, or target=level as in millrace_api::net=debug"
     )]
-    NoLevel(String),
+    InvalidLevel(String),
     #[error(
-        "{directive:?} is no filter: {error}; write target=level, as in millrace_broker::net=debug"
+        "{directive:?} is not a valid filter: {error}; use target=level, as in millrace_api::net=debug"
     )]
     Malformed { directive: String, error: String },
-    #[error("the log has ended")]
-    Gone,
+    #[error("logging has shut down")]
+    ShutDown,
 }
 
 impl LogFilter {
-    /// The layer belongs below the one that writes.
+    /// Returns the filter layer and its handle. The layer must be installed below the one that
+    /// writes the log.
     pub fn new(filter: EnvFilter) -> (reload::Layer<EnvFilter, Registry>, LogFilter) {
         let (layer, handle) = reload::Layer::new(filter);
         (layer, LogFilter { handle })
     }
 
-    pub fn in_effect(&self) -> String {
+    pub fn current(&self) -> String {
         let text = self.handle.with_current(ToString::to_string);
         text.unwrap_or_else(|_| LevelFilter::OFF.to_string())
     }
 
-    /// Returns what is in effect now.
-    pub fn set(&self, text: &str) -> Result<String, Refused> {
+    /// Replaces the filter and returns the one now in effect.
+    pub fn set(&self, text: &str) -> Result<String, LogFilterError> {
         let filter = parse(text)?;
-        let before = self.in_effect();
-        self.handle.reload(filter).map_err(|_| Refused::Gone)?;
-        let now = self.in_effect();
+        let before = self.current();
+        self.handle
+            .reload(filter)
+            .map_err(|_| LogFilterError::ShutDown)?;
+        let now = self.current();
         tracing::info!(before, now, "log level changed");
         Ok(now)
     }
 
-    pub fn levels(&self) -> Levels {
-        levels(&self.in_effect())
+    pub fn levels(&self) -> LogLevels {
+        levels(&self.current())
     }
 
-    pub fn set_levels(&self, levels: &Levels) -> Result<String, Refused> {
+    pub fn set_levels(&self, levels: &LogLevels) -> Result<String, LogFilterError> {
         self.set(&text(levels))
     }
 }
 
-fn levels(filter: &str) -> Levels {
-    let mut levels = Levels::from([(ROOT.to_owned(), LevelFilter::OFF)]);
+fn levels(filter: &str) -> LogLevels {
+    let mut levels = LogLevels::from([(ROOT.to_owned(), LevelFilter::OFF)]);
     let directives = filter.split(',').map(|directive| {
         let (name, level) = directive.rsplit_once('=').unwrap_or((ROOT, directive));
         (name.to_owned(), LevelFilter::from_str(level))
@@ -76,7 +80,7 @@ fn levels(filter: &str) -> Levels {
     levels
 }
 
-fn text(levels: &Levels) -> String {
+fn text(levels: &LogLevels) -> String {
     let directive = |(name, level): (&String, &LevelFilter)| match name.as_str() {
         ROOT => level.to_string(),
         name => format!("{name}={level}"),
@@ -85,28 +89,28 @@ fn text(levels: &Levels) -> String {
     directives.join(",")
 }
 
-/// Stricter than the syntax: a word alone would be a target of which everything is logged, and nothing else, which nobody
-/// means who writes `inof`.
-fn parse(text: &str) -> Result<EnvFilter, Refused> {
+/// Parses a filter more strictly than `EnvFilter`, which would take a misspelled level such as
+/// `inof` for a target name and disable all other logging.
+fn parse(text: &str) -> Result<EnvFilter, LogFilterError> {
     let directives: Vec<&str> = text
         .split(',')
         .map(str::trim)
         .filter(|item| !item.is_empty())
         .collect();
     if directives.is_empty() {
-        return Err(Refused::Empty);
+        return Err(LogFilterError::Empty);
     }
     for directive in &directives {
         let level = directive
             .rsplit_once('=')
             .map_or(*directive, |(_, level)| level);
         if LevelFilter::from_str(level).is_err() {
-            return Err(Refused::NoLevel(level.to_owned()));
+            return Err(LogFilterError::InvalidLevel(level.to_owned()));
         }
     }
     EnvFilter::builder()
         .parse(directives.join(","))
-        .map_err(|error| Refused::Malformed {
+        .map_err(|error| LogFilterError::Malformed {
             directive: directives.join(","),
             error: error.to_string(),
         })
@@ -118,39 +122,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_and_targets_are_taken() {
+    fn levels_and_targets_are_accepted() {
         assert_eq!(parse("debug").unwrap().to_string(), "debug");
         assert_eq!(parse(" OFF\n").unwrap().to_string(), "off");
-        let both = parse("info, millrace_broker::net=trace")
-            .unwrap()
-            .to_string();
+        let both = parse("info, millrace_api::net=trace").unwrap().to_string();
         assert!(
-            both.contains("millrace_broker::net=trace") && both.contains("info"),
+            both.contains("millrace_api::net=trace") && both.contains("info"),
             "{both}"
         );
     }
 
     #[test]
-    fn a_filter_is_as_many_loggers_as_it_has_directives() {
-        let both = levels("millrace_broker::net=trace,warn");
+    fn each_directive_becomes_a_logger() {
+        let both = levels("millrace_api::net=trace,warn");
         let expected = [
-            ("millrace_broker::net", LevelFilter::TRACE),
+            ("millrace_api::net", LevelFilter::TRACE),
             (ROOT, LevelFilter::WARN),
         ];
         let expected = expected.map(|(name, level)| (name.to_owned(), level));
-        assert_eq!(both, Levels::from(expected));
+        assert_eq!(both, LogLevels::from(expected));
         assert_eq!(levels(&parse(&text(&both)).unwrap().to_string()), both);
-        let one = levels("millrace_broker=debug");
+        let one = levels("millrace=debug");
         assert_eq!(one[ROOT], LevelFilter::OFF, "nothing else is logged");
     }
 
     #[test]
-    fn what_is_no_filter_is_refused_with_what_would_be_right() {
-        assert_eq!(parse(" , ").unwrap_err(), Refused::Empty);
-        let why = |text: &str| parse(text).unwrap_err().to_string();
-        assert!(why("inof").contains("\"inof\" is no level"));
-        assert!(why("info,millrace_broker=debgu").contains("\"debgu\" is no level"));
-        assert!(why("millrace_broker").contains("target=level"));
-        assert!(why("a[b=debug").contains("target=level"));
+    fn invalid_filter_is_rejected_with_a_hint() {
+        assert_eq!(parse(" , ").unwrap_err(), LogFilterError::Empty);
+        let error_text = |text: &str| parse(text).unwrap_err().to_string();
+        assert!(error_text("inof").contains("\"inof\" is not a log level"));
+        assert!(error_text("info,millrace=debgu").contains("\"debgu\" is not a log level"));
+        assert!(error_text("millrace_api").contains("target=level"));
+        assert!(error_text("a[b=debug").contains("target=level"));
     }
 }

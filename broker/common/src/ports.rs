@@ -1,13 +1,14 @@
-//! What the raft runtime needs of the world: a log, a state machine, a network and the passage of time.
+//! The interfaces that the raft runtime depends on: a log, a state machine and a transport.
 //!
-//! **Invariant:** nothing here or beside it names Kafka, RocksDB or a socket. Time comes in as [`super::worker::Worker::tick`]
-//! calls, randomness only inside crate `raft` (its election time-outs).
+//! **Invariant:** the raft layer knows nothing about Kafka, RocksDB or sockets. Time enters only
+//! through [`super::worker::Worker::tick`], and randomness only through the `raft` crate's election
+//! timeouts.
 
 use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Message, Snapshot};
 use serde::{Deserialize, Serialize};
 
-/// A raft group: one partition, or the metadata of the cluster. Never reused after deletion.
+/// Identifies a raft group: one partition, or the cluster metadata. IDs are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u64);
 
@@ -17,12 +18,14 @@ impl std::fmt::Display for GroupId {
     }
 }
 
-/// A replica incarnation, allocated by the metadata group; never a broker id, never zero, never reused.
+/// Identifies one incarnation of a replica. It is allocated by the metadata quorum, is distinct
+/// from the broker ID, is never zero and is never reused.
 pub type PeerId = u64;
 
-/// Everybody whom a membership names, by whichever right; some twice while it changes.
-pub fn named(membership: &ConfState) -> impl Iterator<Item = PeerId> {
-    // Those that are to learn next are among the outgoing voters.
+/// Returns all voters and learners of a membership. A peer may appear twice in a joint
+/// configuration.
+pub fn all_members(membership: &ConfState) -> impl Iterator<Item = PeerId> {
+    // `learners_next` is a subset of the outgoing voters.
     let all = [
         &membership.voters,
         &membership.voters_outgoing,
@@ -31,155 +34,175 @@ pub fn named(membership: &ConfState) -> impl Iterator<Item = PeerId> {
     all.into_iter().flatten().copied()
 }
 
-/// The term that a new group with voters starts in, with nobody leading yet. Whoever is elected first raises it, so no leader
-/// has a lower term than the one after it.
-pub const FOUNDING_TERM: u64 = 1;
+/// The term in which a bootstrapped group starts, without a leader. The first election raises it,
+/// so every leader has a higher term.
+pub const BOOTSTRAP_TERM: u64 = 1;
 
-/// What one group wants on disk, in the order in which it was asked for.
+/// The data that one group needs to persist, in the order in which raft produced it.
 #[derive(Clone, Debug, Default)]
-pub struct Write {
-    /// Appended in order; an entry whose index is not above the group's last replaces that index and all above it.
+pub struct GroupWrite {
+    /// Entries to append, in order. An entry at or below the group's last index replaces that index
+    /// and everything after it.
     pub entries: Vec<Entry>,
-    /// Set when term or vote changed, or with the first entries behind a committed change of the members. It is on disk only when the entries are: it may
-    /// tell that they are committed.
+    /// Set when the term or vote changed, or with the first entries after a committed membership
+    /// change. It must not become durable before the entries, because its commit index may cover
+    /// them.
     pub hard_state: Option<HardState>,
-    /// Set when a snapshot was installed: the log starts anew behind it.
+    /// Set when a snapshot was installed. The log restarts after the snapshot's index.
     pub snapshot: Option<Snapshot>,
 }
 
-/// The log of one group, as crate `raft` reads it, plus what the runtime tells it.
+/// The log of one group: `raft::Storage` for reads, plus the updates made by the runtime.
 ///
-/// `first_index` never moves above the applied index plus one, and a log that has a membership starts behind an index and a term
-/// above 0 (one, say): else a replica that joins later is sent all entries from the first on, and never learns who the first
-/// voters were.
+/// `first_index` never exceeds the applied index plus one. A log that has a membership must start
+/// after an index and a term above 0 (1, for example). Otherwise a replica that joins later would
+/// be sent all entries instead of a snapshot, and would never learn the initial voters.
 ///
-/// Staged entries are readable at once (`raft` demands it before `advance_append_async`) and durable only once the batch that
-/// carries them is reported by [`super::worker::Worker::persisted`].
+/// Staged entries are readable immediately, as `raft` requires before `advance_append_async`. They
+/// are durable only once their batch is reported to [`super::worker::Worker::persisted`].
 pub trait GroupLog: raft::Storage {
-    /// Makes `write` visible to readers of this log: its snapshot (from which the membership is taken, too), then its entries,
-    /// then its hard state. Called before the same write is submitted, perhaps as a part of a longer one.
-    fn stage(&mut self, write: &Write);
-    /// Remembers the newest hard state without asking for a sync: only its commit index moved.
+    /// Makes `write` visible to readers of this log: first its snapshot (including the membership),
+    /// then its entries, then its hard state. Called before the write is submitted, possibly merged
+    /// into a larger one.
+    fn stage(&mut self, write: &GroupWrite);
+    /// Records a hard state in which only the commit index changed, without requesting a sync.
     fn note_commit(&mut self, hard_state: &HardState);
-    /// The membership as of the change that was applied at `index`. Both must be durable before the log is next opened with
-    /// an applied index at or above `index`: `raft` gets `conf_state` back from `initial_state`, the worker gets `index` back
-    /// as `GroupConfig::membership_index`, and changes up to there are not applied a second time.
+    /// Records the membership that results from the change applied at `index`. Both values must be
+    /// durable before the log is next opened with an applied index at or above `index`. `raft` then
+    /// reads `conf_state` from `initial_state`, the worker receives `index` as
+    /// `GroupConfig::membership_index`, and changes up to that index are not applied again.
     fn set_conf_state(&mut self, index: u64, conf_state: &ConfState);
-    /// `raft::Storage::snapshot` was asked for one that is not there; the runtime then asks the state machine.
+    /// Returns the requested index if `raft::Storage::snapshot` was called while no suitable
+    /// snapshot existed. The runtime then takes one from the state machine.
     fn take_snapshot_request(&mut self) -> Option<u64>;
-    /// The answer to that; `raft` will find it at its next try.
+    /// Stores the requested snapshot, which `raft` picks up on its next attempt.
     fn offer_snapshot(&mut self, snapshot: Snapshot);
 }
 
-/// The log shared by many groups. One batch at a time becomes durable, in the order of submission.
+/// The log shared by many groups. Batches become durable in submission order.
 pub trait LogStore {
     type Log: GroupLog;
-    /// Queues a batch, which holds at most one write of a group. Its end is reported to the worker as
-    /// `persisted(token, result)`, in the order of submission.
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, Write)>);
+    /// Queues a batch, which holds at most one write per group. Completion is reported to the
+    /// worker as `persisted(token, result)`, in submission order.
+    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>);
 }
 
-/// Sends messages to other brokers. Losing them is allowed, blocking is not.
+/// Sends raft messages to other brokers. It may drop messages, but must not block.
 ///
-/// The fate of a `MsgSnapshot` must come back as `report_snapshot`, delivered or not: until then `raft` sends nothing else to
-/// that replica. A replica that cannot be reached should come back as `report_unreachable`.
+/// The outcome of every `MsgSnapshot` must be reported with `report_snapshot`, whether or not it
+/// was delivered, because `raft` sends nothing else to that replica until then. An unreachable
+/// replica should be reported with `report_unreachable`.
 pub trait Transport {
     fn send(&mut self, group: GroupId, messages: Vec<Message>);
-    /// Whether the broker of another replica is there, as far as is known. Who says so calls [`super::worker::Worker::rouse`]
-    /// after that changes, and `leader_lost`: groups rest on it.
+    /// Returns whether the broker hosting `peer` is believed to be alive. Quiescence relies on
+    /// this, so an implementation that returns true must call [`super::worker::Worker::wake`]
+    /// whenever the result changes, and `leader_lost` when a leader's broker goes down.
     fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
         let _ = (group, peer);
         false
     }
-    /// The worker has done all that was to be done: what was gathered leaves now.
+    /// Sends any buffered messages. Called when the worker has finished a round of work.
     fn flush(&mut self) {}
 }
 
-/// What became of a command that might be part of the entry that is being made.
-pub enum Joined<C, O, R> {
-    /// It is part of it: this replaces the entry's context, and `data` is added to its data.
-    Part {
+/// The result of trying to merge a command into the prepared entry.
+pub enum MergeResult<C, O, R> {
+    /// The command was merged: `context` replaces the entry's context, and `data` is appended to
+    /// its data.
+    Merged {
         context: Bytes,
         data: Bytes,
         output: O,
     },
-    /// It needs an entry of its own, or none: to be prepared when the one being made is proposed.
-    Apart(C),
-    Refused(R),
+    /// The command cannot be merged. It is prepared separately after the current entry is proposed.
+    Separate(C),
+    Rejected(R),
 }
 
-/// What a leader makes of a command before it becomes an entry.
-pub enum Prepared<O> {
-    /// Propose this entry; `output` is the answer once it is acknowledged.
+/// The result of preparing a command on the leader.
+pub enum PreparedCommand<O> {
+    /// Propose this entry, and respond with `output` once it is acknowledged.
     Entry {
         context: Bytes,
         data: Bytes,
         output: O,
     },
-    /// Nothing to propose: the answer depends on an entry already in the log (a duplicate of it), and waits for that one.
+    /// Nothing to propose: the command duplicates the entry at `index`, and the response waits for
+    /// that entry.
     After { index: u64, output: O },
-    /// Nothing to propose: the answer is ready.
+    /// Nothing to propose: respond immediately.
     Done(O),
 }
 
-/// The replicated state of one group. All calls come from the worker that owns the group, in order.
+/// The replicated state machine of one group. All calls are made in order by the worker that owns
+/// the group.
 pub trait StateMachine {
     type Command;
     type Output;
-    type Refusal;
-    /// A fault at or below apply: this replica can no longer be trusted and goes offline.
+    type Rejection;
+    /// An error while applying, snapshotting or restoring. It takes the replica offline.
     type Fault: std::fmt::Display;
 
-    /// Leader only: decides what `command` becomes, against the state *including* proposals not yet committed.
+    /// Leader only: validates `command` against the state *including* uncommitted proposals, and
+    /// decides what to propose.
     fn prepare(
         &mut self,
         term: u64,
         command: Self::Command,
-    ) -> Result<Prepared<Self::Output>, Self::Refusal>;
-    /// Whether a command is taken however much else waits: who asks for it cannot take back what he has decided. There must be few of them.
-    fn is_owed(command: &Self::Command) -> bool {
+    ) -> Result<PreparedCommand<Self::Output>, Self::Rejection>;
+    /// Returns whether a command is accepted even when the worker is overloaded, because its sender
+    /// cannot undo the decision that it records. Such commands must be rare.
+    fn bypasses_backpressure(command: &Self::Command) -> bool {
         let _ = command;
         false
     }
-    /// The index of the last entry that the refusal of the last `prepare` may rest on; it is told when that is committed. 0: at once.
-    fn refusal_rests_on(&self) -> u64 {
+    /// Returns the index of the last entry that the latest rejection by `prepare` may depend on.
+    /// The rejection is returned once that entry is committed, or immediately if this is 0.
+    fn rejection_depends_on(&self) -> u64 {
         0
     }
-    /// Whether the entry that was prepared last may grow before it is proposed.
-    fn may_grow(&self) -> bool {
+    /// Returns whether more commands may be merged into the last prepared entry before it is
+    /// proposed.
+    fn can_merge(&self) -> bool {
         false
     }
-    /// Leader only: makes `command` part of the entry that was prepared last and is not yet proposed, if it can be. What it
-    /// costs to replicate, write and apply an entry is then shared.
-    fn join(
+    /// Leader only: tries to merge `command` into the prepared entry that has not been proposed
+    /// yet. Merged commands share the cost of replicating, writing and applying an entry.
+    fn merge(
         &mut self,
         term: u64,
         command: Self::Command,
-    ) -> Joined<Self::Command, Self::Output, Self::Refusal> {
+    ) -> MergeResult<Self::Command, Self::Output, Self::Rejection> {
         let _ = term;
-        Joined::Apart(command)
+        MergeResult::Separate(command)
     }
-    /// The entry of the last `prepare`, with all that joined it, was accepted by raft at `index`. When raft dropped it, this
-    /// is not called, and neither `prepare` nor `join` must have changed anything.
+    /// Called when raft has accepted the last prepared entry, including merged commands, at
+    /// `index`. It is not called if raft drops the entry, so `prepare` and `merge` must not change
+    /// any state.
     fn proposed(&mut self, term: u64, index: u64);
-    /// This replica leads from now on; `unapplied` are the entries of its log above the last applied one.
-    fn lead(&mut self, term: u64, unapplied: &[Entry]);
-    /// This replica follows (or has no leader: `leader` 0).
-    fn follow(&mut self, term: u64, leader: PeerId);
-    /// A committed entry that this replica has persisted.
+    /// Called when this replica becomes the leader. `unapplied` holds its log entries after the
+    /// applied index.
+    fn become_leader(&mut self, term: u64, unapplied: &[Entry]);
+    /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
+    /// none.
+    fn become_follower(&mut self, term: u64, leader: PeerId);
+    /// Applies a committed entry that this replica has persisted.
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;
-    /// Entries up to `index` are persisted on this replica (they may yet be overwritten).
+    /// Called when entries up to `index` are persisted on this replica. They may still be
+    /// overwritten.
     fn persisted(&mut self, index: u64);
-    /// The state as of the last applied entry, small: it names bulk data, it does not hold it.
+    /// Returns the state as of the last applied entry. A snapshot is small: it refers to bulk data
+    /// but does not contain it.
     fn snapshot(&mut self) -> Result<Bytes, Self::Fault>;
-    /// The replica's state is `data` as of the snapshot's index; its bulk data is already there.
+    /// Replaces the state with the snapshot's `data`. The bulk data that it refers to has already
+    /// been transferred.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Self::Fault>;
 }
 
-/// When a proposal is answered.
+/// The point at which a proposal is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ack {
-    /// As soon as it is proposed (acks=0: nobody listens).
+    /// As soon as it is proposed (acks=0, where the client expects no response).
     Proposed,
     /// When this replica has persisted it (acks=1).
     Persisted,

@@ -1,4 +1,5 @@
-//! Numbers that are small most of the time: seven bits a byte, low bits first, the high bit says that another byte follows.
+//! Variable-length integers (LEB128): seven bits per byte, least significant first. A set high bit
+//! means that another byte follows.
 
 use bytes::BufMut;
 
@@ -19,13 +20,13 @@ pub fn len(value: u64) -> usize {
     bits.div_ceil(7)
 }
 
-/// `None` when the bytes end inside the number, or it has more than 64 bits.
+/// Decodes a varint. Returns `None` if it is truncated or exceeds 64 bits.
 pub fn get(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for at in 0..MAX_LEN {
         let byte = *bytes.get(at)?;
         let low = u64::from(byte & 0x7f);
-        // Of the tenth group only one bit is left: what exceeds it would silently vanish.
+        // The tenth byte has space for only one bit. Any higher bits would be lost silently.
         if at + 1 == MAX_LEN && low > 1 {
             return None;
         }
@@ -38,7 +39,7 @@ pub fn get(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Numbers near zero, of either sign, become small ones.
+/// Maps signed values near zero to small unsigned values.
 pub fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
@@ -54,7 +55,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_number_decodes_to_what_was_encoded(value: u64, shift in 0u32..64) {
+        fn varint_round_trips(value: u64, shift in 0u32..64) {
             let value = value >> shift;
             let mut out = Vec::new();
             put(&mut out, value);
@@ -69,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_more_than_64_bits_is_refused() {
+    fn varint_over_64_bits_is_rejected() {
         let mut bytes = [0xff; 11];
         assert_eq!(get(&mut &bytes[..]), None);
         bytes[9] = 2;

@@ -1,55 +1,60 @@
-//! A broker's configuration: loaded, checked, and in plain fields.
+//! The validated broker configuration, as a struct of typed fields.
 
-use super::derived::{self, Derived};
+use super::derived::{self, DerivedConfig};
 use super::layers::Layers;
 use super::listeners::{HostPort, Listener};
 use super::quorum::QuorumVoter;
-use super::sources::{Gathered, Sources};
+use super::sources::{ConfigSources, ParsedSources};
 use super::tls::TlsSettings;
 use super::topic::{TopicConfig, TopicSettings};
 use super::value::Value;
-use super::{Errors, Warning, table};
+use super::{ConfigErrors, ConfigWarning, table};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The struct and how it is filled: a field, its type, and the setting it holds.
+/// Defines `BrokerConfig` from a list of fields, each with its type and setting name.
 macro_rules! broker_config {
     ($($field:ident: $type:ty = $name:literal;)*) => {
-        /// Everything that is served; names and units are Kafka's, with underscores.
+        /// All supported broker settings. Field names and units follow Kafka's, with underscores
+        /// for dots.
         ///
-        /// What topics fall back to (`message.max.bytes`, `log.retention.ms`, ...) is in [`TopicConfig::new`].
+        /// The defaults for topics (`message.max.bytes`, `log.retention.ms`, ...) are resolved by
+        /// [`TopicConfig::new`].
         #[derive(Clone, Debug, PartialEq)]
         pub struct BrokerConfig {
             /// `node.id`, or its older name `broker.id`.
             pub node_id: i32,
-            /// What clients and other brokers connect to; never empty.
+            /// The client listeners. Never empty.
             pub listeners: Vec<Listener>,
-            /// Those of the setting `listeners` that `controller.listener.names` keeps for brokers among themselves, in the order of that.
+            /// The entries of `listeners` reserved for inter-broker traffic by
+            /// `controller.listener.names`, in that setting's order.
             pub peer_listeners: Vec<Listener>,
-            /// Where other brokers find the first of `peer_listeners`: an empty host is this machine's own name, port 0 the one it was
-            /// given. `None` where there is none.
+            /// The advertised address of the first peer listener, if there is one. An empty host
+            /// means this machine's hostname, and port 0 means the bound port.
             pub peer_advertised: Option<HostPort>,
-            /// `millrace.peer.secret.files`: the first is used, both are accepted.
+            /// `millrace.peer.secret.files`: this broker presents the first secret and accepts
+            /// both.
             pub peer_secret_files: Vec<PathBuf>,
-            /// Keys and certificates where brokers speak TLS to each other.
+            /// The keys and certificates for inter-broker TLS, if it is enabled.
             pub peer_tls: Option<TlsSettings>,
-            /// Whether `process.roles` lets it be a voter of the metadata; without roles it may.
+            /// Whether `process.roles` lets this broker vote in the metadata quorum. True if unset.
             pub is_controller: bool,
-            /// `controller.quorum.voters`: each id once, this node among them exactly when it is a controller; empty where it is not set.
+            /// `controller.quorum.voters`, or empty if unset. IDs are unique, and this node is
+            /// listed if and only if it is a controller.
             pub quorum_voters: Vec<QuorumVoter>,
             /// `controller.quorum.bootstrap.servers`
             pub quorum_bootstrap: Vec<HostPort>,
-            /// One for each of `listeners` that clients are told of.
+            /// The client listeners as advertised to clients.
             pub advertised_listeners: Vec<Listener>,
             /// The name of the listener that other brokers use.
             pub inter_broker_listener: String,
-            /// `log.dirs`, or else `log.dir`; never empty.
+            /// `log.dirs`, or `log.dir` if that is unset. Never empty.
             pub log_dirs: Vec<PathBuf>,
             /// `max.connections.per.ip.overrides`
             pub max_connections_by_address: BTreeMap<String, u32>,
-            /// `millrace.metrics.listener`; `None` is off.
+            /// `millrace.metrics.listener`, or `None` if disabled.
             pub metrics_listener: Option<HostPort>,
-            /// `millrace.control.listener`; `None` is off.
+            /// `millrace.control.listener`, or `None` if disabled.
             pub control_listener: Option<HostPort>,
             $(pub $field: $type,)*
             pub(super) layers: Layers,
@@ -59,7 +64,7 @@ macro_rules! broker_config {
         pub(super) const FIELDS: &[&str] = &[$($name),*];
 
         impl BrokerConfig {
-            fn assemble(layers: Layers, derived: Derived) -> BrokerConfig {
+            fn assemble(layers: Layers, derived: DerivedConfig) -> BrokerConfig {
                 BrokerConfig {
                     node_id: derived.node_id,
                     listeners: derived.listeners,
@@ -77,7 +82,7 @@ macro_rules! broker_config {
                     metrics_listener: derived.metrics_listener,
                     control_listener: derived.control_listener,
                     $($field: Field::read(plain(&layers, $name))
-                        .expect("kind and bounds in the table fit the field: a test reads them all"),)*
+                        .expect("a test checks that each setting's type and bounds fit its field"),)*
                     layers,
                 }
             }
@@ -158,17 +163,17 @@ broker_config! {
     cache_bytes: usize = "millrace.cache.bytes";
     block_cache_bytes: usize = "millrace.block.cache.bytes";
     max_open_files: i32 = "millrace.max.open.files";
-    run_bytes: u64 = "millrace.run.bytes";
-    packed_below_bytes: u64 = "millrace.packed.below.bytes";
+    sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
+    pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
     raft_workers: usize = "millrace.raft.workers";
     raft_tick_ms: u64 = "millrace.raft.tick.ms";
-    peer_pulse_ms: u64 = "millrace.peer.pulse.ms";
+    peer_keepalive_ms: u64 = "millrace.peer.keepalive.ms";
     peer_allow_plaintext: bool = "millrace.peer.allow.plaintext";
-    peer_silence_ms: u64 = "millrace.peer.silence.ms";
+    peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
     catch_up_bytes_per_second: u64 = "millrace.catch.up.bytes.per.second";
 }
 
-/// A type of a plain field.
+/// A field type that can be converted from a setting's value.
 trait Field: Sized {
     fn read(value: Option<Value>) -> Option<Self>;
 }
@@ -214,7 +219,7 @@ impl Field for Vec<String> {
     }
 }
 
-/// `None` is Kafka's null.
+/// `None` represents Kafka's null.
 impl<T: Field> Field for Option<T> {
     fn read(value: Option<Value>) -> Option<Option<T>> {
         match value {
@@ -228,53 +233,54 @@ fn plain(layers: &Layers, name: &str) -> Option<Value> {
     layers.effective(table::broker_setting(name)?)
 }
 
-/// A broker's configuration and what it was given in vain.
+/// A loaded broker configuration and its warnings.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub config: BrokerConfig,
-    /// Known settings without effect; each is worth one line in the log.
-    pub warnings: Vec<Warning>,
+    /// Settings that were set but have no effect. The broker logs one line for each.
+    pub warnings: Vec<ConfigWarning>,
 }
 
 impl BrokerConfig {
-    /// All that is wrong is reported at once.
-    pub fn load(sources: &Sources) -> Result<Loaded, Errors> {
-        let Gathered {
-            given,
-            given_to_listeners,
+    /// Loads and validates the static configuration, reporting all errors at once.
+    pub fn load(sources: &ConfigSources) -> Result<LoadedConfig, ConfigErrors> {
+        let ParsedSources {
+            static_values,
+            listener_values,
             mut errors,
             warnings,
-        } = Gathered::from(sources);
+        } = ParsedSources::from(sources);
         let mut layers = Layers {
-            given,
-            given_to_listeners,
+            static_values,
+            listener_values,
             ..Layers::default()
         };
-        let derived = Derived::from(&mut layers, &mut errors);
+        let derived = DerivedConfig::from(&mut layers, &mut errors);
         if !errors.is_empty() {
             return Err(errors);
         }
-        Ok(Loaded {
+        Ok(LoadedConfig {
             config: BrokerConfig::assemble(layers, derived),
             warnings,
         })
     }
 
-    /// Any broker setting as text, as it is in effect; `None` if it is unknown, not set, or a password.
+    /// Returns a broker setting's effective value, or `None` if it is unknown, unset or a password.
     pub fn get(&self, name: &str) -> Option<String> {
         let row = table::broker_setting(name)?;
         let value = self.layers.effective(row)?;
         (!row.is_sensitive()).then(|| value.to_string())
     }
 
-    /// What a topic has that sets nothing.
+    /// Returns the configuration of a topic without overrides.
     pub fn topic_defaults(&self) -> TopicConfig {
         TopicConfig::new(&TopicSettings::default(), self)
     }
 
-    /// The same with other layers. Of what is derived, only the limits by address may change while the broker runs.
-    pub(super) fn reassembled(&self, layers: Layers) -> BrokerConfig {
-        let derived = Derived {
+    /// Rebuilds the configuration from new layers. Of the derived fields, only the per-address
+    /// connection limits can change at runtime.
+    pub(super) fn with_layers(&self, layers: Layers) -> BrokerConfig {
+        let derived = DerivedConfig {
             node_id: self.node_id,
             listeners: self.listeners.clone(),
             peer_listeners: self.peer_listeners.clone(),
@@ -289,7 +295,7 @@ impl BrokerConfig {
             log_dirs: self.log_dirs.clone(),
             metrics_listener: self.metrics_listener.clone(),
             control_listener: self.control_listener.clone(),
-            max_connections_by_address: plain(&layers, derived::BY_ADDRESS)
+            max_connections_by_address: plain(&layers, derived::CONNECTION_OVERRIDES)
                 .and_then(|value| derived::connections_by_address(&value.to_string()).ok())
                 .unwrap_or_default(),
         };

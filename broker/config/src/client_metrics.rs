@@ -1,8 +1,8 @@
-//! What clients are asked to tell of themselves (KIP-714): the settings of one subscription.
+//! The settings of one client metrics subscription (KIP-714).
 
-use super::describe::{Entry, Source, SynonymEntry};
-use super::overrides::Change;
-use super::value::Kind;
+use super::describe::{ConfigEntry, ConfigSource, SynonymEntry};
+use super::overrides::ConfigChange;
+use super::value::ConfigType;
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeMap;
 
@@ -14,54 +14,54 @@ const MIN_INTERVAL_MS: i32 = 100;
 const MAX_INTERVAL_MS: i32 = 60 * 60 * 1000;
 const DEFAULT_INTERVAL_MS: i32 = 5 * 60 * 1000;
 
-/// Memory of one compiled pattern; a larger one is refused.
-const PATTERN_BYTES: usize = 1 << 20;
+/// Limit on the size of a compiled pattern. Larger patterns are rejected.
+const MAX_PATTERN_BYTES: usize = 1 << 20;
 
-/// By name: name, kind, default, what it is.
-const SETTINGS: [(&str, Kind, &str, &str); 3] = [
+/// The name, type, default and description of each setting, sorted by name.
+const SETTINGS: [(&str, ConfigType, &str, &str); 3] = [
     (
         INTERVAL,
-        Kind::Int,
+        ConfigType::Int,
         "300000",
-        "How often clients push, in milliseconds.",
+        "How often matching clients push their metrics, in milliseconds.",
     ),
     (
         MATCH,
-        Kind::List,
+        ConfigType::List,
         "",
-        "Which clients: selector=pattern, each of which must match the whole of what the client is. Without any, all clients.",
+        "Selects clients with selector=pattern entries. Every pattern must match the whole value. An empty list selects all clients.",
     ),
     (
         METRICS,
-        Kind::List,
+        ConfigType::List,
         "",
-        "Which metrics, by the beginnings of their names; * is all of them.",
+        "Name prefixes of the metrics to collect. Use * for all metrics.",
     ),
 ];
 
-/// In Kafka's words.
+/// An invalid change to a client metrics subscription.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientMetricsError {
-    #[error("Unknown client metrics configuration: {0}")]
+    #[error("Unknown client metrics setting {0}; use interval.ms, match or metrics")]
     Unknown(String),
     #[error(
-        "Invalid value {0} for interval.ms, interval must be between {MIN_INTERVAL_MS} and {MAX_INTERVAL_MS} (1 hour)"
+        "Invalid value {0} for interval.ms: expected {MIN_INTERVAL_MS} to {MAX_INTERVAL_MS} milliseconds"
     )]
     Interval(i32),
-    #[error("Invalid value {0} for configuration interval.ms: Not a number of type INT")]
+    #[error("Invalid value {0} for interval.ms: expected a number of type INT")]
     NotANumber(String),
-    #[error("Illegal client matching pattern: {0}")]
+    #[error("Invalid match entry {0}: expected a known selector, '=' and a regular expression")]
     Pattern(String),
-    #[error("Can't {operation} to key {name} because its type is not LIST.")]
+    #[error("{operation} is not supported for {name}; use SET")]
     NotAList {
         operation: &'static str,
         name: String,
     },
 }
 
-/// What a client is selected by.
+/// A client attribute that a subscription can match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Selector {
+pub enum ClientSelector {
     ClientId,
     ClientInstanceId,
     SoftwareName,
@@ -70,26 +70,26 @@ pub enum Selector {
     SourcePort,
 }
 
-impl Selector {
-    fn of(name: &str) -> Option<Selector> {
+impl ClientSelector {
+    fn from_name(name: &str) -> Option<ClientSelector> {
         Some(match name {
-            "client_id" => Selector::ClientId,
-            "client_instance_id" => Selector::ClientInstanceId,
-            "client_software_name" => Selector::SoftwareName,
-            "client_software_version" => Selector::SoftwareVersion,
-            "client_source_address" => Selector::SourceAddress,
-            "client_source_port" => Selector::SourcePort,
+            "client_id" => ClientSelector::ClientId,
+            "client_instance_id" => ClientSelector::ClientInstanceId,
+            "client_software_name" => ClientSelector::SoftwareName,
+            "client_software_version" => ClientSelector::SoftwareVersion,
+            "client_source_address" => ClientSelector::SourceAddress,
+            "client_source_port" => ClientSelector::SourcePort,
             _ => return None,
         })
     }
 }
 
-/// What was set; each value is valid.
+/// The validated settings of a subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientMetricsSettings(BTreeMap<&'static str, String>);
 
 impl ClientMetricsSettings {
-    /// Settings that were checked when they were stored. What this version does not know is left out.
+    /// Restores stored settings, skipping any that this version does not understand.
     pub fn from_stored<'a>(
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> ClientMetricsSettings {
@@ -100,10 +100,10 @@ impl ClientMetricsSettings {
         settings
     }
 
-    /// All changes or none.
+    /// Applies the changes atomically.
     pub fn alter<'a>(
         &self,
-        changes: impl IntoIterator<Item = (&'a str, &'a Change)>,
+        changes: impl IntoIterator<Item = (&'a str, &'a ConfigChange)>,
     ) -> Result<ClientMetricsSettings, ClientMetricsError> {
         let mut settings = self.clone();
         let not_a_list = |operation, name: &str| {
@@ -112,13 +112,14 @@ impl ClientMetricsSettings {
         };
         for (name, change) in changes {
             match change {
-                Change::Set(value) => settings.set(name, value)?,
-                // Kafka deletes what nobody knows without a word, and changes none of these lists item by item.
-                Change::Delete => {
+                ConfigChange::Set(value) => settings.set(name, value)?,
+                // Like Kafka, silently ignore the deletion of an unknown name, and reject APPEND
+                // and SUBTRACT even for lists.
+                ConfigChange::Delete => {
                     settings.0.remove(name);
                 }
-                Change::Append(_) => return not_a_list("APPEND", name),
-                Change::Subtract(_) => return not_a_list("SUBTRACT", name),
+                ConfigChange::Append(_) => return not_a_list("APPEND", name),
+                ConfigChange::Subtract(_) => return not_a_list("SUBTRACT", name),
             }
         }
         Ok(settings)
@@ -144,9 +145,9 @@ impl ClientMetricsSettings {
                     selector(pattern)
                         .ok_or_else(|| ClientMetricsError::Pattern(pattern.to_owned()))?;
                 }
-                joined(value)
+                normalize_list(value)
             }
-            _ => joined(value),
+            _ => normalize_list(value),
         };
         self.0.insert(name, value);
         Ok(())
@@ -161,31 +162,32 @@ impl ClientMetricsSettings {
         set.unwrap_or(DEFAULT_INTERVAL_MS)
     }
 
-    /// The beginnings of names.
+    /// Returns the metric name prefixes.
     pub fn metrics(&self) -> impl Iterator<Item = &str> {
         items(self.0.get(METRICS).map_or("", String::as_str))
     }
 
-    /// Of several patterns for one selector the last counts, as in Kafka.
-    pub fn selectors(&self) -> BTreeMap<Selector, Regex> {
+    /// Returns the pattern for each selector. If a selector is repeated, the last pattern wins, as
+    /// in Kafka.
+    pub fn selectors(&self) -> BTreeMap<ClientSelector, Regex> {
         let patterns = items(self.0.get(MATCH).map_or("", String::as_str));
         patterns.filter_map(selector).collect()
     }
 
-    pub fn describe(&self) -> Vec<Entry> {
-        let entry = |(name, kind, default, doc): (&'static str, Kind, &str, &'static str)| {
+    pub fn describe(&self) -> Vec<ConfigEntry> {
+        let entry = |(name, kind, default, doc): (&'static str, ConfigType, &str, &'static str)| {
             let set = self.0.get(name);
             let synonym = set.map(|value| SynonymEntry {
                 name,
                 value: Some(value.clone()),
-                source: Source::DynamicClientMetrics,
+                source: ConfigSource::DynamicClientMetrics,
             });
-            Entry {
+            ConfigEntry {
                 name,
                 value: Some(set.map_or(default, String::as_str).to_owned()),
                 source: match set {
-                    Some(_) => Source::DynamicClientMetrics,
-                    None => Source::Default,
+                    Some(_) => ConfigSource::DynamicClientMetrics,
+                    None => ConfigSource::Default,
                 },
                 is_read_only: false,
                 is_sensitive: false,
@@ -204,24 +206,27 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-fn joined(list: &str) -> String {
+fn normalize_list(list: &str) -> String {
     items(list).collect::<Vec<_>>().join(",")
 }
 
-/// `client_id=pattern`; the pattern must match the whole.
-fn selector(text: &str) -> Option<(Selector, Regex)> {
+/// Parses `selector=pattern`. The pattern is anchored to match the whole value.
+fn selector(text: &str) -> Option<(ClientSelector, Regex)> {
     let (name, pattern) = text.split_once('=')?;
     let pattern = pattern.trim();
     if pattern.is_empty() || pattern.contains('=') {
         return None;
     }
     let built = RegexBuilder::new(&format!("^(?:{pattern})$"))
-        .size_limit(PATTERN_BYTES)
+        .size_limit(MAX_PATTERN_BYTES)
         .build();
-    // By itself, too: a parenthesis too many would end ours.
-    let alone = RegexBuilder::new(pattern).size_limit(PATTERN_BYTES).build();
+    // Also compile the pattern alone, since an unbalanced parenthesis could close the wrapping
+    // group.
+    let alone = RegexBuilder::new(pattern)
+        .size_limit(MAX_PATTERN_BYTES)
+        .build();
     alone.ok()?;
-    Some((Selector::of(name.trim())?, built.ok()?))
+    Some((ClientSelector::from_name(name.trim())?, built.ok()?))
 }
 
 #[cfg(test)]
@@ -230,31 +235,31 @@ mod tests {
     use super::*;
 
     fn set(name: &str, value: &str) -> Result<ClientMetricsSettings, String> {
-        let change = Change::Set(value.to_owned());
+        let change = ConfigChange::Set(value.to_owned());
         ClientMetricsSettings::default()
             .alter([(name, &change)])
             .map_err(|error| error.to_string())
     }
 
     #[test]
-    fn an_interval_lies_between_a_tenth_of_a_second_and_an_hour() {
+    fn interval_must_be_between_100_ms_and_one_hour() {
         assert_eq!(set(INTERVAL, " 100 ").unwrap().interval_ms(), 100);
         assert_eq!(set(INTERVAL, "3600000").unwrap().interval_ms(), 3_600_000);
-        for wrong in ["99", "3600001", "-1", "x", "", "99999999999"] {
-            let refused = set(INTERVAL, wrong).unwrap_err();
-            assert!(refused.starts_with("Invalid value "), "{refused}");
+        for invalid in ["99", "3600001", "-1", "x", "", "99999999999"] {
+            let error = set(INTERVAL, invalid).unwrap_err();
+            assert!(error.starts_with("Invalid value "), "{error}");
         }
         assert_eq!(ClientMetricsSettings::default().interval_ms(), 300_000);
     }
 
     #[test]
-    fn patterns_are_of_known_selectors_and_match_the_whole() {
+    fn patterns_need_known_selectors_and_match_the_whole_value() {
         let both = set(MATCH, "client_id=a.*b, client_source_port = 90..").unwrap();
         let selectors = both.selectors();
-        assert!(selectors[&Selector::ClientId].is_match("axxb"));
-        assert!(!selectors[&Selector::ClientId].is_match("axxbc"));
-        assert!(selectors[&Selector::SourcePort].is_match("9092"));
-        for wrong in [
+        assert!(selectors[&ClientSelector::ClientId].is_match("axxb"));
+        assert!(!selectors[&ClientSelector::ClientId].is_match("axxbc"));
+        assert!(selectors[&ClientSelector::SourcePort].is_match("9092"));
+        for invalid in [
             "client_id",
             "client_id=",
             "no_such=x",
@@ -262,14 +267,19 @@ mod tests {
             "client_id=)(",
             "client_id=a=b",
         ] {
-            let refused = set(MATCH, wrong).unwrap_err();
-            assert_eq!(refused, format!("Illegal client matching pattern: {wrong}"));
+            let error = set(MATCH, invalid).unwrap_err();
+            assert_eq!(
+                error,
+                format!(
+                    "Invalid match entry {invalid}: expected a known selector, '=' and a regular expression"
+                )
+            );
         }
         assert!(set(MATCH, "").unwrap().selectors().is_empty());
     }
 
     #[test]
-    fn lists_are_kept_in_one_spelling() {
+    fn lists_are_normalized() {
         let settings = set(METRICS, " a.b , ,c ").unwrap();
         assert_eq!(settings.metrics().collect::<Vec<_>>(), ["a.b", "c"]);
         let stored: Vec<(&str, &str)> = settings.iter().collect();

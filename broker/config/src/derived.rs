@@ -1,16 +1,17 @@
-//! What several settings say together: checked after each was.
+//! Values derived from several settings, and the checks across settings. These run after each
+//! setting has been validated on its own.
 
-use super::layers::{Given, Layers};
+use super::layers::{Layers, StaticValue};
 use super::listeners::{self, HostPort, Listener, ProtocolMap};
 use super::quorum::{self, QuorumVoter};
 use super::tls::{self, TlsSettings};
 use super::value::Value;
-use super::{Errors, Problem, orders, table};
+use super::{ConfigErrors, ConfigProblem, constraints, table};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 #[derive(Debug, Default)]
-pub(super) struct Derived {
+pub(super) struct DerivedConfig {
     pub node_id: i32,
     pub listeners: Vec<Listener>,
     pub peer_listeners: Vec<Listener>,
@@ -28,67 +29,70 @@ pub(super) struct Derived {
     pub control_listener: Option<HostPort>,
 }
 
-impl Derived {
-    /// Only values that could be read are looked at; the others are in `errors` already.
-    pub fn from(layers: &mut Layers, errors: &mut Errors) -> Derived {
-        let mut derived = Derived {
+impl DerivedConfig {
+    /// Derives values from the settings that parsed. The others are already reported in `errors`.
+    pub fn from(layers: &mut Layers, errors: &mut ConfigErrors) -> DerivedConfig {
+        let mut derived = DerivedConfig {
             node_id: node_id(layers, errors),
-            ..Derived::default()
+            ..DerivedConfig::default()
         };
-        let mut reader = Reader { layers, errors };
+        let mut reader = SettingsReader { layers, errors };
         reader.listeners(&mut derived);
         quorum::derive(&mut reader, &mut derived);
         derived.log_dirs = reader.directories();
         derived.max_connections_by_address = reader.connections_by_address();
         derived.metrics_listener = reader.host_port("millrace.metrics.listener");
         derived.control_listener = reader.host_port("millrace.control.listener");
-        orders::check(&mut reader);
+        constraints::check(&mut reader);
         derived
     }
 }
 
-/// Both names hold the same afterwards, as Kafka has it.
-fn node_id(layers: &mut Layers, errors: &mut Errors) -> i32 {
-    let reader = Reader { layers, errors };
-    let (node, broker) = (reader.given("node.id"), reader.given("broker.id"));
+/// Resolves the node ID and stores it under both `node.id` and `broker.id`, as Kafka does.
+fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
+    let reader = SettingsReader { layers, errors };
+    let (node, broker) = (
+        reader.static_value("node.id"),
+        reader.static_value("broker.id"),
+    );
     match (node, broker) {
         (Some(node), Some(broker)) if node.value != broker.value => {
-            let what = format!("node.id is {}; leave broker.id out", node.value);
-            reader.errors.push(Problem {
+            let message = format!("conflicts with node.id={}; remove broker.id", node.value);
+            reader.errors.push(ConfigProblem {
                 origin: Some(broker.origin.clone()),
                 setting: format!("broker.id={}", broker.value),
-                what,
+                message,
             });
             return 0;
         }
         _ => {}
     }
     let Some(given) = node.or(broker).cloned() else {
-        // A value that could not be read has been reported.
+        // An invalid value has already been reported.
         if !reader
             .errors
             .iter()
             .any(|problem| problem.is_about("node.id"))
         {
-            reader.errors.push(Problem {
+            reader.errors.push(ConfigProblem {
                 origin: None,
                 setting: "node.id".to_owned(),
-                what: "missing; give each broker a number of its own, as in node.id=1".to_owned(),
+                message: "missing; give each broker a unique ID, such as node.id=1".to_owned(),
             });
         }
         return 0;
     };
     match given.value {
         Value::Number(id) if (0..=i64::from(i32::MAX)).contains(&id) => {
-            layers.given.insert("node.id", given.clone());
-            layers.given.insert("broker.id", given);
+            layers.static_values.insert("node.id", given.clone());
+            layers.static_values.insert("broker.id", given);
             id as i32
         }
         _ => {
-            errors.push(Problem {
+            errors.push(ConfigProblem {
                 origin: Some(given.origin.clone()),
                 setting: format!("broker.id={}", given.value),
-                what: "brokers are not numbered by themselves; give this one a number from 0 on"
+                message: "broker IDs are not generated automatically; set an ID of 0 or greater"
                     .to_owned(),
             });
             0
@@ -96,19 +100,20 @@ fn node_id(layers: &mut Layers, errors: &mut Errors) -> i32 {
     }
 }
 
-pub(super) struct Reader<'a> {
+/// Reads effective values and collects errors during the checks across settings.
+pub(super) struct SettingsReader<'a> {
     layers: &'a Layers,
-    errors: &'a mut Errors,
+    errors: &'a mut ConfigErrors,
 }
 
-impl<'a> Reader<'a> {
-    pub fn given(&self, name: &str) -> Option<&'a Given> {
-        self.layers.given.get(name)
+impl<'a> SettingsReader<'a> {
+    pub fn static_value(&self, name: &str) -> Option<&'a StaticValue> {
+        self.layers.static_values.get(name)
     }
 
-    /// What was given for single listeners: by the listener's name, in capitals, and the setting's.
-    pub fn given_to_listeners(&self) -> &'a BTreeMap<(String, &'static str), Given> {
-        &self.layers.given_to_listeners
+    /// Returns the per-listener settings, keyed by upper-case listener name and setting name.
+    pub fn listener_values(&self) -> &'a BTreeMap<(String, &'static str), StaticValue> {
+        &self.layers.listener_values
     }
 
     fn value(&self, name: &str) -> Option<Value> {
@@ -133,52 +138,53 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub fn errors_count(&self) -> usize {
+    pub fn error_count(&self) -> usize {
         self.errors.iter().count()
     }
 
-    pub fn report(&mut self, problem: Problem) {
+    pub fn report(&mut self, problem: ConfigProblem) {
         self.errors.push(problem);
     }
 
-    pub fn wrong(&mut self, name: &str, what: String) {
-        let given = self.given(name);
+    pub fn report_invalid(&mut self, name: &str, message: String) {
+        let given = self.static_value(name);
         let is_sensitive = table::broker_setting(name).is_some_and(|row| row.is_sensitive());
         let shown = match is_sensitive {
             true => "[hidden]".to_owned(),
             false => self.text(name),
         };
-        self.errors.push(Problem {
+        self.errors.push(ConfigProblem {
             origin: given.map(|given| given.origin.clone()),
             setting: format!("{name}={shown}"),
-            what,
+            message,
         });
     }
 
-    fn listeners(&mut self, derived: &mut Derived) {
+    fn listeners(&mut self, derived: &mut DerivedConfig) {
         let controllers: Vec<String> = self
             .items("controller.listener.names")
             .iter()
             .map(|name| name.to_uppercase())
             .collect();
         const MAP: &str = "listener.security.protocol.map";
-        let is_default = self.given(MAP).is_none();
+        let is_default = self.static_value(MAP).is_none();
         let map = ProtocolMap::parse(&self.text(MAP), controllers.clone(), is_default);
-        let map = match map.and_then(|map| Ok((map.of_peers()?, map))) {
-            Ok((of_peers, map)) => {
-                derived.peer_tls = tls::derive(self, controllers.first(), of_peers);
+        let map = match map.and_then(|map| Ok((map.peer_protocol()?, map))) {
+            Ok((for_peers, map)) => {
+                derived.peer_tls = tls::derive(self, controllers.first(), for_peers);
                 map
             }
-            Err(what) => return self.wrong(MAP, what),
+            Err(message) => return self.report_invalid(MAP, message),
         };
         let (mut peers, client): (Vec<Listener>, Vec<Listener>) = self
             .listener_list("listeners", &map)
             .into_iter()
             .partition(|listener| controllers.contains(&listener.name));
         let all: Vec<Listener> = client.iter().chain(&peers).cloned().collect();
-        if let Err(what) = listeners::check_names(&all).and_then(|()| listeners::check_ports(&all))
+        if let Err(message) =
+            listeners::check_names(&all).and_then(|()| listeners::check_ports(&all))
         {
-            self.wrong("listeners", what);
+            self.report_invalid("listeners", message);
         }
         if client.is_empty() {
             if !self
@@ -186,26 +192,27 @@ impl<'a> Reader<'a> {
                 .iter()
                 .any(|problem| problem.is_about("listeners"))
             {
-                let what = "there is none for clients; write one, as in PLAINTEXT://localhost:9092";
-                self.wrong("listeners", what.to_owned());
+                let message =
+                    "no client listener is defined; add one, such as PLAINTEXT://localhost:9092";
+                self.report_invalid("listeners", message.to_owned());
             }
             return;
         }
         let position =
             |listener: &Listener| controllers.iter().position(|name| *name == listener.name);
         peers.sort_by_key(position);
-        let (of_peers, advertised) = match self.given("advertised.listeners") {
+        let (for_peers, advertised) = match self.static_value("advertised.listeners") {
             Some(_) => self.advertised(&map, &client, &controllers),
             None => (Vec::new(), client.clone()),
         };
-        derived.peer_advertised = quorum::peer_address(&peers, &of_peers);
+        derived.peer_advertised = quorum::peer_address(&peers, &for_peers);
         derived.inter_broker_listener = self.inter_broker(&client);
         derived.listeners = client;
         derived.peer_listeners = peers;
         derived.advertised_listeners = advertised;
     }
 
-    /// What is advertised of the listeners for brokers, and of those for clients.
+    /// Returns the advertised peer listeners and the advertised client listeners.
     fn advertised(
         &mut self,
         map: &ProtocolMap,
@@ -214,52 +221,53 @@ impl<'a> Reader<'a> {
     ) -> (Vec<Listener>, Vec<Listener>) {
         const NAME: &str = "advertised.listeners";
         let mut advertised = self.listener_list(NAME, map);
-        if let Err(what) = listeners::check_names(&advertised) {
-            self.wrong(NAME, what);
+        if let Err(message) = listeners::check_names(&advertised) {
+            self.report_invalid(NAME, message);
         }
         for listener in &advertised {
             let Listener { name, host, .. } = listener;
             if ["0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(&host.as_str()) {
-                let what = format!(
-                    "no client can connect to {host}; write this machine's name or address"
+                let message = format!(
+                    "clients cannot connect to {host}; use this machine's hostname or address"
                 );
-                self.wrong(NAME, what);
+                self.report_invalid(NAME, message);
             } else if !controllers.contains(name) && !client.iter().any(|other| other.name == *name)
             {
-                let what =
-                    format!("{name} is not one of listeners; add it there or leave it out here");
-                self.wrong(NAME, what);
+                let message =
+                    format!("{name} is not defined in listeners; add it there or remove it here");
+                self.report_invalid(NAME, message);
             }
         }
-        let of_peers = advertised
+        let for_peers = advertised
             .extract_if(.., |listener| controllers.contains(&listener.name))
             .collect();
         if advertised.is_empty() {
-            self.wrong(
+            self.report_invalid(
                 NAME,
-                "there is none for clients; leave it out to advertise listeners".to_owned(),
+                "no client listener is advertised; add one, or unset this to advertise listeners"
+                    .to_owned(),
             );
         }
-        (of_peers, advertised)
+        (for_peers, advertised)
     }
 
     fn inter_broker(&mut self, client: &[Listener]) -> String {
         const NAME: &str = "inter.broker.listener.name";
         const PROTOCOL: &str = "security.inter.broker.protocol";
-        if self.given(NAME).is_none() {
+        if self.static_value(NAME).is_none() {
             let protocol = self.text(PROTOCOL);
             if protocol != "PLAINTEXT" {
-                let what =
-                    "TLS and SASL are not served yet; use PLAINTEXT inside a trusted network";
-                self.wrong(PROTOCOL, what.to_owned());
+                let message =
+                    "TLS and SASL are not supported here yet; use PLAINTEXT on a trusted network";
+                self.report_invalid(PROTOCOL, message.to_owned());
             }
             let by_protocol = client.iter().find(|listener| listener.name == protocol);
             return by_protocol.unwrap_or(&client[0]).name.clone();
         }
-        if self.given(PROTOCOL).is_some() {
-            let what = "security.inter.broker.protocol chooses a listener, too; keep one of them"
-                .to_owned();
-            self.wrong(NAME, what);
+        if self.static_value(PROTOCOL).is_some() {
+            let message =
+                "conflicts with security.inter.broker.protocol; set only one of them".to_owned();
+            self.report_invalid(NAME, message);
         }
         let name = self.text(NAME).to_uppercase();
         if !client.iter().any(|listener| listener.name == name) {
@@ -267,9 +275,9 @@ impl<'a> Reader<'a> {
                 .iter()
                 .map(|listener| listener.name.as_str())
                 .collect();
-            self.wrong(
+            self.report_invalid(
                 NAME,
-                format!("no such listener; there are {}", names.join(", ")),
+                format!("unknown listener; expected one of {}", names.join(", ")),
             );
         }
         name
@@ -280,7 +288,7 @@ impl<'a> Reader<'a> {
         for text in self.items(name) {
             match map.listener(&text) {
                 Ok(listener) => listeners.push(listener),
-                Err(what) => self.wrong(name, what),
+                Err(message) => self.report_invalid(name, message),
             }
         }
         listeners
@@ -293,39 +301,39 @@ impl<'a> Reader<'a> {
         }
         match HostPort::parse(&text) {
             Ok(host_port) => Some(host_port),
-            Err(what) => {
-                self.wrong(name, what);
+            Err(message) => {
+                self.report_invalid(name, message);
                 None
             }
         }
     }
 
     fn directories(&mut self) -> Vec<PathBuf> {
-        let name = match self.given("log.dirs") {
+        let name = match self.static_value("log.dirs") {
             Some(_) => "log.dirs",
             None => "log.dir",
         };
         let items = self.items(name);
         if items.is_empty() {
-            self.wrong(name, "name at least one directory".to_owned());
+            self.report_invalid(name, "at least one directory is required".to_owned());
         }
         items.into_iter().map(PathBuf::from).collect()
     }
 
     fn connections_by_address(&mut self) -> BTreeMap<String, u32> {
-        match connections_by_address(&self.text(BY_ADDRESS)) {
+        match connections_by_address(&self.text(CONNECTION_OVERRIDES)) {
             Ok(limits) => limits,
-            Err(what) => {
-                self.wrong(BY_ADDRESS, what);
+            Err(message) => {
+                self.report_invalid(CONNECTION_OVERRIDES, message);
                 BTreeMap::new()
             }
         }
     }
 }
 
-pub(super) const BY_ADDRESS: &str = "max.connections.per.ip.overrides";
+pub(super) const CONNECTION_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
-/// `address:count,address:count`; an address of IPv6 holds colons itself.
+/// Parses `address:count,address:count`. An IPv6 address may itself contain colons.
 pub(super) fn connections_by_address(text: &str) -> Result<BTreeMap<String, u32>, String> {
     let mut limits = BTreeMap::new();
     for item in text
@@ -338,8 +346,9 @@ pub(super) fn connections_by_address(text: &str) -> Result<BTreeMap<String, u32>
             let count = count.trim().parse().ok()?;
             (!address.is_empty()).then(|| (address.to_owned(), count))
         });
-        let (address, count) =
-            limit.ok_or_else(|| format!("{item:?} is no address:count, as in 127.0.0.1:200"))?;
+        let (address, count) = limit.ok_or_else(|| {
+            format!("invalid entry {item:?}; expected address:count, such as 127.0.0.1:200")
+        })?;
         limits.insert(address, count);
     }
     Ok(limits)

@@ -1,4 +1,4 @@
-//! Settings as DescribeConfigs lists them: sources and synonyms in Kafka's order and with Kafka's omissions.
+//! Builds DescribeConfigs entries. Sources and synonyms follow Kafka's order and omissions.
 
 use super::broker::BrokerConfig;
 use super::group::GroupSettings;
@@ -6,11 +6,11 @@ use super::overrides::Overrides;
 use super::setting::{Scope, Setting};
 use super::table;
 use super::topic::TopicSettings;
-use super::value::{Kind, Value};
+use super::value::{ConfigType, Value};
 
-/// Where a value comes from. The order is that of Kafka's synonyms, the first wins.
+/// The source of a value, in order of precedence, which is also the order of Kafka's synonyms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum ConfigSource {
     DynamicClientMetrics,
     DynamicGroup,
     DynamicTopic,
@@ -20,51 +20,51 @@ pub enum Source {
     Default,
 }
 
-impl Source {
-    pub(super) const OF_BROKERS: [Source; 4] = [
-        Source::DynamicBroker,
-        Source::DynamicDefaultBroker,
-        Source::StaticBroker,
-        Source::Default,
+impl ConfigSource {
+    pub(super) const BROKER_SOURCES: [ConfigSource; 4] = [
+        ConfigSource::DynamicBroker,
+        ConfigSource::DynamicDefaultBroker,
+        ConfigSource::StaticBroker,
+        ConfigSource::Default,
     ];
 
-    /// The number on the wire.
+    /// Returns the source's ID in the wire protocol.
     pub fn id(self) -> i8 {
         match self {
-            Source::DynamicTopic => 1,
-            Source::DynamicBroker => 2,
-            Source::DynamicDefaultBroker => 3,
-            Source::StaticBroker => 4,
-            Source::Default => 5,
-            Source::DynamicClientMetrics => 7,
-            Source::DynamicGroup => 8,
+            ConfigSource::DynamicTopic => 1,
+            ConfigSource::DynamicBroker => 2,
+            ConfigSource::DynamicDefaultBroker => 3,
+            ConfigSource::StaticBroker => 4,
+            ConfigSource::Default => 5,
+            ConfigSource::DynamicClientMetrics => 7,
+            ConfigSource::DynamicGroup => 8,
         }
     }
 
     pub fn name(self) -> &'static str {
         match self {
-            Source::DynamicTopic => "DYNAMIC_TOPIC_CONFIG",
-            Source::DynamicBroker => "DYNAMIC_BROKER_CONFIG",
-            Source::DynamicDefaultBroker => "DYNAMIC_DEFAULT_BROKER_CONFIG",
-            Source::StaticBroker => "STATIC_BROKER_CONFIG",
-            Source::Default => "DEFAULT_CONFIG",
-            Source::DynamicClientMetrics => "DYNAMIC_CLIENT_METRICS_CONFIG",
-            Source::DynamicGroup => "DYNAMIC_GROUP_CONFIG",
+            ConfigSource::DynamicTopic => "DYNAMIC_TOPIC_CONFIG",
+            ConfigSource::DynamicBroker => "DYNAMIC_BROKER_CONFIG",
+            ConfigSource::DynamicDefaultBroker => "DYNAMIC_DEFAULT_BROKER_CONFIG",
+            ConfigSource::StaticBroker => "STATIC_BROKER_CONFIG",
+            ConfigSource::Default => "DEFAULT_CONFIG",
+            ConfigSource::DynamicClientMetrics => "DYNAMIC_CLIENT_METRICS_CONFIG",
+            ConfigSource::DynamicGroup => "DYNAMIC_GROUP_CONFIG",
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ConfigEntry {
     pub name: &'static str,
-    /// `None` is null: not set, or hidden.
+    /// `None` (null) if the setting is unset or sensitive.
     pub value: Option<String>,
-    pub source: Source,
+    pub source: ConfigSource,
     pub is_read_only: bool,
     pub is_sensitive: bool,
-    pub kind: Kind,
+    pub kind: ConfigType,
     pub doc: &'static str,
-    /// All values that were set, the one in effect first.
+    /// The value from each source that has one, starting with the effective value.
     pub synonyms: Vec<SynonymEntry>,
 }
 
@@ -72,13 +72,13 @@ pub struct Entry {
 pub struct SynonymEntry {
     pub name: &'static str,
     pub value: Option<String>,
-    pub source: Source,
+    pub source: ConfigSource,
 }
 
 impl BrokerConfig {
-    /// A broker's settings, by name.
-    pub fn describe(&self) -> Vec<Entry> {
-        let mut entries: Vec<Entry> = table::broker_settings()
+    /// Describes the broker's settings, sorted by name.
+    pub fn describe(&self) -> Vec<ConfigEntry> {
+        let mut entries: Vec<ConfigEntry> = table::broker_settings()
             .filter(|row| row.scope.is_listed() || self.is_set(row))
             .map(|row| {
                 let synonyms = self.synonyms(row.name);
@@ -89,18 +89,22 @@ impl BrokerConfig {
         entries
     }
 
-    /// What was set for all brokers at once: the entity without a name.
-    pub fn describe_cluster_defaults(&self) -> Vec<Entry> {
-        let of_all = |row: &&Setting| {
-            let value = self.layers.at(Source::DynamicDefaultBroker, row);
+    /// Describes the cluster-wide dynamic defaults (the broker resource with an empty name).
+    pub fn describe_cluster_defaults(&self) -> Vec<ConfigEntry> {
+        let has_cluster_default = |row: &&Setting| {
+            let value = self
+                .layers
+                .value_at(ConfigSource::DynamicDefaultBroker, row);
             value.is_some()
         };
-        let mut entries: Vec<Entry> = table::broker_settings()
-            .filter(of_all)
+        let mut entries: Vec<ConfigEntry> = table::broker_settings()
+            .filter(has_cluster_default)
             .map(|row| {
-                let value = self.layers.at(Source::DynamicDefaultBroker, row);
+                let value = self
+                    .layers
+                    .value_at(ConfigSource::DynamicDefaultBroker, row);
                 let mut synonyms = self.synonyms(row.name);
-                synonyms.retain(|synonym| synonym.source == Source::DynamicDefaultBroker);
+                synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefaultBroker);
                 entry(row, value, synonyms)
             })
             .collect();
@@ -108,108 +112,117 @@ impl BrokerConfig {
         entries
     }
 
-    /// A topic's settings, by name.
-    pub fn describe_topic(&self, topic: &TopicSettings) -> Vec<Entry> {
-        let own = topic.overrides();
-        self.describe_own(table::TOPIC, own, Source::DynamicTopic, |row| {
-            match row.synonyms.first() {
+    /// Describes a topic's settings, sorted by name.
+    pub fn describe_topic(&self, topic: &TopicSettings) -> Vec<ConfigEntry> {
+        let overrides = topic.overrides();
+        self.describe_resource(
+            table::TOPIC,
+            overrides,
+            ConfigSource::DynamicTopic,
+            |row| match row.synonyms.first() {
                 Some(first) => self.synonyms(first.name),
                 None => Vec::new(),
-            }
-        })
+            },
+        )
     }
 
-    /// The same for a topic that was just made. Here Kafka says of each value where it comes from, also when it was set under another name.
-    pub fn describe_new_topic(&self, topic: &TopicSettings) -> Vec<Entry> {
+    /// Describes a newly created topic. Here Kafka reports each value's real source, even if it was
+    /// set under a synonym.
+    pub fn describe_new_topic(&self, topic: &TopicSettings) -> Vec<ConfigEntry> {
         let mut entries = self.describe_topic(topic);
         for entry in &mut entries {
-            if let (Source::Default, Some(row)) = (entry.source, table::topic_setting(entry.name)) {
-                let found = self.layers.found_behind(row);
-                entry.source = found.map_or(Source::Default, |(source, _)| source);
+            if let (ConfigSource::Default, Some(row)) =
+                (entry.source, table::topic_setting(entry.name))
+            {
+                let found = self.layers.fallback_with_source(row);
+                entry.source = found.map_or(ConfigSource::Default, |(source, _)| source);
             }
         }
         entries
     }
 
-    /// A group's settings, by name, whether there is such a group or not.
-    pub fn describe_group(&self, group: &GroupSettings) -> Vec<Entry> {
-        let own = group.overrides();
-        self.describe_own(table::GROUP, own, Source::DynamicGroup, |row| {
+    /// Describes a group's settings, sorted by name. The group need not exist.
+    pub fn describe_group(&self, group: &GroupSettings) -> Vec<ConfigEntry> {
+        let overrides = group.overrides();
+        self.describe_resource(table::GROUP, overrides, ConfigSource::DynamicGroup, |row| {
             let default = |row: &Setting| SynonymEntry {
                 name: row.name,
-                value: shown(row, row.default_value().as_ref()),
-                source: Source::Default,
+                value: visible_value(row, row.default_value().as_ref()),
+                source: ConfigSource::Default,
             };
             match row.synonyms.first() {
                 Some(first) => self.synonyms(first.name),
-                // Only here Kafka tells a default that no broker's setting stands behind.
+                // Only for groups does Kafka list a default that has no broker synonym.
                 None => vec![default(row)],
             }
         })
     }
 
-    /// What is set on a topic or a group, or lies behind it.
-    fn describe_own(
+    /// Describes the settings of a topic or group: its overrides, or else the broker's fallbacks.
+    fn describe_resource(
         &self,
         rows: &'static [Setting],
-        own: &Overrides,
-        source: Source,
-        behind: impl Fn(&Setting) -> Vec<SynonymEntry>,
-    ) -> Vec<Entry> {
+        overrides: &Overrides,
+        source: ConfigSource,
+        fallback_synonyms: impl Fn(&Setting) -> Vec<SynonymEntry>,
+    ) -> Vec<ConfigEntry> {
         let describe = |row: &'static Setting| {
-            let set = own.get(row);
-            let value = set.clone().or_else(|| self.layers.behind(row))?;
-            let mut synonyms = behind(row);
+            let set = overrides.get(row);
+            let value = set.clone().or_else(|| self.layers.fallback(row))?;
+            let mut synonyms = fallback_synonyms(row);
             if let Some(set) = &set {
                 let set = SynonymEntry {
                     name: row.name,
-                    value: shown(row, Some(set)),
+                    value: visible_value(row, Some(set)),
                     source,
                 };
                 synonyms.insert(0, set);
             }
             Some(entry(row, Some(value), synonyms))
         };
-        let mut entries: Vec<Entry> = rows.iter().filter_map(describe).collect();
+        let mut entries: Vec<ConfigEntry> = rows.iter().filter_map(describe).collect();
         entries.sort_by_key(|entry| entry.name);
         entries
     }
 
     fn is_set(&self, row: &Setting) -> bool {
-        let mut sources = Source::OF_BROKERS.iter();
-        sources.any(|source| *source != Source::Default && self.layers.at(*source, row).is_some())
+        let mut sources = ConfigSource::BROKER_SOURCES.iter();
+        sources.any(|source| {
+            *source != ConfigSource::Default && self.layers.value_at(*source, row).is_some()
+        })
     }
 
     fn synonyms(&self, name: &'static str) -> Vec<SynonymEntry> {
         let names = table::broker_synonyms(name);
         let mut found = Vec::new();
-        for source in Source::OF_BROKERS {
+        for source in ConfigSource::BROKER_SOURCES {
             for name in &names {
                 let Some(row) = table::broker_setting(name) else {
                     continue;
                 };
-                if let Some(value) = self.layers.at(source, row) {
+                if let Some(value) = self.layers.value_at(source, row) {
                     found.push(SynonymEntry {
                         name: row.name,
-                        value: shown(row, Some(&value)),
+                        value: visible_value(row, Some(&value)),
                         source,
                     });
                 }
             }
         }
-        // Kafka leaves out what stands before the first value of the name itself, even if that is all there is.
+        // Kafka omits the synonyms that precede the first value under the name itself, even if that
+        // leaves none.
         let first = found.iter().position(|synonym| synonym.name == name);
         found.drain(..first.unwrap_or(found.len()));
         found
     }
 }
 
-fn entry(row: &'static Setting, value: Option<Value>, synonyms: Vec<SynonymEntry>) -> Entry {
+fn entry(row: &'static Setting, value: Option<Value>, synonyms: Vec<SynonymEntry>) -> ConfigEntry {
     let source = synonyms.first().map(|synonym| synonym.source);
-    Entry {
+    ConfigEntry {
         name: row.name,
-        value: shown(row, value.as_ref()),
-        source: source.unwrap_or(Source::Default),
+        value: visible_value(row, value.as_ref()),
+        source: source.unwrap_or(ConfigSource::Default),
         is_read_only: !matches!(row.scope, Scope::Topic | Scope::Group) && !row.scope.is_dynamic(),
         is_sensitive: row.is_sensitive(),
         kind: row.kind,
@@ -218,7 +231,7 @@ fn entry(row: &'static Setting, value: Option<Value>, synonyms: Vec<SynonymEntry
     }
 }
 
-fn shown(row: &Setting, value: Option<&Value>) -> Option<String> {
+fn visible_value(row: &Setting, value: Option<&Value>) -> Option<String> {
     match value {
         Some(value) if !row.is_sensitive() => Some(value.to_string()),
         _ => None,

@@ -1,94 +1,94 @@
-//! What is set on brokers while they run.
+//! Dynamic broker settings, which can be changed at runtime.
 
 use super::broker::BrokerConfig;
-use super::derived::{BY_ADDRESS, connections_by_address};
-use super::nearest::nearest;
-use super::overrides::{Change, Overrides};
-use super::setting::{Scope, Served};
+use super::derived::{CONNECTION_OVERRIDES, connections_by_address};
+use super::overrides::{ConfigChange, Overrides};
+use super::setting::{Scope, Support};
+use super::suggest::similar_names;
 use super::table;
-use super::value::{Invalid, Value};
+use super::value::{InvalidValue, Value};
 
-/// What the broker was started with bounds: a setting, its least and its most.
+/// Dynamic settings with static bounds: the setting, then the settings for its minimum and maximum.
 const BOUNDED: &[(&str, &str, &str)] = &[(
     "group.consumer.assignment.interval.ms",
     "group.consumer.min.assignment.interval.ms",
     "group.consumer.max.assignment.interval.ms",
 )];
 
-/// Refusals of broker settings. All are `INVALID_REQUEST` but for `NotAList`, which is `INVALID_CONFIG`.
+/// A rejected change of broker settings. `NotAList` maps to `INVALID_CONFIG`, and all others to
+/// `INVALID_REQUEST`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DynamicError {
-    #[error("Unknown broker config name: {name}{suggestion}")]
+pub enum DynamicConfigError {
+    #[error("Unknown broker config {name}{suggestion}")]
     Unknown { name: String, suggestion: String },
-    #[error("Cannot update these configs dynamically: [{name}]")]
+    #[error("{name} is read-only at runtime; change it in the broker's settings and restart")]
     ReadOnly { name: &'static str },
-    #[error(
-        "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
-    )]
-    OfOneBroker { name: &'static str },
+    #[error("{name} cannot have a cluster-wide default; set it on a specific broker")]
+    PerBrokerOnly { name: &'static str },
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    #[error("Can't {operation} to key {name} because its type is not LIST.")]
+    Invalid(#[from] InvalidValue),
+    #[error("{operation} works only on list settings, and {name} is not a list")]
     NotAList {
         operation: &'static str,
         name: String,
     },
-    #[error("{name} must be greater than or equal to {min}")]
+    #[error("{name} is too small: it may not be below {min}")]
     TooSmall {
         name: &'static str,
         min: &'static str,
     },
-    #[error("{name} must be less than or equal to {max}")]
+    #[error("{name} is too large: it may not exceed {max}")]
     TooLarge {
         name: &'static str,
         max: &'static str,
     },
     #[error(
-        "Cannot update {name} while a broker runs: its certificates are read anew whenever their files change; for other files change its settings and start it again"
+        "{name} cannot be changed at runtime. Certificates are reloaded whenever their files change; to use other files, change the broker's settings and restart it"
     )]
-    OfCertificates { name: &'static str },
-    #[error("{name} is not served: {reason}")]
-    Refused {
+    TlsSetting { name: &'static str },
+    #[error("{name} is not supported: {reason}")]
+    Unsupported {
         name: &'static str,
         reason: &'static str,
     },
 }
 
-/// Whose settings are changed.
+/// The target of a dynamic change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// One broker's.
+pub enum DynamicLevel {
+    /// A single broker.
     Broker,
-    /// All brokers': the entity without a name.
+    /// The default for all brokers (the broker resource with an empty name).
     Cluster,
 }
 
-/// What was set on one broker, or on all of them.
+/// The dynamic settings of one broker, or the cluster-wide defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DynamicSettings(Overrides);
 
 impl DynamicSettings {
-    /// Settings that were checked when they were stored; what this version does not know is left out and named.
+    /// Restores stored settings. Any that this version does not understand are skipped and returned
+    /// as errors.
     pub fn from_stored<'a>(
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
-        level: Level,
-    ) -> (DynamicSettings, Vec<DynamicError>) {
+        level: DynamicLevel,
+    ) -> (DynamicSettings, Vec<DynamicConfigError>) {
         let mut settings = DynamicSettings::default();
-        let mut passed_over = Vec::new();
+        let mut skipped = Vec::new();
         for (name, value) in pairs {
-            if let Err(error) = settings.change(name, &Change::Set(value.to_owned()), level) {
-                passed_over.push(error);
+            if let Err(error) = settings.change(name, &ConfigChange::Set(value.to_owned()), level) {
+                skipped.push(error);
             }
         }
-        (settings, passed_over)
+        (settings, skipped)
     }
 
-    /// All changes or none.
+    /// Applies the changes atomically.
     pub fn alter<'a>(
         &self,
-        changes: impl IntoIterator<Item = (&'a str, &'a Change)>,
-        level: Level,
-    ) -> Result<DynamicSettings, DynamicError> {
+        changes: impl IntoIterator<Item = (&'a str, &'a ConfigChange)>,
+        level: DynamicLevel,
+    ) -> Result<DynamicSettings, DynamicConfigError> {
         let mut settings = self.clone();
         for (name, change) in changes {
             settings.change(name, change, level)?;
@@ -96,22 +96,24 @@ impl DynamicSettings {
         Ok(settings)
     }
 
-    /// Whether what is set is within the bounds that this broker was started with.
-    pub fn check(&self, broker: &BrokerConfig) -> Result<(), DynamicError> {
+    /// Checks the settings against the bounds in this broker's static configuration.
+    pub fn check(&self, broker: &BrokerConfig) -> Result<(), DynamicConfigError> {
         for (name, min, max) in BOUNDED.iter().copied() {
             let set = table::broker_setting(name).and_then(|row| self.0.get(row));
             let Some(Value::Number(set)) = set else {
                 continue;
             };
-            let bound = |of: &str| match broker.effective(of) {
+            let bound = |bound_name: &str| match broker.effective(bound_name) {
                 Some(Value::Number(bound)) => bound,
-                other => unreachable!("{of} is a number with a default, not {other:?}"),
+                other => {
+                    unreachable!("{bound_name} must be a number with a default, but is {other:?}")
+                }
             };
             if set < bound(min) {
-                return Err(DynamicError::TooSmall { name, min });
+                return Err(DynamicConfigError::TooSmall { name, min });
             }
             if set > bound(max) {
-                return Err(DynamicError::TooLarge { name, max });
+                return Err(DynamicConfigError::TooLarge { name, max });
             }
         }
         Ok(())
@@ -125,63 +127,68 @@ impl DynamicSettings {
         self.0.is_empty()
     }
 
-    fn change(&mut self, name: &str, change: &Change, level: Level) -> Result<(), DynamicError> {
-        if *change == Change::Delete {
+    fn change(
+        &mut self,
+        name: &str,
+        change: &ConfigChange,
+        level: DynamicLevel,
+    ) -> Result<(), DynamicConfigError> {
+        if *change == ConfigChange::Delete {
             self.0.delete(name);
             return Ok(());
         }
         let Some(row) = table::broker_setting(name) else {
-            let near = nearest(name, table::broker_settings().map(|row| row.name));
-            return Err(DynamicError::Unknown {
+            let suggestions = similar_names(name, table::broker_settings().map(|row| row.name));
+            return Err(DynamicConfigError::Unknown {
                 name: name.to_owned(),
-                suggestion: match near.is_empty() {
+                suggestion: match suggestions.is_empty() {
                     true => String::new(),
-                    false => format!("; did you mean {}?", near.join(" or ")),
+                    false => format!("; did you mean {}?", suggestions.join(" or ")),
                 },
             });
         };
         if !row.scope.is_dynamic() {
-            return Err(DynamicError::ReadOnly { name: row.name });
+            return Err(DynamicConfigError::ReadOnly { name: row.name });
         }
-        if row.scope == Scope::PerBroker && level == Level::Cluster {
-            return Err(DynamicError::OfOneBroker { name: row.name });
+        if row.scope == Scope::PerBroker && level == DynamicLevel::Cluster {
+            return Err(DynamicConfigError::PerBrokerOnly { name: row.name });
         }
-        if row.name.starts_with("ssl.") && row.served == Served::Served {
-            return Err(DynamicError::OfCertificates { name: row.name });
+        if row.name.starts_with("ssl.") && row.support == Support::Supported {
+            return Err(DynamicConfigError::TlsSetting { name: row.name });
         }
         let changed = match change {
-            Change::Delete => None,
-            Change::Set(text) => Some(self.0.set(row, text)),
-            Change::Append(text) => self.0.change_items(row, text, true),
-            Change::Subtract(text) => self.0.change_items(row, text, false),
+            ConfigChange::Delete => None,
+            ConfigChange::Set(text) => Some(self.0.set(row, text)),
+            ConfigChange::Append(text) => self.0.change_items(row, text, true),
+            ConfigChange::Subtract(text) => self.0.change_items(row, text, false),
         };
-        changed.ok_or_else(|| DynamicError::NotAList {
+        changed.ok_or_else(|| DynamicConfigError::NotAList {
             operation: match change {
-                Change::Append(_) => "APPEND",
+                ConfigChange::Append(_) => "APPEND",
                 _ => "SUBTRACT",
             },
             name: name.to_owned(),
         })??;
-        if row.name == BY_ADDRESS
+        if row.name == CONNECTION_OVERRIDES
             && let Some(value) = self.0.get(row)
         {
             let text = value.to_string();
-            connections_by_address(&text).map_err(|reason| Invalid::Value {
+            connections_by_address(&text).map_err(|reason| InvalidValue::Value {
                 name: row.name,
                 value: text,
                 reason,
             })?;
         }
         if row.name == "log.retention.ms" && self.0.get(row) == Some(Value::Number(0)) {
-            return Err(DynamicError::Invalid(Invalid::Value {
+            return Err(DynamicConfigError::Invalid(InvalidValue::Value {
                 name: row.name,
                 value: "0".to_owned(),
-                reason: "Value must be -1, for ever, or at least 1".to_owned(),
+                reason: "must be at least 1, or -1 for unlimited retention".to_owned(),
             }));
         }
-        match row.served {
-            Served::Refused(reason) if self.0.get(row) != row.default_value() => {
-                Err(DynamicError::Refused {
+        match row.support {
+            Support::Rejected(reason) if self.0.get(row) != row.default_value() => {
+                Err(DynamicConfigError::Unsupported {
                     name: row.name,
                     reason,
                 })
@@ -192,7 +199,7 @@ impl DynamicSettings {
 }
 
 impl BrokerConfig {
-    /// This configuration with what was set while the cluster runs, on this broker and on all.
+    /// Returns this configuration with per-broker and cluster-wide dynamic settings applied.
     pub fn with_dynamic(
         &self,
         broker: &DynamicSettings,
@@ -201,6 +208,6 @@ impl BrokerConfig {
         let mut layers = self.layers.clone();
         layers.dynamic_broker = broker.0.clone();
         layers.dynamic_default = cluster.0.clone();
-        self.reassembled(layers)
+        self.with_layers(layers)
     }
 }

@@ -1,42 +1,43 @@
-//! A group's settings: what was set on it, within the bounds that the broker sets.
+//! Per-group settings, validated against the broker's bounds.
 
 use super::broker::BrokerConfig;
-use super::overrides::{Change, Overrides};
-use super::setting::Served;
+use super::overrides::{ConfigChange, Overrides};
+use super::setting::Support;
 use super::table;
-use super::value::{Invalid, Value};
+use super::value::{InvalidValue, Value};
 
-/// Refusals of groups' settings; Kafka's words where Kafka refuses, too. All are `INVALID_CONFIG`.
+/// A rejected change of group settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum GroupError {
-    #[error("Unknown group config name: {name}")]
+pub enum GroupConfigError {
+    #[error("Unknown group config {name}")]
     Unknown { name: String },
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    #[error("Can't {operation} to key {name} because its type is not LIST.")]
+    Invalid(#[from] InvalidValue),
+    #[error("{operation} works only on list settings, and {name} is not a list")]
     NotAList {
         operation: &'static str,
         name: String,
     },
-    #[error("{name} must be in the range {min} to {max} inclusive.")]
+    #[error("{name} is out of range: this broker allows {min} to {max}")]
     OutOfRange {
         name: &'static str,
         min: i64,
         max: i64,
     },
-    #[error("{longer} must be greater than {shorter}")]
+    #[error("{longer} must be longer than {shorter}")]
     NotLonger {
         longer: &'static str,
         shorter: &'static str,
     },
-    #[error("{name} is not served: {reason}")]
-    Refused {
+    #[error("{name} is not supported: {reason}")]
+    Unsupported {
         name: &'static str,
         reason: &'static str,
     },
 }
 
-/// What the broker bounds: a group's setting, and the broker's that are its least and its most. In the order that Kafka checks them.
+/// Bounded group settings, each with the broker settings for its minimum and maximum. Listed in the
+/// order in which Kafka checks them.
 const RANGES: [(&str, &str, &str); 3] = [
     (
         HEARTBEAT,
@@ -58,31 +59,32 @@ const RANGES: [(&str, &str, &str); 3] = [
 const SESSION: &str = "consumer.session.timeout.ms";
 const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
 
-/// What was set on a group; each value is valid by itself and in Kafka's spelling.
+/// The settings overridden for one group. Each value is individually valid and in canonical form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSettings(Overrides);
 
 impl GroupSettings {
-    /// Settings that were checked when they were stored. What this version does not know is left out and named.
+    /// Restores stored settings. Any that this version does not understand are skipped and returned
+    /// as errors.
     pub fn from_stored<'a>(
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> (GroupSettings, Vec<GroupError>) {
+    ) -> (GroupSettings, Vec<GroupConfigError>) {
         let mut settings = GroupSettings::default();
-        let mut passed_over = Vec::new();
+        let mut skipped = Vec::new();
         for (name, value) in pairs {
-            if let Err(error) = settings.change(name, &Change::Set(value.to_owned())) {
-                passed_over.push(error);
+            if let Err(error) = settings.change(name, &ConfigChange::Set(value.to_owned())) {
+                skipped.push(error);
             }
         }
-        (settings, passed_over)
+        (settings, skipped)
     }
 
-    /// All changes or none.
+    /// Applies the changes atomically.
     pub fn alter<'a>(
         &self,
-        changes: impl IntoIterator<Item = (&'a str, &'a Change)>,
+        changes: impl IntoIterator<Item = (&'a str, &'a ConfigChange)>,
         broker: &BrokerConfig,
-    ) -> Result<GroupSettings, GroupError> {
+    ) -> Result<GroupSettings, GroupConfigError> {
         let mut settings = self.clone();
         for (name, change) in changes {
             settings.change(name, change)?;
@@ -91,7 +93,7 @@ impl GroupSettings {
         Ok(settings)
     }
 
-    /// Names and values, in the order of names.
+    /// Returns the names and values, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.0.iter()
     }
@@ -100,11 +102,17 @@ impl GroupSettings {
         self.0.is_empty()
     }
 
-    /// What is set of a setting that the broker bounds: within the bounds of today, which may have changed since.
+    /// Returns an override clamped to the broker's current bounds, which may have changed since it
+    /// was set.
     pub fn bounded(&self, name: &str, broker: &BrokerConfig) -> Option<i64> {
-        let (_, min, max) = RANGES.into_iter().find(|(of, ..)| *of == name)?;
+        let (_, min, max) = RANGES
+            .into_iter()
+            .find(|(setting_name, ..)| *setting_name == name)?;
         let set = self.number(name)?;
-        Some(set.min(of_broker(broker, max)).max(of_broker(broker, min)))
+        Some(
+            set.min(broker_number(broker, max))
+                .max(broker_number(broker, min)),
+        )
     }
 
     pub(super) fn overrides(&self) -> &Overrides {
@@ -118,37 +126,37 @@ impl GroupSettings {
         }
     }
 
-    fn change(&mut self, name: &str, change: &Change) -> Result<(), GroupError> {
+    fn change(&mut self, name: &str, change: &ConfigChange) -> Result<(), GroupConfigError> {
         let row = table::group_setting(name);
-        let (operation, text, adds) = match change {
-            // Kafka deletes what nobody knows without a word.
-            Change::Delete => {
+        let (operation, text, is_append) = match change {
+            // Like Kafka, silently ignore the deletion of an unknown name.
+            ConfigChange::Delete => {
                 self.0.delete(name);
                 return Ok(());
             }
-            Change::Set(text) => {
-                let unknown = || GroupError::Unknown {
+            ConfigChange::Set(text) => {
+                let unknown = || GroupConfigError::Unknown {
                     name: name.to_owned(),
                 };
                 self.0.set(row.ok_or_else(unknown)?, text)?;
-                return self.refuse(name);
+                return self.check_supported(name);
             }
-            Change::Append(text) => ("APPEND", text, true),
-            Change::Subtract(text) => ("SUBTRACT", text, false),
+            ConfigChange::Append(text) => ("APPEND", text, true),
+            ConfigChange::Subtract(text) => ("SUBTRACT", text, false),
         };
-        let changed = row.and_then(|row| self.0.change_items(row, text, adds));
-        changed.ok_or_else(|| GroupError::NotAList {
+        let changed = row.and_then(|row| self.0.change_items(row, text, is_append));
+        changed.ok_or_else(|| GroupConfigError::NotAList {
             operation,
             name: name.to_owned(),
         })??;
-        self.refuse(name)
+        self.check_supported(name)
     }
 
-    /// A value other than the default of what is not served.
-    fn refuse(&self, name: &str) -> Result<(), GroupError> {
-        match table::group_setting(name).map(|row| (row, row.served)) {
-            Some((row, Served::Refused(reason))) if self.0.get(row) != row.default_value() => {
-                Err(GroupError::Refused {
+    /// Rejects a non-default value for an unsupported setting.
+    fn check_supported(&self, name: &str) -> Result<(), GroupConfigError> {
+        match table::group_setting(name).map(|row| (row, row.support)) {
+            Some((row, Support::Rejected(reason))) if self.0.get(row) != row.default_value() => {
+                Err(GroupConfigError::Unsupported {
                     name: row.name,
                     reason,
                 })
@@ -157,23 +165,23 @@ impl GroupSettings {
         }
     }
 
-    fn check(&self, broker: &BrokerConfig) -> Result<(), GroupError> {
+    fn check(&self, broker: &BrokerConfig) -> Result<(), GroupConfigError> {
         for (name, min, max) in RANGES {
-            let (min, max) = (of_broker(broker, min), of_broker(broker, max));
+            let (min, max) = (broker_number(broker, min), broker_number(broker, max));
             if let Some(set) = self.number(name)
                 && !(min..=max).contains(&set)
             {
-                return Err(GroupError::OutOfRange { name, min, max });
+                return Err(GroupConfigError::OutOfRange { name, min, max });
             }
         }
         let (session, heartbeat) = (self.number(SESSION), self.number(HEARTBEAT));
         let is_set = session.is_some() || heartbeat.is_some();
         let session =
-            session.unwrap_or_else(|| of_broker(broker, "group.consumer.session.timeout.ms"));
-        let heartbeat =
-            heartbeat.unwrap_or_else(|| of_broker(broker, "group.consumer.heartbeat.interval.ms"));
+            session.unwrap_or_else(|| broker_number(broker, "group.consumer.session.timeout.ms"));
+        let heartbeat = heartbeat
+            .unwrap_or_else(|| broker_number(broker, "group.consumer.heartbeat.interval.ms"));
         if is_set && session <= heartbeat {
-            return Err(GroupError::NotLonger {
+            return Err(GroupConfigError::NotLonger {
                 longer: SESSION,
                 shorter: HEARTBEAT,
             });
@@ -182,9 +190,9 @@ impl GroupSettings {
     }
 }
 
-fn of_broker(broker: &BrokerConfig, name: &str) -> i64 {
+fn broker_number(broker: &BrokerConfig, name: &str) -> i64 {
     match broker.effective(name) {
         Some(Value::Number(number)) => number,
-        other => unreachable!("{name} is a number with a default in the table, not {other:?}"),
+        other => unreachable!("{name} must be a number with a default, but is {other:?}"),
     }
 }

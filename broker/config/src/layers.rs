@@ -1,7 +1,7 @@
-//! The values of a broker in layers, as Kafka stacks them: what was set while it runs for this broker, the same for all
-//! brokers, what it was started with, and the defaults.
+//! The layers of a broker's configuration, in Kafka's order of precedence: dynamic per-broker
+//! values, dynamic cluster-wide defaults, static values, and built-in defaults.
 
-use super::describe::Source;
+use super::describe::ConfigSource;
 use super::overrides::Overrides;
 use super::setting::Setting;
 use super::table;
@@ -9,12 +9,12 @@ use super::value::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Where a value that a broker was started with comes from.
+/// Where a static value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum ConfigOrigin {
     /// `--override name=value`
     Override,
-    /// The variable's name.
+    /// An environment variable, by name.
     Environment(String),
     File {
         path: String,
@@ -22,64 +22,70 @@ pub enum Origin {
     },
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for ConfigOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::Override => f.write_str("--override"),
-            Origin::Environment(variable) => write!(f, "environment variable {variable}"),
-            Origin::File { path, line } => write!(f, "{path}:{line}"),
+            ConfigOrigin::Override => f.write_str("--override"),
+            ConfigOrigin::Environment(variable) => write!(f, "environment variable {variable}"),
+            ConfigOrigin::File { path, line } => write!(f, "{path}:{line}"),
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Given {
+pub(super) struct StaticValue {
     pub value: Value,
-    pub origin: Origin,
+    pub origin: ConfigOrigin,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Layers {
-    pub given: BTreeMap<&'static str, Given>,
-    /// `listener.name.<listener>.<setting>`, the listener in capitals.
-    pub given_to_listeners: BTreeMap<(String, &'static str), Given>,
+    pub static_values: BTreeMap<&'static str, StaticValue>,
+    /// Values of `listener.name.<listener>.<setting>`, keyed by upper-case listener name and
+    /// setting.
+    pub listener_values: BTreeMap<(String, &'static str), StaticValue>,
     pub dynamic_broker: Overrides,
     pub dynamic_default: Overrides,
 }
 
 impl Layers {
     pub fn effective(&self, row: &Setting) -> Option<Value> {
-        self.found(row).map(|(_, value)| value)
+        self.effective_with_source(row).map(|(_, value)| value)
     }
 
-    fn found(&self, row: &Setting) -> Option<(Source, Value)> {
-        let mut sources = Source::OF_BROKERS.into_iter();
-        sources.find_map(|source| Some((source, self.at(source, row)?)))
+    fn effective_with_source(&self, row: &Setting) -> Option<(ConfigSource, Value)> {
+        let mut sources = ConfigSource::BROKER_SOURCES.into_iter();
+        sources.find_map(|source| Some((source, self.value_at(source, row)?)))
     }
 
-    /// The value that one layer holds.
-    pub fn at(&self, source: Source, row: &Setting) -> Option<Value> {
+    /// Returns the value in a single layer.
+    pub fn value_at(&self, source: ConfigSource, row: &Setting) -> Option<Value> {
         match source {
-            Source::DynamicBroker => self.dynamic_broker.get(row),
-            Source::DynamicDefaultBroker => self.dynamic_default.get(row),
-            Source::StaticBroker => self.given.get(row.name).map(|given| given.value.clone()),
-            Source::Default => row.default_value(),
-            Source::DynamicTopic | Source::DynamicClientMetrics | Source::DynamicGroup => None,
+            ConfigSource::DynamicBroker => self.dynamic_broker.get(row),
+            ConfigSource::DynamicDefaultBroker => self.dynamic_default.get(row),
+            ConfigSource::StaticBroker => self
+                .static_values
+                .get(row.name)
+                .map(|given| given.value.clone()),
+            ConfigSource::Default => row.default_value(),
+            ConfigSource::DynamicTopic
+            | ConfigSource::DynamicClientMetrics
+            | ConfigSource::DynamicGroup => None,
         }
     }
 
-    /// What a topic or a group has that does not say otherwise.
-    pub fn behind(&self, row: &Setting) -> Option<Value> {
-        self.found_behind(row).map(|(_, value)| value)
+    /// Returns the value that a topic or group setting falls back to when it is not overridden.
+    pub fn fallback(&self, row: &Setting) -> Option<Value> {
+        self.fallback_with_source(row).map(|(_, value)| value)
     }
 
-    /// The same, and where it comes from.
-    pub fn found_behind(&self, row: &Setting) -> Option<(Source, Value)> {
+    /// Like `fallback`, but also returns the value's source.
+    pub fn fallback_with_source(&self, row: &Setting) -> Option<(ConfigSource, Value)> {
         let found = row.synonyms.iter().find_map(|synonym| {
-            let behind = table::broker_setting(synonym.name)?;
-            let (source, value) = self.found(behind)?;
+            let broker_row = table::broker_setting(synonym.name)?;
+            let (source, value) = self.effective_with_source(broker_row)?;
             let value = match value {
-                // Kafka takes any negative time for "for ever".
+                // Kafka treats any negative time as unlimited.
                 Value::Number(number) if synonym.factor != 1 => {
                     Value::Number(number.saturating_mul(synonym.factor).max(-1))
                 }
@@ -87,6 +93,9 @@ impl Layers {
             };
             Some((source, value))
         });
-        found.or_else(|| row.default_value().map(|value| (Source::Default, value)))
+        found.or_else(|| {
+            row.default_value()
+                .map(|value| (ConfigSource::Default, value))
+        })
     }
 }

@@ -1,92 +1,93 @@
-//! The broker's and the topics' configuration: names, kinds, defaults and rules are Kafka's.
+//! Broker, topic and group configuration, with Kafka's names, types, defaults and validation rules.
 //!
-//! The crate `millrace-settings` is the one place for what is known of each setting; `docs/reference/settings.md` is written from it. What a
-//! broker is started with comes in by [`BrokerConfig::load`], what is set while it runs by [`TopicSettings`],
-//! [`GroupSettings`] and [`DynamicSettings`]; `describe.rs` lists all as DescribeConfigs does. Nothing here does I/O but
-//! [`SettingsFile::read`].
+//! The `millrace-settings` crate defines every setting, and `docs/reference/settings.md` is
+//! generated from it. [`BrokerConfig::load`] reads the static configuration. [`TopicSettings`],
+//! [`GroupSettings`] and [`DynamicSettings`] hold values set at runtime. `describe.rs` builds the
+//! DescribeConfigs entries. Only [`SettingsFile::read`] does I/O.
 //!
-//! **Invariant:** a name that is not known is refused, a known one without effect is named in a warning, and one whose
-//! guarantee would be missing is refused. Nothing is ignored without a word.
+//! **Invariant:** no setting is silently ignored. An unknown name is rejected, a known setting that
+//! has no effect produces a warning, and a setting that asks for a guarantee Millrace does not
+//! provide is rejected.
 
 mod broker;
 mod client_metrics;
+mod constraints;
 mod derived;
 mod describe;
 mod dynamic;
 mod group;
 mod layers;
 mod listeners;
-mod nearest;
-mod orders;
 mod overrides;
 mod quorum;
 pub mod reference;
 mod sources;
+mod suggest;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod topic;
 pub mod topic_name;
 
-pub use broker::{BrokerConfig, Loaded};
-pub use client_metrics::{ClientMetricsError, ClientMetricsSettings, Selector};
-pub use describe::{Entry, Source, SynonymEntry};
-pub use dynamic::{DynamicError, DynamicSettings, Level};
-pub use group::{GroupError, GroupSettings};
-pub use layers::Origin;
-pub use listeners::{HostPort, Listener, Protocol};
+pub use broker::{BrokerConfig, LoadedConfig};
+pub use client_metrics::{ClientMetricsError, ClientMetricsSettings, ClientSelector};
+pub use describe::{ConfigEntry, ConfigSource, SynonymEntry};
+pub use dynamic::{DynamicConfigError, DynamicLevel, DynamicSettings};
+pub use group::{GroupConfigError, GroupSettings};
+pub use layers::ConfigOrigin;
+pub use listeners::{HostPort, Listener, SecurityProtocol};
 pub use millrace_settings::{setting, table};
 pub use millrace_wire::properties::{self, Properties};
-pub use overrides::Change;
+pub use overrides::ConfigChange;
 pub use quorum::QuorumVoter;
-pub use setting::{Importance, Scope, Served, Setting};
-pub use sources::{FileError, SettingsFile, Sources};
+pub use setting::{Importance, Scope, Setting, Support};
+pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
 pub use tls::{Password, Pem, TlsSettings};
 pub use topic::{
-    CleanupPolicy, CompressionType, ThrottledReplicas, TimestampType, TopicConfig, TopicError,
-    TopicSettings,
+    CleanupPolicy, CompressionType, ThrottledReplicas, TimestampType, TopicConfig,
+    TopicConfigError, TopicSettings,
 };
-pub use value::{Invalid, Kind, Value};
+pub use value::{ConfigType, InvalidValue, Value};
 
 use millrace_settings::value;
 use std::fmt;
 
-/// One thing that is wrong with what a broker was given.
+/// One error in a broker's static configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    /// `None` where something is missing.
-    pub origin: Option<Origin>,
-    /// The name, with its value where there is one.
+pub struct ConfigProblem {
+    /// `None` if the setting is missing.
+    pub origin: Option<ConfigOrigin>,
+    /// The setting's name, followed by its value if it has one.
     pub setting: String,
-    /// What is wrong, and what would be right.
-    pub what: String,
+    /// What is wrong and how to fix it.
+    pub message: String,
 }
 
-impl Problem {
+impl ConfigProblem {
     fn is_about(&self, name: &str) -> bool {
         self.setting.split('=').next() == Some(name)
     }
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for ConfigProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(origin) = &self.origin {
             write!(f, "{origin}: ")?;
         }
-        write!(f, "{}: {}", self.setting, self.what)
+        write!(f, "{}: {}", self.setting, self.message)
     }
 }
 
-/// Everything that is wrong, one line each.
+/// All errors in a broker's static configuration, displayed one per line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Errors(Vec<Problem>);
+pub struct ConfigErrors(Vec<ConfigProblem>);
 
-impl Errors {
-    fn push(&mut self, problem: Problem) {
+impl ConfigErrors {
+    fn push(&mut self, problem: ConfigProblem) {
         self.0.push(problem);
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Problem> {
+    pub fn iter(&self) -> impl Iterator<Item = &ConfigProblem> {
         self.0.iter()
     }
 
@@ -95,10 +96,10 @@ impl Errors {
     }
 }
 
-impl fmt::Display for Errors {
+impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, problem) in self.0.iter().enumerate() {
-            if at > 0 {
+        for (index, problem) in self.0.iter().enumerate() {
+            if index > 0 {
                 f.write_str("\n")?;
             }
             write!(f, "{problem}")?;
@@ -107,19 +108,19 @@ impl fmt::Display for Errors {
     }
 }
 
-impl std::error::Error for Errors {}
+impl std::error::Error for ConfigErrors {}
 
-/// A setting that was given in vain.
+/// A warning about a setting that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
-    pub origin: Origin,
+pub struct ConfigWarning {
+    pub origin: ConfigOrigin,
     pub name: &'static str,
     pub reason: &'static str,
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for ConfigWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Warning {
+        let ConfigWarning {
             origin,
             name,
             reason,

@@ -1,42 +1,43 @@
-//! Where the broker listens, and what it tells clients to connect to.
+//! Parsing and validation of listeners and advertised addresses.
 
 use std::fmt;
 
-/// What a listener speaks.
+/// A listener's security protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub enum SecurityProtocol {
     Plaintext,
-    /// TLS, and so far only between brokers.
+    /// TLS, which is currently supported only between brokers.
     Ssl,
 }
 
-impl Protocol {
-    /// Kafka's name.
+impl SecurityProtocol {
+    /// Returns the protocol's name in Kafka.
     pub fn name(self) -> &'static str {
         match self {
-            Protocol::Plaintext => "PLAINTEXT",
-            Protocol::Ssl => "SSL",
+            SecurityProtocol::Plaintext => "PLAINTEXT",
+            SecurityProtocol::Ssl => "SSL",
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// In capitals, as Kafka keeps it.
+    /// In upper case, as in Kafka.
     pub name: String,
-    pub protocol: Protocol,
-    /// Without the brackets of an IPv6 address; empty is every interface, or this machine's own name when advertised.
+    pub protocol: SecurityProtocol,
+    /// IPv6 addresses have no brackets. Empty means all interfaces or, when advertised, this
+    /// machine's hostname.
     pub host: String,
-    /// 0 lets the system choose.
+    /// 0 lets the operating system choose.
     pub port: u16,
 }
 
-/// Where something listens, or is to be found.
+/// An address to listen on or connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostPort {
-    /// Without the brackets of an IPv6 address; empty is every interface.
+    /// IPv6 addresses have no brackets. Empty means all interfaces.
     pub host: String,
-    /// 0 lets the system choose.
+    /// 0 lets the operating system choose.
     pub port: u16,
 }
 
@@ -44,9 +45,11 @@ impl HostPort {
     /// `host:port`
     pub(super) fn parse(text: &str) -> Result<HostPort, String> {
         let malformed = || {
-            format!("{text:?} is no host:port, as in 127.0.0.1:9644, or :9644 for every interface")
+            format!(
+                "invalid address {text:?}; expected host:port, such as 127.0.0.1:9644, or :9644 for all interfaces"
+            )
         };
-        let (host, port) = address(text).ok_or_else(malformed)?;
+        let (host, port) = split_host_port(text).ok_or_else(malformed)?;
         Ok(HostPort {
             host: host.to_owned(),
             port: port_number(port)?,
@@ -63,8 +66,8 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// Host and port of `host:port`, without the brackets of an IPv6 address.
-pub(super) fn address(text: &str) -> Option<(&str, &str)> {
+/// Splits `host:port`, removing the brackets around an IPv6 address.
+pub(super) fn split_host_port(text: &str) -> Option<(&str, &str)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
         Some(inner) => inner.strip_suffix(']')?,
@@ -76,7 +79,7 @@ pub(super) fn address(text: &str) -> Option<(&str, &str)> {
 
 pub(super) fn port_number(text: &str) -> Result<u16, String> {
     text.parse()
-        .map_err(|_| format!("{text:?} is no port; 0 to 65535 are"))
+        .map_err(|_| format!("invalid port {text:?}; expected 0 to 65535"))
 }
 
 impl fmt::Display for Listener {
@@ -92,20 +95,20 @@ impl fmt::Display for Listener {
     }
 }
 
-/// Which protocol each name speaks: `listener.security.protocol.map`.
+/// `listener.security.protocol.map`: the security protocol of each listener name.
 #[derive(Clone, Debug)]
 pub(super) struct ProtocolMap {
     pairs: Vec<(String, String)>,
-    /// Listeners that brokers reach each other at.
-    of_peers: Vec<String>,
-    /// As in Kafka, those need no entry while the map is the default one.
+    /// The names of the inter-broker listeners.
+    peer_names: Vec<String>,
+    /// True if the map is unset. As in Kafka, inter-broker listeners then need no entry.
     is_default: bool,
 }
 
 impl ProtocolMap {
     pub fn parse(
         text: &str,
-        of_peers: Vec<String>,
+        peer_names: Vec<String>,
         is_default: bool,
     ) -> Result<ProtocolMap, String> {
         let mut pairs: Vec<(String, String)> = Vec::new();
@@ -115,49 +118,49 @@ impl ProtocolMap {
             }
             let Some((name, protocol)) = item.rsplit_once(':') else {
                 return Err(format!(
-                    "{item:?} is no NAME:PROTOCOL, as in CONTROLLER:PLAINTEXT"
+                    "invalid entry {item:?}; expected NAME:PROTOCOL, such as CONTROLLER:PLAINTEXT"
                 ));
             };
             let name = name.trim().to_uppercase();
             let protocol = protocol.trim().to_uppercase();
             if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
                 return Err(format!(
-                    "{protocol:?} is no protocol; there are PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL"
+                    "unknown protocol {protocol:?}; expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
                 ));
             }
             if pairs.iter().any(|(other, _)| *other == name) {
-                return Err(format!("{name} is there twice"));
+                return Err(format!("{name} is listed twice"));
             }
             pairs.push((name, protocol));
         }
         Ok(ProtocolMap {
             pairs,
-            of_peers,
+            peer_names,
             is_default,
         })
     }
 
-    /// What brokers speak to each other, also where this one names no listener for it.
-    pub fn of_peers(&self) -> Result<Protocol, String> {
-        match self.of_peers.first() {
+    /// Returns the protocol for inter-broker connections, even if this broker has no peer listener.
+    pub fn peer_protocol(&self) -> Result<SecurityProtocol, String> {
+        match self.peer_names.first() {
             Some(name) if self.pairs.iter().any(|(other, _)| other == name) => self.protocol(name),
-            _ => Ok(Protocol::Plaintext),
+            _ => Ok(SecurityProtocol::Plaintext),
         }
     }
 
-    fn protocol(&self, name: &str) -> Result<Protocol, String> {
+    fn protocol(&self, name: &str) -> Result<SecurityProtocol, String> {
         let mapped = self.pairs.iter().find(|(other, _)| other == name);
-        let is_of_peers = self.of_peers.iter().any(|other| other == name);
+        let is_peer_listener = self.peer_names.iter().any(|other| other == name);
         match mapped.map(|(_, protocol)| protocol.as_str()) {
-            Some("PLAINTEXT") => Ok(Protocol::Plaintext),
-            Some("SSL") if is_of_peers => Ok(Protocol::Ssl),
-            Some(other) if is_of_peers => Err(format!(
-                "{name} would speak {other}, and brokers do not log in at each other by SASL; use SSL, with certificates, or PLAINTEXT"
+            Some("PLAINTEXT") => Ok(SecurityProtocol::Plaintext),
+            Some("SSL") if is_peer_listener => Ok(SecurityProtocol::Ssl),
+            Some(other) if is_peer_listener => Err(format!(
+                "listener {name} uses {other}, but SASL is not supported between brokers; use SSL with certificates, or PLAINTEXT"
             )),
             Some(other) => Err(format!(
-                "{name} would speak {other}, and TLS and SASL are not served to clients yet; use PLAINTEXT inside a trusted network"
+                "listener {name} uses {other}, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network"
             )),
-            None if is_of_peers && self.is_default => Ok(Protocol::Plaintext),
+            None if is_peer_listener && self.is_default => Ok(SecurityProtocol::Plaintext),
             None => Err(format!(
                 "listener {name} has no protocol; add {name}:PLAINTEXT to listener.security.protocol.map"
             )),
@@ -168,7 +171,7 @@ impl ProtocolMap {
     pub fn listener(&self, text: &str) -> Result<Listener, String> {
         let malformed = || {
             format!(
-                "{text:?} is no listener; write NAME://host:port, as in PLAINTEXT://localhost:9092"
+                "invalid listener {text:?}; expected NAME://host:port, such as PLAINTEXT://localhost:9092"
             )
         };
         let (name, rest) = text.split_once("://").ok_or_else(malformed)?;
@@ -176,7 +179,7 @@ impl ProtocolMap {
         if name.is_empty() {
             return Err(malformed());
         }
-        let (host, port) = address(rest).ok_or_else(malformed)?;
+        let (host, port) = split_host_port(rest).ok_or_else(malformed)?;
         let port = port_number(port)?;
         Ok(Listener {
             protocol: self.protocol(&name)?,
@@ -187,30 +190,30 @@ impl ProtocolMap {
     }
 }
 
-/// A list of listeners in which no name occurs twice.
+/// Checks that listener names are unique.
 pub(super) fn check_names(listeners: &[Listener]) -> Result<(), String> {
-    for (at, listener) in listeners.iter().enumerate() {
-        if listeners[..at]
+    for (index, listener) in listeners.iter().enumerate() {
+        if listeners[..index]
             .iter()
             .any(|other| other.name == listener.name)
         {
-            return Err(format!("listener {} is there twice", listener.name));
+            return Err(format!("listener {} is listed twice", listener.name));
         }
     }
     Ok(())
 }
 
-/// One port is opened once; an address of IPv4 and one of IPv6 may share it.
+/// Checks that ports are unique. An IPv4 and an IPv6 listener may share a port.
 pub(super) fn check_ports(listeners: &[Listener]) -> Result<(), String> {
-    for (at, listener) in listeners.iter().enumerate() {
+    for (index, listener) in listeners.iter().enumerate() {
         let same = |other: &&Listener| {
             other.port == listener.port
                 && other.port != 0
                 && other.host.contains(':') == listener.host.contains(':')
         };
-        if let Some(other) = listeners[..at].iter().find(same) {
+        if let Some(other) = listeners[..index].iter().find(same) {
             return Err(format!(
-                "{} and {} share port {}; give each its own",
+                "{} and {} both use port {}; give each listener its own port",
                 other.name, listener.name, listener.port
             ));
         }

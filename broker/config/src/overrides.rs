@@ -1,17 +1,18 @@
-//! Values that are set while the cluster runs, on a topic or on brokers, and how IncrementalAlterConfigs changes them.
+//! Values set at runtime on a topic, group or broker, and the IncrementalAlterConfigs operations on
+//! them.
 
 use super::setting::Setting;
-use super::value::{Invalid, Kind, Value};
+use super::value::{ConfigType, InvalidValue, Value};
 use std::collections::BTreeMap;
 
-/// What is asked of one name.
+/// An IncrementalAlterConfigs operation on one setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum ConfigChange {
     Set(String),
     Delete,
-    /// Adds the items that a list does not have yet.
+    /// Adds items to a list, skipping those already present.
     Append(String),
-    /// Takes items out of a list.
+    /// Removes items from a list.
     Subtract(String),
 }
 
@@ -32,7 +33,7 @@ impl Overrides {
         self.0.is_empty()
     }
 
-    pub(super) fn set(&mut self, row: &Setting, text: &str) -> Result<(), Invalid> {
+    pub(super) fn set(&mut self, row: &Setting, text: &str) -> Result<(), InvalidValue> {
         let value = row.parse(text)?;
         self.0.insert(row.name, value.to_string());
         Ok(())
@@ -42,30 +43,31 @@ impl Overrides {
         self.0.remove(name);
     }
 
-    /// `None` if the setting is no list. What is not set yet starts from Kafka's default, as in Kafka.
+    /// Appends or subtracts list items. An unset list starts from its default, as in Kafka. Returns
+    /// `None` if the setting is not a list.
     pub(super) fn change_items(
         &mut self,
         row: &Setting,
         text: &str,
-        adds: bool,
-    ) -> Option<Result<(), Invalid>> {
-        if row.kind != Kind::List {
+        is_append: bool,
+    ) -> Option<Result<(), InvalidValue>> {
+        if row.kind != ConfigType::List {
             return None;
         }
         let current = match self.get(row).or_else(|| row.default_value()) {
             Some(Value::List(items)) => items,
             _ => Vec::new(),
         };
-        let named: Vec<String> = match text.trim() {
+        let operands: Vec<String> = match text.trim() {
             "" => Vec::new(),
             text => text.split(',').map(|item| item.trim().to_owned()).collect(),
         };
-        let items: Vec<String> = if adds {
-            current.into_iter().chain(named).collect()
+        let items: Vec<String> = if is_append {
+            current.into_iter().chain(operands).collect()
         } else {
             current
                 .into_iter()
-                .filter(|item| !named.contains(item))
+                .filter(|item| !operands.contains(item))
                 .collect()
         };
         Some(self.set(row, &items.join(",")))

@@ -1,7 +1,7 @@
-//! Which brokers keep the metadata, and where brokers find each other.
+//! Settings for the metadata quorum and for inter-broker addresses.
 
 use super::BrokerConfig;
-use super::derived::{Derived, Reader};
+use super::derived::{DerivedConfig, SettingsReader};
 use super::listeners::{self, HostPort, Listener};
 use std::fmt;
 use std::path::PathBuf;
@@ -11,14 +11,14 @@ const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const SECRETS: &str = "millrace.peer.secret.files";
 
-/// The first is used, and the second is accepted while secrets are exchanged.
+/// The first secret is presented to peers. A second one is also accepted, to allow rotation.
 const MAX_SECRETS: usize = 2;
 
-/// A controller of `controller.quorum.voters`.
+/// An entry of `controller.quorum.voters`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumVoter {
     pub id: i32,
-    /// Without the brackets of an IPv6 address. Of this node itself it may be empty or a wildcard.
+    /// IPv6 addresses have no brackets. This node's own entry may be empty or a wildcard.
     pub host: String,
     pub port: u16,
 }
@@ -26,11 +26,11 @@ pub struct QuorumVoter {
 impl fmt::Display for QuorumVoter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let QuorumVoter { id, host, port } = self;
-        let at = HostPort {
+        let address = HostPort {
             host: host.clone(),
             port: *port,
         };
-        write!(f, "{id}@{at}")
+        write!(f, "{id}@{address}")
     }
 }
 
@@ -38,12 +38,14 @@ impl QuorumVoter {
     /// `id@host:port`
     fn parse(text: &str) -> Result<QuorumVoter, String> {
         let malformed =
-            || format!("{text:?} is no voter; write each as id@host:port, as in 1@localhost:9093");
+            || format!("invalid voter {text:?}; expected id@host:port, such as 1@localhost:9093");
         let (id, address) = text.split_once('@').ok_or_else(malformed)?;
-        let (host, port) = listeners::address(address).ok_or_else(malformed)?;
-        let known = id.parse().ok().filter(|id| *id >= 0);
+        let (host, port) = listeners::split_host_port(address).ok_or_else(malformed)?;
+        let parsed_id = id.parse().ok().filter(|id| *id >= 0);
         Ok(QuorumVoter {
-            id: known.ok_or_else(|| format!("{id:?} is no voter id; write a number from 0 on"))?,
+            id: parsed_id.ok_or_else(|| {
+                format!("invalid voter ID {id:?}; expected a number of 0 or greater")
+            })?,
             host: host.to_owned(),
             port: listeners::port_number(port)?,
         })
@@ -51,63 +53,71 @@ impl QuorumVoter {
 }
 
 impl BrokerConfig {
-    /// Somebody else is to keep the metadata, too, or alone.
-    pub fn names_other_controllers(&self) -> bool {
+    /// Returns true if the configuration names a controller other than this node.
+    pub fn has_other_controllers(&self) -> bool {
         match &self.quorum_voters[..] {
-            [] => self.other_servers().next().is_some(),
+            [] => self.other_bootstrap_servers().next().is_some(),
             voters => voters.iter().any(|voter| voter.id != self.node_id),
         }
     }
 
-    /// Those of `controller.quorum.bootstrap.servers` that are not plainly this node itself.
-    pub fn other_servers(&self) -> impl Iterator<Item = &HostPort> {
-        let is_other =
-            |at: &&HostPort| !is_own(at, &self.peer_listeners, self.peer_advertised.as_ref());
+    /// Returns the entries of `controller.quorum.bootstrap.servers` that are not obviously this
+    /// node.
+    pub fn other_bootstrap_servers(&self) -> impl Iterator<Item = &HostPort> {
+        let is_other = |address: &&HostPort| {
+            !is_own_address(address, &self.peer_listeners, self.peer_advertised.as_ref())
+        };
         self.quorum_bootstrap.iter().filter(is_other)
     }
 }
 
-/// As tutorials have it, `localhost:9093` may stand for a listener on every interface.
-fn is_own(at: &HostPort, listeners: &[Listener], advertised: Option<&HostPort>) -> bool {
+/// Returns true if the address refers to this node. As in many tutorials, `localhost:9093` may
+/// refer to a listener on all interfaces.
+fn is_own_address(
+    address: &HostPort,
+    listeners: &[Listener],
+    advertised: Option<&HostPort>,
+) -> bool {
     let is_local =
         |host: &str| ["localhost", "127.0.0.1", "::1"].contains(&host) || is_wildcard(host);
     let is_listener = |listener: &Listener| {
-        let is_same = listener.host == at.host || (is_local(&listener.host) && is_local(&at.host));
-        listener.port == at.port && is_same
+        let is_same =
+            listener.host == address.host || (is_local(&listener.host) && is_local(&address.host));
+        listener.port == address.port && is_same
     };
-    advertised == Some(at) || listeners.iter().any(is_listener)
+    advertised == Some(address) || listeners.iter().any(is_listener)
 }
 
 pub(super) fn is_wildcard(host: &str) -> bool {
     ["", "0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(&host)
 }
 
-/// Behind the listeners, which it looks at.
-pub(super) fn derive(reader: &mut Reader<'_>, derived: &mut Derived) {
+/// Derives the quorum settings. The listeners must have been derived first.
+pub(super) fn derive(reader: &mut SettingsReader<'_>, derived: &mut DerivedConfig) {
     let roles = reader.items(ROLES);
-    let has_roles = reader.given(ROLES).is_some();
-    // A file of the ZooKeeper days has no roles.
+    let has_roles = reader.static_value(ROLES).is_some();
+    // A ZooKeeper-era configuration file has no roles.
     derived.is_controller = !has_roles || roles.iter().any(|role| role == "controller");
     if has_roles && !roles.iter().any(|role| role == "broker") {
-        let what = "a controller alone is not served: every process is a broker, and brokers hold the metadata; write broker, or broker,controller";
-        reader.wrong(ROLES, what.to_owned());
+        let message = "dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller";
+        reader.report_invalid(ROLES, message.to_owned());
         return;
     }
-    let had = reader.errors_count();
+    let errors_before = reader.error_count();
     derived.quorum_bootstrap = bootstrap(reader);
     derived.quorum_voters = voters(reader, derived.node_id);
     derived.peer_secret_files = secret_files(reader);
-    if reader.errors_count() == had {
-        agree(reader, derived);
+    if reader.error_count() == errors_before {
+        check_consistency(reader, derived);
     }
 }
 
-fn bootstrap(reader: &mut Reader<'_>) -> Vec<HostPort> {
+fn bootstrap(reader: &mut SettingsReader<'_>) -> Vec<HostPort> {
     let mut servers = Vec::new();
     for text in reader.items(BOOTSTRAP) {
         let malformed =
-            || format!("{text:?} is no server; write each as host:port, as in localhost:9093");
-        let address = listeners::address(&text).filter(|(host, _)| !host.contains('@'));
+            || format!("invalid server {text:?}; expected host:port, such as localhost:9093");
+        let address = listeners::split_host_port(&text).filter(|(host, _)| !host.contains('@'));
         let server = address.ok_or_else(malformed).and_then(|(host, port)| {
             Ok(HostPort {
                 host: host.to_owned(),
@@ -116,27 +126,28 @@ fn bootstrap(reader: &mut Reader<'_>) -> Vec<HostPort> {
         });
         match server {
             Ok(server) => servers.push(server),
-            Err(what) => reader.wrong(BOOTSTRAP, what),
+            Err(message) => reader.report_invalid(BOOTSTRAP, message),
         }
     }
     servers
 }
 
-fn voters(reader: &mut Reader<'_>, node_id: i32) -> Vec<QuorumVoter> {
+fn voters(reader: &mut SettingsReader<'_>, node_id: i32) -> Vec<QuorumVoter> {
     let mut voters: Vec<QuorumVoter> = Vec::new();
     for text in reader.items(VOTERS) {
         match QuorumVoter::parse(&text) {
-            Err(what) => reader.wrong(VOTERS, what),
-            // Kafka keeps the last of them.
+            Err(message) => reader.report_invalid(VOTERS, message),
+            // Kafka would silently keep the last entry.
             Ok(voter) if voters.iter().any(|other| other.id == voter.id) => {
-                reader.wrong(VOTERS, format!("voter {} is there twice", voter.id));
+                reader.report_invalid(VOTERS, format!("voter {} is listed twice", voter.id));
             }
-            // Tutorials of a node alone write its own address like that, and nobody uses it.
+            // This node's own entry is exempt: single-node tutorials use a wildcard, and it is
+            // never dialed.
             Ok(voter) if voter.id != node_id && (is_wildcard(&voter.host) || voter.port == 0) => {
-                reader.wrong(
+                reader.report_invalid(
                     VOTERS,
                     format!(
-                        "nobody can connect to {voter}; write the host and the port of voter {}",
+                        "cannot connect to {voter}; use the real host and port of voter {}",
                         voter.id
                     ),
                 );
@@ -147,21 +158,21 @@ fn voters(reader: &mut Reader<'_>, node_id: i32) -> Vec<QuorumVoter> {
     voters
 }
 
-fn secret_files(reader: &mut Reader<'_>) -> Vec<PathBuf> {
+fn secret_files(reader: &mut SettingsReader<'_>) -> Vec<PathBuf> {
     let files = reader.items(SECRETS);
     if files.len() > MAX_SECRETS {
-        let what = format!(
-            "there are {}; name the one to use, and one more that is accepted",
+        let message = format!(
+            "{} files are listed; list the active secret and at most one other to accept",
             files.len()
         );
-        reader.wrong(SECRETS, what);
+        reader.report_invalid(SECRETS, message);
     }
     files.into_iter().map(PathBuf::from).collect()
 }
 
-/// What roles, voters and listeners say of each other.
-fn agree(reader: &mut Reader<'_>, derived: &Derived) {
-    let Derived {
+/// Checks that roles, voters and listeners are consistent.
+fn check_consistency(reader: &mut SettingsReader<'_>, derived: &DerivedConfig) {
+    let DerivedConfig {
         node_id,
         is_controller,
         quorum_voters,
@@ -169,23 +180,23 @@ fn agree(reader: &mut Reader<'_>, derived: &Derived) {
     } = derived;
     let is_voter = quorum_voters.iter().any(|voter| voter.id == *node_id);
     if !quorum_voters.is_empty() && *is_controller && !is_voter {
-        let what = format!(
-            "as a controller, node {node_id} must be among the voters; add {node_id}@host:port, or write process.roles=broker"
+        let message = format!(
+            "node {node_id} is a controller, so it must be a voter; add {node_id}@host:port, or set process.roles=broker"
         );
-        reader.wrong(VOTERS, what);
+        reader.report_invalid(VOTERS, message);
     }
     if !is_controller && is_voter {
-        let what = format!(
-            "process.roles has just broker, so node {node_id} must not be among the voters; leave it out, or write process.roles=broker,controller"
+        let message = format!(
+            "node {node_id} has only the broker role, so it must not be a voter; remove it, or set process.roles=broker,controller"
         );
-        reader.wrong(VOTERS, what);
+        reader.report_invalid(VOTERS, message);
     }
     if !is_controller && quorum_voters.is_empty() && derived.quorum_bootstrap.is_empty() {
-        let what = "a broker alone needs controllers; name them in controller.quorum.bootstrap.servers or controller.quorum.voters, or write broker,controller";
-        reader.wrong(ROLES, what.to_owned());
+        let message = "a node with only the broker role needs controllers; list them in controller.quorum.bootstrap.servers or controller.quorum.voters, or use broker,controller";
+        reader.report_invalid(ROLES, message.to_owned());
     }
     let has_others = quorum_voters.iter().any(|voter| voter.id != *node_id);
-    // Listeners that could not be read have been reported.
+    // Invalid listeners have already been reported.
     let has_listeners = !derived.listeners.is_empty();
     if *is_controller
         && is_voter
@@ -193,41 +204,42 @@ fn agree(reader: &mut Reader<'_>, derived: &Derived) {
         && has_listeners
         && derived.peer_listeners.is_empty()
     {
-        let what = "other voters must find this one: it must name at least one of listeners, as in controller.listener.names=CONTROLLER and listeners=...,CONTROLLER://localhost:9093";
-        reader.wrong("controller.listener.names", what.to_owned());
+        let message = "other voters must be able to reach this node, so this must name an entry of listeners, such as controller.listener.names=CONTROLLER with listeners=...,CONTROLLER://localhost:9093";
+        reader.report_invalid("controller.listener.names", message.to_owned());
     }
 }
 
-/// Where other brokers find the first of `peers`: as advertised, else as it listens; an empty host is this machine's own name.
+/// Returns the address at which other brokers reach the first peer listener: its advertised
+/// address, or else its bind address. An empty host means this machine's hostname.
 pub(super) fn peer_address(peers: &[Listener], advertised: &[Listener]) -> Option<HostPort> {
     let first = peers.first()?;
-    let shown = advertised.iter().find(|other| other.name == first.name);
-    let shown = shown.unwrap_or(first);
+    let listener = advertised.iter().find(|other| other.name == first.name);
+    let listener = listener.unwrap_or(first);
     Some(HostPort {
-        host: match is_wildcard(&shown.host) {
+        host: match is_wildcard(&listener.host) {
             true => String::new(),
-            false => shown.host.clone(),
+            false => listener.host.clone(),
         },
-        port: shown.port,
+        port: listener.port,
     })
 }
 
-/// A peer that is silent for less than a few pulses may just be slow.
-pub(super) const PULSES_OF_SILENCE: i64 = 4;
+/// The peer timeout must span several keepalives, since a peer that misses fewer may just be slow.
+pub(super) const MIN_KEEPALIVES_PER_TIMEOUT: i64 = 4;
 
-pub(super) fn check_silence(reader: &mut Reader<'_>) {
-    let (pulse, silence) = ("millrace.peer.pulse.ms", "millrace.peer.silence.ms");
-    let least = PULSES_OF_SILENCE * reader.number(pulse);
-    if reader.number(silence) < least {
-        let what = format!(
-            "{silence} ({}) must be at least {PULSES_OF_SILENCE} times {pulse} ({})",
-            reader.number(silence),
-            reader.number(pulse)
+pub(super) fn check_peer_timeout(reader: &mut SettingsReader<'_>) {
+    let (keepalive, timeout) = ("millrace.peer.keepalive.ms", "millrace.peer.timeout.ms");
+    let min_timeout = MIN_KEEPALIVES_PER_TIMEOUT * reader.number(keepalive);
+    if reader.number(timeout) < min_timeout {
+        let message = format!(
+            "{timeout} ({}) must be at least {MIN_KEEPALIVES_PER_TIMEOUT} times {keepalive} ({})",
+            reader.number(timeout),
+            reader.number(keepalive)
         );
-        let blamed = match reader.given(silence) {
-            Some(_) => silence,
-            None => pulse,
+        let blamed = match reader.static_value(timeout) {
+            Some(_) => timeout,
+            None => keepalive,
         };
-        reader.wrong(blamed, what);
+        reader.report_invalid(blamed, message);
     }
 }

@@ -1,52 +1,52 @@
-//! `docs/reference/settings.md`, written from the tables.
+//! Generates `docs/reference/settings.md` from the settings tables.
 
-use super::setting::{Importance, Scope, Served, Setting};
+use super::setting::{Importance, Scope, Setting, Support};
 use super::table;
 use std::fmt::Write as _;
 
-const HEAD: &str = "\
+const INTRODUCTION: &str = "\
 # Settings
 
-Written from the tables in `settings/src/table/`; to change this page, change them and run
+This page is generated from the tables in `settings/src/table/`. To change it, edit them and run
 `MILLRACE_WRITE_DOCS=1 cargo test -p millrace-broker --lib config::tests::reference`.
 
-A broker takes its settings from, first the one that wins: `--override name=value`, an environment variable, the
-settings file, the default. `--override-from name=path` takes a value from a file, and waits for it. The variable of `num.partitions` is `MILLRACE_NUM_PARTITIONS`, that of
-`millrace.cache.bytes` is `MILLRACE_CACHE_BYTES`. A name that is not here is refused.
+A broker reads each setting from, in order of precedence: `--override name=value`, an environment variable, the
+settings file, and the default. `--override-from name=path` reads a value from a file, waiting for the file if needed. The variable for `num.partitions` is `MILLRACE_NUM_PARTITIONS`, and the one for
+`millrace.cache.bytes` is `MILLRACE_CACHE_BYTES`. A name that is not listed here is rejected.
 
-What comes of a setting: **served**; *accepted*, which is taken with a warning and has no effect; or *refused*, where any
-value but the default keeps the broker from starting (or the topic from being changed), because a guarantee it asks for
-would be missing.
+Each setting is **supported**, *ignored* (accepted with a warning, but without effect) or *rejected*. For a rejected setting, any
+value other than the default stops the broker from starting (or fails the topic change), because Millrace does not provide
+the guarantee that it asks for.
 
-*Dynamic* settings can be changed with `kafka-configs` while brokers run: *per broker*, or *cluster-wide* for all at once,
-too.
+*Dynamic* settings can be changed at runtime with `kafka-configs`. A *cluster-wide* setting can be set for one broker or for all brokers,
+and a *per broker* setting only for one.
 ";
 
-/// The whole page.
+/// Renders the whole page.
 pub fn page() -> String {
-    let mut page = HEAD.to_owned();
+    let mut page = INTRODUCTION.to_owned();
     for (area, rows) in table::BROKER {
         section(&mut page, area, rows, false);
     }
     section(&mut page, "Topics", table::TOPIC, true);
-    section(&mut page, "Single groups", table::GROUP, true);
+    section(&mut page, "Per-group settings", table::GROUP, true);
     page
 }
 
-fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_s: bool) {
-    let behind = if has_broker_s {
-        " Broker's |"
+fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback: bool) {
+    let fallback_or_dynamic = if has_broker_fallback {
+        " Broker fallback |"
     } else {
         " Dynamic |"
     };
     let rule = "|---|---|---|---|---|---|---|";
     write!(
         page,
-        "\n## {area}\n\n| Name | Meaning | Type | Default | Valid | Importance |{behind} What comes of it |\n{rule}---|\n"
+        "\n## {area}\n\n| Name | Description | Type | Default | Valid values | Importance |{fallback_or_dynamic} Support |\n{rule}---|\n"
     )
-    .expect("a string takes any text");
+    .expect("writing to a String cannot fail");
     for row in rows {
-        let behind = if has_broker_s {
+        let fallback_or_dynamic = if has_broker_fallback {
             let names: Vec<String> = row
                 .synonyms
                 .iter()
@@ -65,12 +65,12 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_s: bool) 
         };
         let valid = row.valid.to_string();
         let importance = importance(row.importance);
-        let served = served(row.served);
+        let support = support(row.support);
         writeln!(
             page,
-            "| `{name}` | {doc} | {kind} | {default} | {valid} | {importance} | {behind} | {served} |"
+            "| `{name}` | {doc} | {kind} | {default} | {valid} | {importance} | {fallback_or_dynamic} | {support} |"
         )
-        .expect("a string takes any text");
+        .expect("writing to a String cannot fail");
     }
 }
 
@@ -79,7 +79,7 @@ fn dynamic(scope: Scope) -> &'static str {
         Scope::ReadOnly | Scope::Internal | Scope::Topic | Scope::Group => "no",
         Scope::PerBroker => "per broker",
         Scope::ClusterWide => "cluster-wide",
-        Scope::DynamicOnly => "only",
+        Scope::DynamicOnly => "runtime only",
     }
 }
 
@@ -91,10 +91,10 @@ fn importance(importance: Importance) -> &'static str {
     }
 }
 
-fn served(served: Served) -> String {
-    match served {
-        Served::Served => "**served**".to_owned(),
-        Served::Accepted(reason) => format!("*accepted*: {reason}"),
-        Served::Refused(reason) => format!("*refused*: {reason}"),
+fn support(support: Support) -> String {
+    match support {
+        Support::Supported => "**supported**".to_owned(),
+        Support::Ignored(reason) => format!("*ignored*: {reason}"),
+        Support::Rejected(reason) => format!("*rejected*: {reason}"),
     }
 }

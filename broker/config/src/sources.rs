@@ -1,45 +1,47 @@
-//! Where a broker's settings come from: the command line, the environment and a file, in this order of priority.
+//! Reads a broker's static settings from the command line, the environment and a file, in that
+//! order of precedence.
 
-use super::layers::{Given, Origin};
-use super::nearest::nearest;
+use super::layers::{ConfigOrigin, StaticValue};
 use super::properties::{self, Properties};
-use super::setting::{Served, Setting, Valid};
-use super::value::{Invalid, Kind};
-use super::{Errors, Problem, Warning, table};
+use super::setting::{Setting, Support, Validator};
+use super::suggest::similar_names;
+use super::value::{ConfigType, InvalidValue};
+use super::{ConfigErrors, ConfigProblem, ConfigWarning, table};
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 const PREFIX: &str = "MILLRACE_";
 
-/// Variables with the prefix that are no settings: `MILLRACE_LOG` chooses what is logged, the others are of the tests.
+/// Variables that have the prefix but are not settings. `MILLRACE_LOG` sets the log filter, and the
+/// others are used by tests.
 const NOT_SETTINGS: &[&str] = &[
     "MILLRACE_LOG",
     "MILLRACE_TEST_FULL",
     "MILLRACE_WRITE_DOCS",
     #[cfg(feature = "fault-injection")]
-    "MILLRACE_PLANTED",
+    "MILLRACE_INJECTED_BUG",
 ];
 
-/// What a broker is started with.
+/// The sources of a broker's static configuration.
 #[derive(Clone, Debug, Default)]
-pub struct Sources {
-    /// `name=value`, as behind `--override`; of duplicates the last wins.
+pub struct ConfigSources {
+    /// The `name=value` arguments of `--override`. If a name is repeated, the last one wins.
     pub overrides: Vec<String>,
-    /// All variables of the environment; those without the prefix are passed over.
+    /// All environment variables. Those without the `MILLRACE_` prefix are ignored.
     pub environment: Vec<(String, String)>,
     pub file: Option<SettingsFile>,
 }
 
 #[derive(Clone, Debug)]
 pub struct SettingsFile {
-    /// For messages.
+    /// Used in error messages.
     pub path: String,
     pub properties: Properties,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum FileError {
-    #[error("read settings file {path}: {error}")]
+pub enum SettingsFileError {
+    #[error("cannot read settings file {path}: {error}")]
     Read { path: String, error: std::io::Error },
     #[error("{path}: {error}")]
     Parse {
@@ -49,11 +51,11 @@ pub enum FileError {
 }
 
 impl SettingsFile {
-    pub fn read(path: &Path) -> Result<SettingsFile, FileError> {
+    pub fn read(path: &Path) -> Result<SettingsFile, SettingsFileError> {
         let shown = path.display().to_string();
         let bytes = std::fs::File::open(path)
             .and_then(properties::read_bounded)
-            .map_err(|error| FileError::Read {
+            .map_err(|error| SettingsFileError::Read {
                 path: shown.clone(),
                 error,
             })?;
@@ -62,48 +64,50 @@ impl SettingsFile {
                 path: shown,
                 properties,
             }),
-            Err(error) => Err(FileError::Parse { path: shown, error }),
+            Err(error) => Err(SettingsFileError::Parse { path: shown, error }),
         }
     }
 }
 
-/// Values by name, with everything that is wrong and everything that is without effect.
+/// The parsed static values, with the errors and warnings found while parsing them.
 #[derive(Debug, Default)]
-pub(super) struct Gathered {
-    pub given: BTreeMap<&'static str, Given>,
-    pub given_to_listeners: BTreeMap<(String, &'static str), Given>,
-    pub errors: Errors,
-    pub warnings: Vec<Warning>,
+pub(super) struct ParsedSources {
+    pub static_values: BTreeMap<&'static str, StaticValue>,
+    pub listener_values: BTreeMap<(String, &'static str), StaticValue>,
+    pub errors: ConfigErrors,
+    pub warnings: Vec<ConfigWarning>,
 }
 
-impl Gathered {
-    pub fn from(sources: &Sources) -> Gathered {
-        let mut gathered = Gathered::default();
+impl ParsedSources {
+    pub fn from(sources: &ConfigSources) -> ParsedSources {
+        let mut parsed = ParsedSources::default();
         if let Some(file) = &sources.file {
             for entry in file.properties.iter() {
-                let origin = Origin::File {
+                let origin = ConfigOrigin::File {
                     path: file.path.clone(),
                     line: entry.line,
                 };
-                gathered.named(&entry.name, &entry.value, origin);
+                parsed.add_by_name(&entry.name, &entry.value, origin);
             }
         }
-        gathered.environment(&sources.environment);
+        parsed.add_environment(&sources.environment);
         for text in &sources.overrides {
             match text.split_once('=') {
-                Some((name, value)) => gathered.named(name.trim(), value, Origin::Override),
-                None => gathered.errors.push(Problem {
-                    origin: Some(Origin::Override),
+                Some((name, value)) => {
+                    parsed.add_by_name(name.trim(), value, ConfigOrigin::Override)
+                }
+                None => parsed.errors.push(ConfigProblem {
+                    origin: Some(ConfigOrigin::Override),
                     setting: text.clone(),
-                    what: "write it as name=value".to_owned(),
+                    message: "expected name=value".to_owned(),
                 }),
             }
         }
-        gathered.warn();
-        gathered
+        parsed.collect_warnings();
+        parsed
     }
 
-    fn environment(&mut self, variables: &[(String, String)]) {
+    fn add_environment(&mut self, variables: &[(String, String)]) {
         let rows: HashMap<String, &'static Setting> = table::broker_settings()
             .map(|row| (row.variable(), row))
             .collect();
@@ -116,104 +120,109 @@ impl Gathered {
             {
                 continue;
             }
-            let origin = Origin::Environment(variable.clone());
+            let origin = ConfigOrigin::Environment(variable.clone());
             match rows.get(variable) {
-                Some(row) => self.known(row, value, origin),
+                Some(row) => self.add_known(row, value, origin),
                 None => {
-                    let near = nearest(variable, rows.keys().map(String::as_str));
-                    self.errors.push(Problem {
+                    let suggestions = similar_names(variable, rows.keys().map(String::as_str));
+                    self.errors.push(ConfigProblem {
                         origin: None,
                         setting: format!("environment variable {variable}"),
-                        what: unknown(&near),
+                        message: unknown_setting_message(&suggestions),
                     });
                 }
             }
         }
     }
 
-    fn named(&mut self, name: &str, value: &str, origin: Origin) {
+    fn add_by_name(&mut self, name: &str, value: &str, origin: ConfigOrigin) {
         if let Some(row) = table::broker_setting(name) {
-            return self.known(row, value, origin);
+            return self.add_known(row, value, origin);
         }
-        let what = if let Some((listener, row)) = of_one_listener(name) {
-            if row.served == Served::Served && row.name.starts_with("ssl.") {
-                if let Some(given) = self.read(row, name, value, origin) {
-                    let of = (listener.to_uppercase(), row.name);
-                    self.given_to_listeners.insert(of, given);
+        let message = if let Some((listener, row)) = split_listener_setting(name) {
+            if row.support == Support::Supported && row.name.starts_with("ssl.") {
+                if let Some(given) = self.parse_value(row, name, value, origin) {
+                    let key = (listener.to_uppercase(), row.name);
+                    self.listener_values.insert(key, given);
                 }
                 return;
             }
-            match row.served {
-                Served::Refused(reason) => reason.to_owned(),
-                Served::Served | Served::Accepted(_) => format!(
-                    "settings of a single listener are not served; write {} for all of them",
+            match row.support {
+                Support::Rejected(reason) => reason.to_owned(),
+                Support::Supported | Support::Ignored(_) => format!(
+                    "this setting cannot be set per listener; set {} for all listeners",
                     row.name
                 ),
             }
         } else if name.starts_with("rsm.config.") || name.starts_with("rlmm.config.") {
-            "tiered storage is not served; leave it out".to_owned()
+            "tiered storage is not supported; remove this setting".to_owned()
         } else {
-            unknown(&nearest(name, table::broker_settings().map(|row| row.name)))
+            unknown_setting_message(&similar_names(
+                name,
+                table::broker_settings().map(|row| row.name),
+            ))
         };
-        self.errors.push(Problem {
+        self.errors.push(ConfigProblem {
             origin: Some(origin),
             setting: name.to_owned(),
-            what,
+            message,
         });
     }
 
-    fn known(&mut self, row: &'static Setting, text: &str, origin: Origin) {
-        if let Some(given) = self.read(row, row.name, text, origin) {
-            self.given.insert(row.name, given);
+    fn add_known(&mut self, row: &'static Setting, text: &str, origin: ConfigOrigin) {
+        if let Some(given) = self.parse_value(row, row.name, text, origin) {
+            self.static_values.insert(row.name, given);
         }
     }
 
-    /// `None` where nothing was asked for, or what is wrong has been reported under `name`.
-    fn read(
+    /// Parses a value. Returns `None` if it is effectively unset, or if it is invalid, in which
+    /// case the error is reported under `name`.
+    fn parse_value(
         &mut self,
         row: &'static Setting,
         name: &str,
         text: &str,
-        origin: Origin,
-    ) -> Option<Given> {
-        // An empty value where Kafka's default is null asks for nothing; but an empty list of directories is a mistake.
-        if text.trim().is_empty() && row.default.is_none() && row.kind != Kind::List {
+        origin: ConfigOrigin,
+    ) -> Option<StaticValue> {
+        // An empty value leaves a null default unset. Lists are exempt, because an empty list of
+        // directories is an error.
+        if text.trim().is_empty() && row.default.is_none() && row.kind != ConfigType::List {
             return None;
         }
-        let problem = |what: String| {
+        let problem = |message: String| {
             let shown = if row.is_sensitive() { "[hidden]" } else { text };
-            Problem {
+            ConfigProblem {
                 origin: Some(origin.clone()),
                 setting: format!("{name}={shown}"),
-                what,
+                message,
             }
         };
         let value = match row.parse(text) {
             Ok(value) => value,
             Err(invalid) => {
                 let reason = match invalid {
-                    Invalid::Value { reason, .. } => reason,
-                    Invalid::EmptyItem { .. } => "Values must not be empty".to_owned(),
+                    InvalidValue::Value { reason, .. } => reason,
+                    InvalidValue::EmptyItem { .. } => "list items must not be empty".to_owned(),
                 };
-                let what = format!("{reason}; {}", right(row));
-                self.errors.push(problem(what));
+                let message = format!("{reason}; {}", usage_hint(row));
+                self.errors.push(problem(message));
                 return None;
             }
         };
-        if let Served::Refused(reason) = row.served
+        if let Support::Rejected(reason) = row.support
             && Some(&value) != row.default_value().as_ref()
         {
             self.errors.push(problem(reason.to_owned()));
             return None;
         }
-        Some(Given { value, origin })
+        Some(StaticValue { value, origin })
     }
 
-    fn warn(&mut self) {
-        for (name, given) in &self.given {
+    fn collect_warnings(&mut self) {
+        for (name, given) in &self.static_values {
             let row = table::broker_setting(name);
-            if let Some(Served::Accepted(reason)) = row.map(|row| row.served) {
-                self.warnings.push(Warning {
+            if let Some(Support::Ignored(reason)) = row.map(|row| row.support) {
+                self.warnings.push(ConfigWarning {
                     origin: given.origin.clone(),
                     name,
                     reason,
@@ -223,51 +232,62 @@ impl Gathered {
     }
 }
 
-/// What would be right.
-fn right(row: &Setting) -> String {
+/// Describes the values that a setting accepts, for use in an error message.
+fn usage_hint(row: &Setting) -> String {
     let kind = match row.kind {
-        Kind::Boolean => "true or false",
-        Kind::Int | Kind::Short | Kind::Long => "a whole number",
-        Kind::Double => "a number",
-        Kind::List => "a list with commas",
-        Kind::String | Kind::Class | Kind::Password => "text",
+        ConfigType::Boolean => "true or false",
+        ConfigType::Int | ConfigType::Short | ConfigType::Long => "an integer",
+        ConfigType::Double => "a number",
+        ConfigType::List => "a comma-separated list",
+        ConfigType::String | ConfigType::Class | ConfigType::Password => "a string",
     };
     let bounds = match (row.valid, row.kind) {
-        (Valid::AtLeast(_) | Valid::Between(..) | Valid::BetweenOr(..) | Valid::Within(..), _) => {
+        (
+            Validator::AtLeast(_)
+            | Validator::Between(..)
+            | Validator::BetweenOr(..)
+            | Validator::Within(..),
+            _,
+        ) => {
             format!(" in {}", row.valid)
         }
-        (Valid::Any, Kind::Int) => format!(" in [{},...,{}]", i32::MIN, i32::MAX),
-        (Valid::Any, Kind::Short) => format!(" in [{},...,{}]", i16::MIN, i16::MAX),
+        (Validator::Any, ConfigType::Int) => format!(" in [{},...,{}]", i32::MIN, i32::MAX),
+        (Validator::Any, ConfigType::Short) => format!(" in [{},...,{}]", i16::MIN, i16::MAX),
         _ => String::new(),
     };
     match row.default {
         Some(default) if !default.is_empty() => {
-            format!("write {kind}{bounds}, as in {default}")
+            format!("use {kind}{bounds}, such as {default}")
         }
-        _ => format!("write {kind}{bounds}"),
+        _ => format!("use {kind}{bounds}"),
     }
 }
 
-fn unknown(near: &[&str]) -> String {
-    if near.is_empty() {
-        return "no such setting; docs/reference/settings.md lists all".to_owned();
+fn unknown_setting_message(suggestions: &[&str]) -> String {
+    if suggestions.is_empty() {
+        return "unknown setting; see docs/reference/settings.md".to_owned();
     }
-    format!("no such setting; did you mean {}?", near.join(" or "))
+    format!(
+        "unknown setting; did you mean {}?",
+        suggestions.join(" or ")
+    )
 }
 
-/// `listener.name.internal.ssl.keystore.location`: the listener's name, and the setting behind it.
-fn of_one_listener(name: &str) -> Option<(&str, &'static Setting)> {
+/// Splits a name such as `listener.name.internal.ssl.keystore.location` into the listener name and
+/// the setting.
+fn split_listener_setting(name: &str) -> Option<(&str, &'static Setting)> {
     let (listener, mut rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
     loop {
         if let Some(row) = table::broker_setting(rest) {
             return Some((listener, row));
         }
-        // The name of a SASL mechanism may stand between.
+        // A SASL mechanism name may come between the two.
         rest = rest.split_once('.')?.1;
     }
 }
 
-/// What Kubernetes adds for each service: `MILLRACE_SERVICE_HOST`, `MILLRACE_PORT=tcp://...`, `MILLRACE_PORT_9092_TCP`.
+/// Returns true for the service link variables that Kubernetes injects, such as
+/// `MILLRACE_SERVICE_HOST`, `MILLRACE_PORT=tcp://...` and `MILLRACE_PORT_9092_TCP`.
 fn is_service_link(variable: &str, value: &str) -> bool {
     let protocols = ["_TCP", "_UDP", "_SCTP"];
     variable.ends_with("_SERVICE_HOST")

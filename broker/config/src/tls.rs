@@ -1,10 +1,10 @@
-//! Keys and certificates of the listener that brokers reach each other at, where it speaks TLS: `ssl.*`, and
-//! `listener.name.<listener>.ssl.*`, which wins.
+//! TLS settings for the inter-broker listener. `listener.name.<listener>.ssl.*` takes precedence
+//! over `ssl.*`.
 
-use super::Problem;
-use super::derived::Reader;
-use super::layers::Given;
-use super::listeners::Protocol;
+use super::ConfigProblem;
+use super::derived::SettingsReader;
+use super::layers::StaticValue;
+use super::listeners::SecurityProtocol;
 use super::table;
 use std::fmt;
 use std::path::PathBuf;
@@ -33,25 +33,25 @@ const ALL: [&str; 10] = [
     IDENTIFICATION,
 ];
 
-/// What one listener shows, and whom it believes.
+/// The identity and the trusted certificates of one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// In capitals, for messages.
+    /// The upper-case listener name, used in messages.
     pub listener: String,
-    /// A private key and the certificates for it, that of this broker first.
+    /// A private key and its certificate chain, starting with this broker's certificate.
     pub keystore: Pem,
     pub key_password: Option<Password>,
-    /// Certificates of authorities.
+    /// The trusted CA certificates.
     pub truststore: Pem,
-    /// Whether a certificate must be for the host at which its broker is found.
-    pub checks_hosts: bool,
+    /// Whether a peer's certificate must match its hostname.
+    pub verifies_hostnames: bool,
 }
 
-/// Where PEM is.
+/// PEM data, in a file or inline.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Pem {
     File(PathBuf),
-    /// It may hold a key.
+    /// Inline PEM. It may contain a private key, so `Debug` omits it.
     Text(String),
 }
 
@@ -64,7 +64,7 @@ impl fmt::Debug for Pem {
     }
 }
 
-/// Never shown.
+/// A password, which `Debug` omits.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(pub String);
 
@@ -74,59 +74,66 @@ impl fmt::Debug for Password {
     }
 }
 
-/// `None` where brokers do not speak TLS, or what is wrong has been reported.
+/// Derives the TLS settings. Returns `None` if TLS is disabled or if errors were reported.
 pub(super) fn derive(
-    reader: &mut Reader<'_>,
+    reader: &mut SettingsReader<'_>,
     listener: Option<&String>,
-    protocol: Protocol,
+    protocol: SecurityProtocol,
 ) -> Option<TlsSettings> {
-    let had = reader.errors_count();
-    refuse_in_vain(reader, listener, protocol);
-    if protocol == Protocol::Plaintext {
+    let errors_before = reader.error_count();
+    reject_unused_settings(reader, listener, protocol);
+    if protocol == SecurityProtocol::Plaintext {
         return None;
     }
-    let mut of = OfListener {
+    let mut listener_settings = ListenerSettings {
         reader,
         listener: listener?.clone(),
     };
-    let keystore = of.keystore();
-    let truststore = of.truststore();
-    let checks_hosts = of.checks_hosts();
-    of.check_client_auth();
+    let keystore = listener_settings.keystore();
+    let truststore = listener_settings.truststore();
+    let verifies_hostnames = listener_settings.verifies_hostnames();
+    listener_settings.check_client_auth();
     let settings = TlsSettings {
         keystore: keystore?,
-        key_password: of.text(KEY_PASSWORD).map(Password),
+        key_password: listener_settings.text(KEY_PASSWORD).map(Password),
         truststore: truststore?,
-        checks_hosts,
-        listener: of.listener,
+        verifies_hostnames,
+        listener: listener_settings.listener,
     };
-    (reader.errors_count() == had).then_some(settings)
+    (reader.error_count() == errors_before).then_some(settings)
 }
 
-/// What is given for a listener that speaks no TLS protects nothing.
-fn refuse_in_vain(reader: &mut Reader<'_>, listener: Option<&String>, protocol: Protocol) {
-    let what = "no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that";
-    if protocol == Protocol::Plaintext {
+/// Rejects TLS settings for listeners that do not use TLS, where they would protect nothing.
+fn reject_unused_settings(
+    reader: &mut SettingsReader<'_>,
+    listener: Option<&String>,
+    protocol: SecurityProtocol,
+) {
+    let message = "no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map";
+    if protocol == SecurityProtocol::Plaintext {
         for name in ALL {
-            let is_default = |given: &Given| {
+            let is_default = |given: &StaticValue| {
                 let row = table::broker_setting(name);
                 row.and_then(|row| row.default_value()).as_ref() == Some(&given.value)
             };
-            if reader.given(name).is_some_and(|given| !is_default(given)) {
-                reader.wrong(name, what.to_owned());
+            if reader
+                .static_value(name)
+                .is_some_and(|given| !is_default(given))
+            {
+                reader.report_invalid(name, message.to_owned());
             }
         }
     }
-    for ((of, name), given) in reader.given_to_listeners() {
-        let is_served = protocol == Protocol::Ssl && listener == Some(of);
-        if !is_served {
-            reader.report(Problem {
+    for ((listener_name, name), given) in reader.listener_values() {
+        let uses_tls = protocol == SecurityProtocol::Ssl && listener == Some(listener_name);
+        if !uses_tls {
+            reader.report(ConfigProblem {
                 origin: Some(given.origin.clone()),
-                setting: full_name(of, name),
-                what: match protocol {
-                    Protocol::Plaintext => what.to_owned(),
-                    Protocol::Ssl => format!(
-                        "TLS is served between brokers only so far, at listener {}; leave it out",
+                setting: full_name(listener_name, name),
+                message: match protocol {
+                    SecurityProtocol::Plaintext => message.to_owned(),
+                    SecurityProtocol::Ssl => format!(
+                        "TLS is currently supported only between brokers, on listener {}; remove this setting",
                         listener.map_or("", String::as_str)
                     ),
                 },
@@ -139,45 +146,47 @@ fn full_name(listener: &str, name: &str) -> String {
     format!("listener.name.{}.{name}", listener.to_lowercase())
 }
 
-struct OfListener<'a, 'b> {
-    reader: &'a mut Reader<'b>,
+struct ListenerSettings<'a, 'b> {
+    reader: &'a mut SettingsReader<'b>,
     listener: String,
 }
 
-impl OfListener<'_, '_> {
-    fn own(&self, name: &'static str) -> Option<&Given> {
+impl ListenerSettings<'_, '_> {
+    fn listener_value(&self, name: &'static str) -> Option<&StaticValue> {
         let key = (self.listener.clone(), name);
-        self.reader.given_to_listeners().get(&key)
+        self.reader.listener_values().get(&key)
     }
 
-    /// The listener's own, or that of all. `None` if it is not set.
+    /// Returns the listener's own value, or else the broker-wide value, or `None` if neither is
+    /// set.
     fn text(&self, name: &'static str) -> Option<String> {
-        if let Some(own) = self.own(name) {
-            return Some(own.value.to_string());
+        if let Some(listener_value) = self.listener_value(name) {
+            return Some(listener_value.value.to_string());
         }
         let row = table::broker_setting(name)?;
-        (self.reader.given(name).is_some() || row.default.is_some()).then(|| self.reader.text(name))
+        (self.reader.static_value(name).is_some() || row.default.is_some())
+            .then(|| self.reader.text(name))
     }
 
-    fn wrong(&mut self, name: &'static str, what: String) {
-        match self.own(name) {
-            None => self.reader.wrong(name, what),
-            Some(own) => {
-                let problem = Problem {
-                    origin: Some(own.origin.clone()),
+    fn report_invalid(&mut self, name: &'static str, message: String) {
+        match self.listener_value(name) {
+            None => self.reader.report_invalid(name, message),
+            Some(listener_value) => {
+                let problem = ConfigProblem {
+                    origin: Some(listener_value.origin.clone()),
                     setting: full_name(&self.listener, name),
-                    what,
+                    message,
                 };
                 self.reader.report(problem);
             }
         }
     }
 
-    fn missing(&mut self, name: &'static str, what: &str) {
-        self.reader.report(Problem {
+    fn report_missing(&mut self, name: &'static str, message: &str) {
+        self.reader.report(ConfigProblem {
             origin: None,
             setting: name.to_owned(),
-            what: format!("missing; {what}"),
+            message: format!("missing; {message}"),
         });
     }
 
@@ -198,21 +207,23 @@ impl OfListener<'_, '_> {
             (Some(file), None, None) => Some(Pem::File(file.into())),
             (None, Some(chain), Some(key)) => Some(Pem::Text(format!("{key}\n{chain}"))),
             (None, None, None) => {
-                let what = "brokers that speak TLS to each other each show a certificate: name a PEM file with the key and the certificate of this one";
-                self.missing(LOCATION, what);
+                let message = "inter-broker TLS needs a certificate for each broker: set this to a PEM file with this broker's key and certificate";
+                self.report_missing(LOCATION, message);
                 None
             }
             (Some(_), _, _) => {
-                let what = format!("{CHAIN} and {KEY} say it, too; keep the file or these");
-                self.wrong(LOCATION, what);
+                let message = format!(
+                    "conflicts with {CHAIN} and {KEY}; use either the file or the inline values"
+                );
+                self.report_invalid(LOCATION, message);
                 None
             }
             (None, chain, _) => {
-                let (there, missing) = match chain {
+                let (present, missing) = match chain {
                     Some(_) => (CHAIN, KEY),
                     None => (KEY, CHAIN),
                 };
-                self.wrong(there, format!("{missing} is missing; both are needed"));
+                self.report_invalid(present, format!("{missing} is missing; both are needed"));
                 None
             }
         }
@@ -228,13 +239,13 @@ impl OfListener<'_, '_> {
             (Some(file), None) => Some(Pem::File(file.into())),
             (None, Some(text)) => Some(Pem::Text(text)),
             (None, None) => {
-                let what = "name a PEM file with the certificate of the authority that signs those of the brokers";
-                self.missing(TRUST_LOCATION, what);
+                let message = "set this to a PEM file with the certificate of the CA that signs the broker certificates";
+                self.report_missing(TRUST_LOCATION, message);
                 None
             }
             (Some(_), Some(_)) => {
-                let what = format!("{TRUSTED} says it, too; keep one of them");
-                self.wrong(TRUST_LOCATION, what);
+                let message = format!("conflicts with {TRUSTED}; set only one of them");
+                self.report_invalid(TRUST_LOCATION, message);
                 None
             }
         }
@@ -245,30 +256,31 @@ impl OfListener<'_, '_> {
         if kind.eq_ignore_ascii_case("PEM") {
             return Some(());
         }
-        let what = format!(
-            "only PEM is read; write {name}=PEM, and convert another file by {}",
+        let message = format!(
+            "only PEM is supported; set {name}=PEM and convert the file with {}",
             command(&kind)
         );
-        self.wrong(name, what);
+        self.report_invalid(name, message);
         None
     }
 
-    fn checks_hosts(&mut self) -> bool {
+    fn verifies_hostnames(&mut self) -> bool {
         let algorithm = self.text(IDENTIFICATION).unwrap_or_default();
         if !algorithm.is_empty() && !algorithm.eq_ignore_ascii_case("https") {
-            let what = "there is https, which is the default; empty leaves names unchecked";
-            self.wrong(IDENTIFICATION, what.to_owned());
+            let message =
+                "expected https (the default), or an empty value to disable hostname verification";
+            self.report_invalid(IDENTIFICATION, message.to_owned());
         }
         !algorithm.is_empty()
     }
 
-    /// It is not the default of Kafka, and the only way here.
+    /// Checks `ssl.client.auth`. Unlike in Kafka, client certificates are always required.
     fn check_client_auth(&mut self) {
-        let is_given = self.own(CLIENT_AUTH).is_some() || self.reader.given(CLIENT_AUTH).is_some();
+        let is_given = self.listener_value(CLIENT_AUTH).is_some()
+            || self.reader.static_value(CLIENT_AUTH).is_some();
         if is_given && self.text(CLIENT_AUTH).as_deref() != Some("required") {
-            let what =
-                "brokers always show each other certificates; write required, or leave it out";
-            self.wrong(CLIENT_AUTH, what.to_owned());
+            let message = "brokers always require certificates from each other; use required, or remove this setting";
+            self.report_invalid(CLIENT_AUTH, message.to_owned());
         }
     }
 }

@@ -1,74 +1,73 @@
-//! A topic's settings: what was set on it, and what is in effect with the broker's defaults behind.
+//! Topic configuration: a topic's overrides, and its effective values after applying the broker's
+//! defaults.
 
 use super::broker::BrokerConfig;
 use super::layers::Layers;
-use super::overrides::{Change, Overrides};
-use super::setting::Served;
+use super::overrides::{ConfigChange, Overrides};
+use super::setting::Support;
 use super::table;
-use super::value::{Invalid, Value};
+use super::value::{InvalidValue, Value};
 
-/// Refusals of topic settings; Kafka's words where Kafka refuses, too. All are `INVALID_CONFIG`.
+/// A rejected change of topic settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TopicError {
-    #[error("Unknown topic config name: {name}")]
+pub enum TopicConfigError {
+    #[error("Unknown topic config {name}")]
     Unknown { name: String },
     #[error(transparent)]
-    Invalid(#[from] Invalid),
-    #[error("Can't {operation} to key {name} because its type is not LIST.")]
+    Invalid(#[from] InvalidValue),
+    #[error("{operation} works only on list settings, and {name} is not a list")]
     NotAList {
         operation: &'static str,
         name: String,
     },
-    #[error(
-        "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
-    )]
+    #[error("min.compaction.lag.ms ({min}) must not exceed max.compaction.lag.ms ({max})")]
     CompactionLag { min: i64, max: i64 },
     #[error("{reason}")]
-    Refused {
+    Unsupported {
         name: &'static str,
         reason: &'static str,
     },
 }
 
-/// What was set on a topic; each value is valid and in Kafka's spelling.
+/// The settings overridden for one topic. Each value is valid and in canonical form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicSettings(Overrides);
 
 impl TopicSettings {
-    /// All settings at once, as CreateTopics and AlterConfigs give them.
+    /// Validates a complete set of overrides, as sent in CreateTopics and AlterConfigs.
     pub fn new<'a>(
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
         broker: &BrokerConfig,
-    ) -> Result<TopicSettings, TopicError> {
+    ) -> Result<TopicSettings, TopicConfigError> {
         let mut settings = TopicSettings::default();
         for (name, value) in pairs {
-            settings.change(name, &Change::Set(value.to_owned()))?;
+            settings.change(name, &ConfigChange::Set(value.to_owned()))?;
         }
         settings.check(broker)?;
         Ok(settings)
     }
 
-    /// Settings that were checked when they were stored. A name or value this version does not know is left out and
-    /// named: it must not keep a topic from being served.
+    /// Restores stored settings. Any that this version does not understand are skipped and returned
+    /// as errors, so that they cannot make the topic unavailable.
     pub fn from_stored<'a>(
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> (TopicSettings, Vec<TopicError>) {
+    ) -> (TopicSettings, Vec<TopicConfigError>) {
         let mut settings = TopicSettings::default();
-        let mut passed_over = Vec::new();
+        let mut skipped = Vec::new();
         for (name, value) in pairs {
-            if let Err(error) = settings.change(name, &Change::Set(value.to_owned())) {
-                passed_over.push(error);
+            if let Err(error) = settings.change(name, &ConfigChange::Set(value.to_owned())) {
+                skipped.push(error);
             }
         }
-        (settings, passed_over)
+        (settings, skipped)
     }
 
-    /// All changes or none.
+    /// Applies the changes atomically.
     pub fn alter<'a>(
         &self,
-        changes: impl IntoIterator<Item = (&'a str, &'a Change)>,
+        changes: impl IntoIterator<Item = (&'a str, &'a ConfigChange)>,
         broker: &BrokerConfig,
-    ) -> Result<TopicSettings, TopicError> {
+    ) -> Result<TopicSettings, TopicConfigError> {
         let mut settings = self.clone();
         for (name, change) in changes {
             settings.change(name, change)?;
@@ -77,7 +76,7 @@ impl TopicSettings {
         Ok(settings)
     }
 
-    /// Names and values, in the order of names.
+    /// Returns the names and values, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.0.iter()
     }
@@ -90,40 +89,40 @@ impl TopicSettings {
         &self.0
     }
 
-    fn change(&mut self, name: &str, change: &Change) -> Result<(), TopicError> {
+    fn change(&mut self, name: &str, change: &ConfigChange) -> Result<(), TopicConfigError> {
         let row = table::topic_setting(name);
-        let unknown = || TopicError::Unknown {
+        let unknown = || TopicConfigError::Unknown {
             name: name.to_owned(),
         };
-        let (operation, text, adds) = match change {
-            // Kafka deletes what nobody knows without a word.
-            Change::Delete => {
+        let (operation, text, is_append) = match change {
+            // Like Kafka, silently ignore the deletion of an unknown name.
+            ConfigChange::Delete => {
                 self.0.delete(name);
                 return Ok(());
             }
-            Change::Set(text) => {
+            ConfigChange::Set(text) => {
                 self.0.set(row.ok_or_else(unknown)?, text)?;
-                return self.refuse(name);
+                return self.check_supported(name);
             }
-            Change::Append(text) => ("APPEND", text, true),
-            Change::Subtract(text) => ("SUBTRACT", text, false),
+            ConfigChange::Append(text) => ("APPEND", text, true),
+            ConfigChange::Subtract(text) => ("SUBTRACT", text, false),
         };
-        let changed = row.and_then(|row| self.0.change_items(row, text, adds));
-        changed.ok_or_else(|| TopicError::NotAList {
+        let changed = row.and_then(|row| self.0.change_items(row, text, is_append));
+        changed.ok_or_else(|| TopicConfigError::NotAList {
             operation,
             name: name.to_owned(),
         })??;
-        self.refuse(name)
+        self.check_supported(name)
     }
 
-    /// A value other than the default of what is not served.
-    fn refuse(&self, name: &str) -> Result<(), TopicError> {
+    /// Rejects a non-default value for an unsupported setting.
+    fn check_supported(&self, name: &str) -> Result<(), TopicConfigError> {
         let Some(row) = table::topic_setting(name) else {
             return Ok(());
         };
-        match row.served {
-            Served::Refused(reason) if self.0.get(row) != row.default_value() => {
-                Err(TopicError::Refused {
+        match row.support {
+            Support::Rejected(reason) if self.0.get(row) != row.default_value() => {
+                Err(TopicConfigError::Unsupported {
                     name: row.name,
                     reason,
                 })
@@ -132,11 +131,11 @@ impl TopicSettings {
         }
     }
 
-    fn check(&self, broker: &BrokerConfig) -> Result<(), TopicError> {
+    fn check(&self, broker: &BrokerConfig) -> Result<(), TopicConfigError> {
         let config = TopicConfig::new(self, broker);
         let (min, max) = (config.min_compaction_lag_ms, config.max_compaction_lag_ms);
         if min > max {
-            return Err(TopicError::CompactionLag { min, max });
+            return Err(TopicConfigError::CompactionLag { min, max });
         }
         Ok(())
     }
@@ -149,59 +148,60 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// `compression.type`, and the level where the broker compresses.
+/// `compression.type`, with the compression level where one applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompressionType {
-    /// As the producer sent it.
+    /// Keep the producer's compression.
     Producer,
     Uncompressed,
-    /// `None` leaves the level to gzip.
+    /// `None` uses gzip's default level.
     Gzip(Option<u8>),
     Snappy,
     Lz4(u8),
     Zstd(i32),
 }
 
-/// `cleanup.policy`; neither keeps records for ever.
+/// `cleanup.policy`. If neither flag is set, records are kept forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     pub deletes: bool,
     pub compacts: bool,
 }
 
-/// `leader.replication.throttled.replicas`, or the followers': those that are filled, or fill others, at a rate of their own.
+/// The replicas to throttle: `leader.replication.throttled.replicas` or
+/// `follower.replication.throttled.replicas`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ThrottledReplicas {
     All,
-    /// Each a partition and a broker.
-    These(Vec<(u32, i32)>),
+    /// Pairs of partition index and broker ID.
+    Listed(Vec<(u32, i32)>),
 }
 
 impl ThrottledReplicas {
-    fn of(value: Value) -> ThrottledReplicas {
+    fn from_value(value: Value) -> ThrottledReplicas {
         let Value::List(items) = value else {
-            return ThrottledReplicas::These(Vec::new());
+            return ThrottledReplicas::Listed(Vec::new());
         };
         if items.iter().any(|item| item == "*") {
             return ThrottledReplicas::All;
         }
-        // What is no number of a partition or a broker names none.
+        // An entry whose numbers are out of range matches no replica.
         let pair = |item: &String| {
             let (partition, broker) = item.split_once(':')?;
             Some((partition.parse().ok()?, broker.parse().ok()?))
         };
-        ThrottledReplicas::These(items.iter().filter_map(pair).collect())
+        ThrottledReplicas::Listed(items.iter().filter_map(pair).collect())
     }
 
     pub fn contains(&self, partition: u32, broker: i32) -> bool {
         match self {
             ThrottledReplicas::All => true,
-            ThrottledReplicas::These(these) => these.contains(&(partition, broker)),
+            ThrottledReplicas::Listed(listed) => listed.contains(&(partition, broker)),
         }
     }
 }
 
-/// What is in effect for a topic.
+/// The effective configuration of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
@@ -217,9 +217,9 @@ pub struct TopicConfig {
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: i64,
     pub min_insync_replicas: u32,
-    /// `None` is Kafka's -1: without a limit.
+    /// `None` (-1 in Kafka) means no size limit.
     pub retention_bytes: Option<u64>,
-    /// `None` is Kafka's -1: for ever.
+    /// `None` (-1 in Kafka) means no time limit.
     pub retention_ms: Option<i64>,
     pub segment_bytes: u32,
     pub segment_ms: i64,
@@ -227,15 +227,14 @@ pub struct TopicConfig {
 
 impl TopicConfig {
     pub fn new(topic: &TopicSettings, broker: &BrokerConfig) -> TopicConfig {
-        TopicConfig::of(topic.overrides(), &broker.layers)
+        TopicConfig::resolve(topic.overrides(), &broker.layers)
     }
 
-    fn of(own: &Overrides, layers: &Layers) -> TopicConfig {
+    fn resolve(overrides: &Overrides, layers: &Layers) -> TopicConfig {
         let value = |name: &str| {
-            let row =
-                table::topic_setting(name).expect("the table has all names that are read here");
-            let value = own.get(row).or_else(|| layers.behind(row));
-            value.expect("topic settings that are read here have a default")
+            let row = table::topic_setting(name).expect("every setting read here is in the table");
+            let value = overrides.get(row).or_else(|| layers.fallback(row));
+            value.expect("every topic setting read here has a default")
         };
         let number = |name: &str| match value(name) {
             Value::Number(number) => number,
@@ -260,10 +259,12 @@ impl TopicConfig {
                 _ => CompressionType::Producer,
             },
             delete_retention_ms: number("delete.retention.ms"),
-            follower_throttled: ThrottledReplicas::of(value(
+            follower_throttled: ThrottledReplicas::from_value(value(
                 "follower.replication.throttled.replicas",
             )),
-            leader_throttled: ThrottledReplicas::of(value("leader.replication.throttled.replicas")),
+            leader_throttled: ThrottledReplicas::from_value(value(
+                "leader.replication.throttled.replicas",
+            )),
             max_compaction_lag_ms: number("max.compaction.lag.ms"),
             max_message_bytes: clamp(number("max.message.bytes")),
             message_timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
@@ -286,7 +287,7 @@ impl TopicConfig {
     }
 }
 
-/// Bounds that the table checked already.
+/// Converts a value whose bounds have already been validated.
 fn clamp(number: i64) -> u32 {
     u32::try_from(number.max(0)).unwrap_or(u32::MAX)
 }

@@ -1,23 +1,21 @@
-//! Which names a topic may have. The words are Kafka's.
+//! Topic name validation, with the same rules as Kafka.
 
 pub const MAX_LENGTH: usize = 249;
 
-/// `INVALID_TOPIC_EXCEPTION`.
+/// An invalid topic name. All variants map to `INVALID_TOPIC_EXCEPTION`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("Topic name is invalid: the empty string is not allowed")]
+    #[error("Invalid topic name: it must not be empty")]
     Empty,
-    #[error("Topic name is invalid: '{name}' is not allowed")]
+    #[error("Invalid topic name '{name}': '.' and '..' are reserved")]
     Dots { name: String },
-    #[error(
-        "Topic name is invalid: the length of '{name}' is longer than the max allowed length {MAX_LENGTH}"
-    )]
+    #[error("Invalid topic name '{name}': it may have at most {MAX_LENGTH} characters")]
     TooLong { name: String },
-    #[error(
-        "Topic name is invalid: '{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-    )]
+    #[error("Invalid topic name '{name}': use only ASCII letters, digits, '.', '_' and '-'")]
     Character { name: String },
-    #[error("Topic '{name}' collides with existing topic: {existing}")]
+    #[error(
+        "Topic name '{name}' collides with '{existing}': names may not differ only in '.' and '_'"
+    )]
     Collision { name: String, existing: String },
 }
 
@@ -29,7 +27,7 @@ pub fn check(name: &str) -> Result<(), Error> {
     } else if name == "." || name == ".." {
         Err(Error::Dots { name: owned() })
     } else if name.encode_utf16().count() > MAX_LENGTH {
-        // Java counts UTF-16.
+        // Java measures length in UTF-16 code units.
         Err(Error::TooLong { name: owned() })
     } else if !name.bytes().all(is_legal) {
         Err(Error::Character { name: owned() })
@@ -38,13 +36,13 @@ pub fn check(name: &str) -> Result<(), Error> {
     }
 }
 
-/// Names that differ only in `.` and `_` were one metric in Kafka and are not allowed beside each other: topics with
-/// the same key collide.
+/// Returns a key that is equal for colliding names. Names that differ only in `.` and `_` map to
+/// the same metric in Kafka, so they may not coexist.
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")
 }
 
-/// `existing` is a topic with the same [`collision_key`].
+/// Rejects `name` if it differs from `existing` but has the same [`collision_key`].
 pub fn check_collision(name: &str, existing: &str) -> Result<(), Error> {
     if name != existing && collision_key(name) == collision_key(existing) {
         return Err(Error::Collision {

@@ -1,16 +1,17 @@
-//! One partition of `__consumer_offsets` that is led here: the rules, with a log, a clock, and clients that wait.
+//! The coordinator for one `__consumer_offsets` partition that this broker leads. It runs the state
+//! machine, appends its records, and releases responses once those records are committed.
 
-use millrace_group::Now;
-use millrace_group::catalog::Catalog;
-use millrace_group::effects::{Answer, Effects, Ticket};
 use super::log;
-use millrace_group::machine::Machine;
-use millrace_group::settings::Settings;
 use millrace_common::clock;
-use millrace_replica::{self as replica, AppendError};
-use millrace_partition::Refusal;
-use millrace_raft::Failure;
 use millrace_common::ports::Ack;
+use millrace_group::Now;
+use millrace_group::catalog::TopicCatalog;
+use millrace_group::effects::{DeferredResponse, Effects, Ticket};
+use millrace_group::settings::CoordinatorSettings;
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_partition::PartitionRejection;
+use millrace_raft::RaftError;
+use millrace_replica::{self as replica, AppendError};
 use millrace_wire::ErrorCode;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,45 +19,45 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot, watch};
 
-/// What an append has come to; `None` while nobody knows.
-type Outcome = Option<Result<(), ErrorCode>>;
+/// The result of an append, or `None` while it is in flight.
+type AppendOutcome = Option<Result<(), ErrorCode>>;
 
-/// Time without anything due.
+/// Deadline value meaning that no timer is scheduled.
 const NEVER: u64 = u64::MAX;
 
-/// What all coordinators of a broker share.
+/// The clock and the earliest timer deadline, shared by all coordinators on a broker.
 #[derive(Debug)]
-pub struct Alarm {
-    began: Instant,
-    /// When somebody next has something to do.
+pub struct SharedTimer {
+    started_at: Instant,
+    /// The earliest deadline of any coordinator, in milliseconds since `started_at`.
     due_ms: AtomicU64,
-    /// It has become earlier.
-    pub earlier: Notify,
+    /// Notified when the deadline moves earlier.
+    pub rescheduled: Notify,
 }
 
-impl Default for Alarm {
-    fn default() -> Alarm {
-        Alarm {
-            began: Instant::now(),
+impl Default for SharedTimer {
+    fn default() -> SharedTimer {
+        SharedTimer {
+            started_at: Instant::now(),
             due_ms: AtomicU64::new(NEVER),
-            earlier: Notify::new(),
+            rescheduled: Notify::new(),
         }
     }
 }
 
-impl Alarm {
+impl SharedTimer {
     pub fn now(&self) -> Now {
         Now {
-            clock_ms: u64::try_from(self.began.elapsed().as_millis()).unwrap_or(NEVER),
+            monotonic_ms: u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(NEVER),
             wall_ms: clock::now_ms(),
         }
     }
 
-    /// When the next thing is due, if anything is.
-    pub fn due(&self) -> Option<Instant> {
+    /// Returns the earliest deadline, if any timer is scheduled.
+    pub fn deadline(&self) -> Option<Instant> {
         match self.due_ms.load(Ordering::Acquire) {
             NEVER => None,
-            ms => Some(self.began + Duration::from_millis(ms)),
+            ms => Some(self.started_at + Duration::from_millis(ms)),
         }
     }
 
@@ -67,44 +68,44 @@ impl Alarm {
     pub fn set(&self, due_ms: Option<u64>) {
         let due_ms = due_ms.unwrap_or(NEVER);
         if self.due_ms.fetch_min(due_ms, Ordering::AcqRel) > due_ms {
-            self.earlier.notify_one();
+            self.rescheduled.notify_one();
         }
     }
 }
 
 pub struct Coordinator {
-    handle: replica::Handle,
-    /// In which this broker led when the machine was read.
+    handle: replica::PartitionHandle,
+    /// The raft term in which this broker was leader when it loaded the state machine.
     pub term: u64,
-    alarm: Arc<Alarm>,
-    /// How long an append may take before its client is told that nobody knows.
-    patience: Duration,
-    /// `min.insync.replicas`
-    voters: usize,
-    /// An append has failed: the machine knows more than the log.
+    timer: Arc<SharedTimer>,
+    /// How long a request waits for its records to commit (`offsets.commit.timeout.ms`).
+    commit_timeout: Duration,
+    /// The number of voters required for an append, from `min.insync.replicas`.
+    min_voters: usize,
+    /// Set when an append fails, which leaves the state machine ahead of the log.
     has_failed: Arc<AtomicBool>,
     inner: Mutex<Inner>,
 }
 
 struct Inner {
-    machine: Machine,
-    waiting: HashMap<Ticket, oneshot::Sender<(Answer, Barrier)>>,
+    state_machine: GroupStateMachine,
+    waiting: HashMap<Ticket, oneshot::Sender<(DeferredResponse, CommitBarrier)>>,
     next_ticket: u64,
-    barrier: Barrier,
-    is_given_up: bool,
+    barrier: CommitBarrier,
+    has_resigned: bool,
 }
 
-/// The last append before an answer; none if everything is committed.
+/// The last append that must commit before a response is sent, or `None` if there is none.
 #[derive(Clone, Default)]
-struct Barrier(Option<watch::Receiver<Outcome>>);
+struct CommitBarrier(Option<watch::Receiver<AppendOutcome>>);
 
 pub struct CoordinatorParts {
-    pub handle: replica::Handle,
+    pub handle: replica::PartitionHandle,
     pub term: u64,
-    pub machine: Machine,
-    pub alarm: Arc<Alarm>,
-    pub patience: Duration,
-    pub voters: usize,
+    pub state_machine: GroupStateMachine,
+    pub timer: Arc<SharedTimer>,
+    pub commit_timeout: Duration,
+    pub min_voters: usize,
 }
 
 impl Coordinator {
@@ -112,97 +113,103 @@ impl Coordinator {
         Coordinator {
             handle: parts.handle,
             term: parts.term,
-            alarm: parts.alarm,
-            patience: parts.patience,
-            voters: parts.voters,
+            timer: parts.timer,
+            commit_timeout: parts.commit_timeout,
+            min_voters: parts.min_voters,
             has_failed: Arc::default(),
             inner: Mutex::new(Inner {
-                machine: parts.machine,
+                state_machine: parts.state_machine,
                 waiting: HashMap::new(),
                 next_ticket: 0,
-                barrier: Barrier::default(),
-                is_given_up: false,
+                barrier: CommitBarrier::default(),
+                has_resigned: false,
             }),
         }
     }
 
-    /// Whether its machine must be read again.
+    /// Returns true if the state machine must be reloaded from the log.
     pub fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Acquire)
     }
 
-    /// Takes a step, and returns what it says when that is committed.
+    /// Runs a step and returns its result once all records up to that step are committed.
     pub async fn step<T>(
         &self,
-        step: impl FnOnce(&mut Machine, Now, &mut Effects) -> T,
+        step: impl FnOnce(&mut GroupStateMachine, Now, &mut Effects) -> T,
     ) -> Result<T, ErrorCode> {
         let (result, barrier) =
-            self.take(|inner, now, effects| step(&mut inner.machine, now, effects));
-        self.pass(barrier).await?;
+            self.run_step(|inner, now, effects| step(&mut inner.state_machine, now, effects));
+        self.wait_committed(barrier).await?;
         Ok(result)
     }
 
-    /// Takes a step that looks at what is committed, and returns what it says if this broker still coordinated afterwards: one that was
-    /// held up for a while does not know by itself that another one took over, and what was committed there.
-    pub async fn read<T>(&self, step: impl FnOnce(&mut Machine) -> T) -> Result<T, ErrorCode> {
-        let deadline = tokio::time::Instant::now() + self.patience;
-        let result = self.step(|machine, _, _| step(machine)).await?;
-        match tokio::time::timeout_at(deadline, self.handle.confirm_lead()).await {
+    /// Runs a linearizable read of the state machine.
+    ///
+    /// Leadership is confirmed after the read. A broker that was paused may not know that another
+    /// broker has taken over and committed newer records.
+    pub async fn read<T>(
+        &self,
+        step: impl FnOnce(&mut GroupStateMachine) -> T,
+    ) -> Result<T, ErrorCode> {
+        let deadline = tokio::time::Instant::now() + self.commit_timeout;
+        let result = self.step(|state_machine, _, _| step(state_machine)).await?;
+        match tokio::time::timeout_at(deadline, self.handle.confirm_leadership()).await {
             Ok(Ok(())) => Ok(result),
             Ok(Err(_)) => Err(ErrorCode::NotCoordinator),
             Err(_) => Err(ErrorCode::CoordinatorNotAvailable),
         }
     }
 
-    /// Takes a step that answers somebody, sooner or later: now or in a later step.
-    pub async fn ask(
+    /// Runs a step whose response may be produced by a later step (JoinGroup, SyncGroup), and waits
+    /// for that response.
+    pub async fn step_deferred(
         &self,
-        step: impl FnOnce(&mut Machine, Now, &mut Effects, Ticket),
-    ) -> Result<Answer, ErrorCode> {
-        let (answer, _) = self.take(|inner, now, effects| {
-            let (sender, answer) = oneshot::channel();
-            // Whoever comes after everybody was let go would wait for nobody.
-            if inner.is_given_up {
-                return answer;
+        step: impl FnOnce(&mut GroupStateMachine, Now, &mut Effects, Ticket),
+    ) -> Result<DeferredResponse, ErrorCode> {
+        let (response, _) = self.run_step(|inner, now, effects| {
+            let (sender, response) = oneshot::channel();
+            // After `resign`, no step would ever complete this request, so drop the sender now.
+            if inner.has_resigned {
+                return response;
             }
             let ticket = Ticket(inner.next_ticket);
             inner.next_ticket += 1;
             inner.waiting.insert(ticket, sender);
-            step(&mut inner.machine, now, effects, ticket);
-            answer
+            step(&mut inner.state_machine, now, effects, ticket);
+            response
         });
-        // A coordinator that is given up drops who waits.
-        let gone = ErrorCode::NotCoordinator;
-        let (answer, barrier) = answer.await.map_err(|_| gone)?;
-        self.pass(barrier).await?;
-        Ok(answer)
+        // A coordinator that resigns drops the senders of all waiting requests.
+        let not_coordinator = ErrorCode::NotCoordinator;
+        let (response, barrier) = response.await.map_err(|_| not_coordinator)?;
+        self.wait_committed(barrier).await?;
+        Ok(response)
     }
 
-    /// Topics may have changed.
-    pub fn see(&self, catalog: &Arc<Catalog>) {
-        self.lock().machine.set_catalog(catalog);
+    /// Passes the latest topic catalog to the state machine.
+    pub fn set_catalog(&self, catalog: &Arc<TopicCatalog>) {
+        self.lock().state_machine.set_catalog(catalog);
     }
 
-    /// Does what is due, and says when there is more.
+    /// Fires expired timers and schedules the next deadline.
     pub fn tick(&self) {
-        let ((), _) = self.take(|inner, now, effects| inner.machine.tick(now, effects));
+        let ((), _) = self.run_step(|inner, now, effects| inner.state_machine.tick(now, effects));
     }
 
-    /// Its rules go by these from now on.
-    pub fn set_settings(&self, settings: &Arc<Settings>) {
-        self.lock().machine.set_settings(settings);
+    /// Replaces the settings used by later steps.
+    pub fn set_settings(&self, settings: &Arc<CoordinatorSettings>) {
+        self.lock().state_machine.set_settings(settings);
     }
 
-    /// What the machine is now, committed or about to be: for metrics.
-    pub fn look<T>(&self, look: impl FnOnce(&Machine) -> T) -> T {
-        look(&self.lock().machine)
+    /// Inspects the state machine, including uncommitted changes. Intended for metrics.
+    pub fn inspect<T>(&self, inspect: impl FnOnce(&GroupStateMachine) -> T) -> T {
+        inspect(&self.lock().state_machine)
     }
 
-    /// Lets go of everybody who waits: this broker does not coordinate them any more.
-    pub fn give_up(&self) {
+    /// Stops coordinating and fails all waiting requests with `NOT_COORDINATOR`.
+    pub fn resign(&self) {
         self.has_failed.store(true, Ordering::Release);
         let mut inner = self.lock();
-        inner.is_given_up = true;
+        inner.has_resigned = true;
         inner.waiting.clear();
     }
 
@@ -210,39 +217,42 @@ impl Coordinator {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Steps are taken and their records handed to the log one after the other.
-    fn take<T>(&self, step: impl FnOnce(&mut Inner, Now, &mut Effects) -> T) -> (T, Barrier) {
+    /// Runs a step and submits its records under one lock, so that log order matches step order.
+    fn run_step<T>(
+        &self,
+        step: impl FnOnce(&mut Inner, Now, &mut Effects) -> T,
+    ) -> (T, CommitBarrier) {
         let mut inner = self.lock();
-        let now = self.alarm.now();
+        let now = self.timer.now();
         let mut effects = Effects::default();
         let result = step(&mut inner, now, &mut effects);
         if !effects.records.is_empty() {
             self.append(&mut inner, &effects, now);
         }
         let barrier = inner.barrier.clone();
-        for (ticket, answer) in effects.answers {
+        for (ticket, response) in effects.responses {
             if let Some(waiting) = inner.waiting.remove(&ticket) {
-                // A client that has gone does not listen.
-                let _ = waiting.send((answer, barrier.clone()));
+                // The client may have disconnected.
+                let _ = waiting.send((response, barrier.clone()));
             }
         }
-        self.alarm.set(inner.machine.next_ms());
+        self.timer.set(inner.state_machine.next_ms());
         (result, barrier)
     }
 
     fn append(&self, inner: &mut Inner, effects: &Effects, now: Now) {
-        let appends = match log::appends(&effects.records, now) {
+        let appends = match log::encode_appends(&effects.records, now) {
             Ok(appends) => appends,
             Err(error) => {
-                tracing::error!(%error, "a group's records cannot be written");
+                tracing::error!(%error, "failed to encode group records");
                 self.has_failed.store(true, Ordering::Release);
                 let (_, failed) = watch::channel(Some(Err(ErrorCode::UnknownServerError)));
-                inner.barrier = Barrier(Some(failed));
+                inner.barrier = CommitBarrier(Some(failed));
                 return;
             }
         };
         let ack = Ack::Committed {
-            voters: self.voters,
+            voters: self.min_voters,
         };
         for append in appends {
             let (outcome, barrier) = watch::channel(None);
@@ -251,27 +261,27 @@ impl Coordinator {
                 .append_as_coordinator(self.term, append, now.wall_ms, ack, move |result| {
                     let result = result.map(drop).map_err(|error| {
                         has_failed.store(true, Ordering::Release);
-                        complain(&error);
-                        code(&error)
+                        log_append_error(&error);
+                        to_error_code(&error)
                     });
                     outcome.send_replace(Some(result));
                 });
-            inner.barrier = Barrier(Some(barrier));
+            inner.barrier = CommitBarrier(Some(barrier));
         }
     }
 
-    /// Waits until everything before an answer is committed.
-    async fn pass(&self, barrier: Barrier) -> Result<(), ErrorCode> {
+    /// Waits until all records that precede a response are committed.
+    async fn wait_committed(&self, barrier: CommitBarrier) -> Result<(), ErrorCode> {
         if let Some(mut outcome) = barrier.0 {
             let done = outcome.wait_for(Option::is_some);
-            match tokio::time::timeout(self.patience, done).await {
+            match tokio::time::timeout(self.commit_timeout, done).await {
                 Ok(Ok(outcome)) => (*outcome).unwrap_or(Ok(()))?,
-                // The engine has dropped the append's callback: it is stopping.
+                // The replica engine dropped the append's callback because it is shutting down.
                 Ok(Err(_)) => return Err(ErrorCode::NotCoordinator),
                 Err(_) => return Err(ErrorCode::CoordinatorNotAvailable),
             }
         }
-        // What came before may have failed though the last append went well.
+        // An earlier append may have failed even though the last one succeeded.
         match self.has_failed() {
             true => Err(ErrorCode::NotCoordinator),
             false => Ok(()),
@@ -279,35 +289,37 @@ impl Coordinator {
     }
 }
 
-/// That another broker comes to lead is no fault: members find their coordinator there.
-fn complain(error: &AppendError) {
-    match has_moved(error) {
-        true => tracing::info!(%error, "a group's records are left to the next coordinator"),
-        false => tracing::warn!(%error, "a group's records were not appended"),
+/// Logs a failed append. A leader change is routine, since members rediscover their coordinator.
+fn log_append_error(error: &AppendError) {
+    match is_leader_change(error) {
+        true => {
+            tracing::info!(%error, "group records not appended because the coordinator is moving")
+        }
+        false => tracing::warn!(%error, "failed to append group records"),
     }
 }
 
-/// Whether another broker coordinates these groups by now, or is about to.
-fn has_moved(error: &AppendError) -> bool {
+/// Returns true if the error means that another broker is, or is about to be, the coordinator.
+fn is_leader_change(error: &AppendError) -> bool {
     matches!(
         error,
         AppendError::Failed(
-            Failure::NotLeader { .. }
-                | Failure::Transferring { .. }
-                | Failure::Stopped
-                | Failure::Refused(Refusal::NotLeader { .. }),
+            RaftError::NotLeader { .. }
+                | RaftError::Transferring { .. }
+                | RaftError::Stopped
+                | RaftError::Rejected(PartitionRejection::NotLeader { .. }),
         )
     )
 }
 
-/// As Kafka tells clients of groups why their records were not appended.
-fn code(error: &AppendError) -> ErrorCode {
+/// Maps an append error to the error code that Kafka returns to group clients.
+fn to_error_code(error: &AppendError) -> ErrorCode {
     match error {
-        error if has_moved(error) => ErrorCode::NotCoordinator,
-        AppendError::Failed(Failure::Faulty(_)) | AppendError::DiskFull { .. } => {
+        error if is_leader_change(error) => ErrorCode::NotCoordinator,
+        AppendError::Failed(RaftError::Faulty(_)) | AppendError::DiskFull { .. } => {
             ErrorCode::NotCoordinator
         }
-        AppendError::Failed(Failure::Refused(_)) | AppendError::TooLarge { .. } => {
+        AppendError::Failed(RaftError::Rejected(_)) | AppendError::TooLarge { .. } => {
             ErrorCode::UnknownServerError
         }
         AppendError::Failed(_) => ErrorCode::CoordinatorNotAvailable,

@@ -8,9 +8,9 @@
 //! append fails, the state machine is discarded and rebuilt from the log.
 
 pub mod coordinator;
-mod current;
-mod groups;
+mod coordinators;
 mod log;
 mod replication;
+mod settings_cache;
 
-pub use groups::{Groups, OFFSETS_TOPIC};
+pub use coordinators::{GroupCoordinators, OFFSETS_TOPIC};

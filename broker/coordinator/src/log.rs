@@ -1,26 +1,26 @@
-//! The coordinator's records in its partition: written as batches, read as they were written.
+//! Encodes the coordinator's records into batches, and replays them from its partition.
 
-use millrace_group::Now;
-use millrace_group::machine::Machine;
-use millrace_replica::{self as replica, ReadError};
-use millrace_partition::Mark;
-use millrace_common::ids::Offset;
 use bytes::{Bytes, BytesMut};
+use millrace_common::ids::Offset;
+use millrace_group::Now;
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_partition::FetchIsolation;
+use millrace_replica::{self as replica, ReadError};
 use millrace_wire::batch::split;
 use millrace_wire::group_records::GroupRecord;
 use millrace_wire::{BatchBuilder, BatchSettings};
 
-/// A batch is closed when it has become as large as this: well below `max.message.bytes`.
-const BATCH_BYTES: usize = 512 << 10;
+/// Target maximum size of a batch, well below `max.message.bytes`.
+const MAX_BATCH_BYTES: usize = 512 << 10;
 
-/// Records that are one step's, and must be there all or not at all, are one append up to here.
-const APPEND_BYTES: usize = 8 << 20;
+/// The records of one step are written in one atomic append, up to this size.
+const MAX_APPEND_BYTES: usize = 8 << 20;
 
-/// What is read of the log at a time.
-const READ_BYTES: u64 = 4 << 20;
+/// How much of the log is read at a time during loading.
+const READ_CHUNK_BYTES: u64 = 4 << 20;
 
-/// What the records of one batch may decompress to: batches that another broker wrote may be compressed.
-const DECOMPRESSED_BYTES: usize = 64 << 20;
+/// Limit on the decompressed size of a batch. Batches written by another broker may be compressed.
+const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -34,18 +34,18 @@ pub enum Error {
     Batch { offset: Offset, reason: String },
 }
 
-/// The records as appends: one, unless there are very many.
-pub fn appends(records: &[GroupRecord], now: Now) -> Result<Vec<Bytes>, Error> {
+/// Encodes records into append payloads. There is only one unless they exceed `MAX_APPEND_BYTES`.
+pub fn encode_appends(records: &[GroupRecord], now: Now) -> Result<Vec<Bytes>, Error> {
     let mut appends = Vec::new();
     let mut append = BytesMut::new();
     let mut batch = Batch::default();
     for record in records {
         let (key, value) = record.encode()?;
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
-        if batch.bytes > 0 && batch.bytes + bytes > BATCH_BYTES {
+        if batch.bytes > 0 && batch.bytes + bytes > MAX_BATCH_BYTES {
             append.extend_from_slice(&std::mem::take(&mut batch).build()?);
         }
-        if append.len() >= APPEND_BYTES {
+        if append.len() >= MAX_APPEND_BYTES {
             appends.push(std::mem::take(&mut append).freeze());
         }
         batch.push(now.wall_ms, &key, value.as_deref());
@@ -84,20 +84,25 @@ impl Batch {
     }
 }
 
-/// Reads everything below `upto` into the machine. Waits for the disk. Returns how many records there were.
-pub fn load(machine: &mut Machine, handle: &replica::Handle, upto: Offset) -> Result<u64, Error> {
+/// Replays all records below `end_offset` into the state machine and returns their count. Blocks on
+/// disk I/O.
+pub fn load(
+    state_machine: &mut GroupStateMachine,
+    handle: &replica::PartitionHandle,
+    end_offset: Offset,
+) -> Result<u64, Error> {
     let mut from = handle.positions().log_start;
     let mut records = 0;
-    while from < upto {
-        let read = handle.read(from, Mark::HighWatermark, READ_BYTES)?;
+    while from < end_offset {
+        let read = handle.read(from, FetchIsolation::HighWatermark, READ_CHUNK_BYTES)?;
         let before = from;
         for batch in split(read) {
-            let damaged = |offset: Offset, reason: String| Error::Batch { offset, reason };
-            let batch = batch.map_err(|at| damaged(from, at.error.to_string()))?;
-            records += replay(machine, &batch).map_err(|reason| damaged(from, reason))?;
+            let corrupt = |offset: Offset, reason: String| Error::Batch { offset, reason };
+            let batch = batch.map_err(|at| corrupt(from, at.error.to_string()))?;
+            records += replay(state_machine, &batch).map_err(|reason| corrupt(from, reason))?;
             from = from.max(Offset(batch.header().next_offset()));
         }
-        // Compaction has left nothing of what was last.
+        // The read made no progress: compaction removed the remaining records.
         if from == before {
             break;
         }
@@ -105,27 +110,32 @@ pub fn load(machine: &mut Machine, handle: &replica::Handle, upto: Offset) -> Re
     Ok(records)
 }
 
-fn replay(machine: &mut Machine, batch: &millrace_wire::Batch) -> Result<u64, String> {
-    // Markers of transactions: there are none yet.
+fn replay(
+    state_machine: &mut GroupStateMachine,
+    batch: &millrace_wire::Batch,
+) -> Result<u64, String> {
+    // Control batches hold transaction markers, and transactional commits are not supported yet.
     if batch.header().attributes.is_control() {
         return Ok(0);
     }
     let mut count = 0;
     let records = batch
-        .records(DECOMPRESSED_BYTES)
+        .records(MAX_DECOMPRESSED_BYTES)
         .map_err(|error| error.to_string())?;
     for record in records {
         let record = record.map_err(|error| error.to_string())?;
         count += 1;
         let Some(key) = record.key else {
-            tracing::warn!("a record without a key in __consumer_offsets is passed over");
+            tracing::warn!("skipping a __consumer_offsets record that has no key");
             continue;
         };
         match GroupRecord::decode(key, record.value) {
-            Ok(Some(record)) => machine.replay(&record),
+            Ok(Some(record)) => state_machine.replay(&record),
             Ok(None) => {}
-            // One group's misfortune should not be all groups'; Kafka passes over it, too.
-            Err(error) => tracing::error!(%error, "a record of __consumer_offsets is passed over"),
+            // Skip the record, as Kafka does, so that one bad record does not affect every group.
+            Err(error) => {
+                tracing::error!(%error, "skipping a __consumer_offsets record that cannot be decoded")
+            }
         }
     }
     Ok(count)

@@ -1,87 +1,95 @@
-//! `__consumer_offsets` is made when somebody first asks for a group, and a cluster that has just begun may have fewer brokers then than the topic is to
-//! have replicas. It gets the others when there is somebody to hold them.
+//! Raises the replication factor of `__consumer_offsets` to the configured value.
+//!
+//! The topic is created on the first group request. A new cluster may then have fewer brokers than
+//! the configured replication factor, so the missing replicas are added once enough brokers are up.
 
 use super::OFFSETS_TOPIC;
-use millrace_metadata::{self as metadata, BrokerId, Command, Image};
-use millrace_raft::Role;
 use millrace_cluster::reconcile::Replicas;
+use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
+use millrace_raft::RaftRole;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Looks while this broker leads the metadata; ends with its caller.
-pub(super) async fn keep(metadata: metadata::Handle, replicas: Replicas, wanted: usize) {
+/// Periodically adds missing replicas while this broker is the active controller. Runs until the
+/// future is dropped.
+pub(super) async fn maintain_replication_factor(
+    metadata: metadata::MetadataHandle,
+    replicas: Replicas,
+    replication_factor: usize,
+) {
     loop {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let status = metadata.status().await;
-        if status.is_none_or(|status| status.role != Role::Leader) {
+        if status.is_none_or(|status| status.role != RaftRole::Leader) {
             continue;
         }
         let is_up = |broker: BrokerId| replicas.cluster().is_up(broker);
         let image = metadata.image();
-        let Some((id, lacking)) = lacking(&image, wanted, is_up) else {
+        let Some((id, plan)) = plan_missing_replicas(&image, replication_factor, is_up) else {
             continue;
         };
-        let found = |image: &Image, partition: u32| {
+        let partition_in = |image: &MetadataImage, partition: u32| {
             let topic = image.topic_by_id(&id)?;
             topic.partitions.get(partition as usize).cloned()
         };
         tracing::info!(
-            partitions = lacking.len(),
-            replicas = wanted,
-            "{OFFSETS_TOPIC} gets replicas on brokers that were not there when it was made"
+            partitions = plan.len(),
+            replicas = replication_factor,
+            "adding {OFFSETS_TOPIC} replicas on brokers that were unavailable when it was created"
         );
-        for (partition, replicas) in lacking {
-            // Somebody else may have changed it meanwhile.
-            if found(&metadata.image(), partition) != found(&image, partition) {
+        for (partition, replicas) in plan {
+            // Skip the partition if it has changed since the plan was made.
+            if partition_in(&metadata.image(), partition) != partition_in(&image, partition) {
                 continue;
             }
-            let command = Command::Reassign {
+            let command = MetadataCommand::Reassign {
                 id,
                 partition,
                 replicas: Some(replicas),
             };
             if let Err(error) = metadata.submit(command).await {
-                tracing::warn!(partition, %error, "{OFFSETS_TOPIC} gets no more replicas now");
+                tracing::warn!(partition, %error, "failed to add {OFFSETS_TOPIC} replicas; will retry");
                 break;
             }
         }
     }
 }
 
-/// The partitions that have too few replicas, and which they are to have: those that they have, and the brokers that hold the fewest. `None` when there
-/// is nothing to do.
-fn lacking(
-    image: &Image,
-    wanted: usize,
+/// Returns the partitions that have too few replicas, each with its new replica list: the current
+/// replicas plus the least loaded brokers, preferring unused racks. Returns `None` if there is
+/// nothing to do.
+fn plan_missing_replicas(
+    image: &MetadataImage,
+    replication_factor: usize,
     is_up: impl Fn(BrokerId) -> bool,
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
     let topic = image.topic(OFFSETS_TOPIC)?;
     let up = image.brokers.keys().copied().filter(|id| is_up(*id));
-    let mut held: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
+    let mut replica_counts: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
     let partitions = || (0..).zip(&topic.partitions);
     for broker in partitions().flat_map(|(_, partition)| &partition.replicas) {
-        *held.entry(*broker).or_default() += 1;
+        *replica_counts.entry(*broker).or_default() += 1;
     }
     let rack = |id: BrokerId| image.brokers.get(&id)?.rack.as_deref();
-    let mut lacking = Vec::new();
+    let mut plan = Vec::new();
     for (index, partition) in partitions() {
-        // One whose replicas somebody has changed has as many as it is to have.
-        let is_as_made = partition.last_peer as usize == partition.replicas.len();
-        if !is_as_made || partition.is_reassigned() || !partition.can_be_reassigned() {
+        // Leave a partition alone if it was ever reassigned: its replica count is deliberate.
+        let is_unmodified = partition.last_peer as usize == partition.replicas.len();
+        if !is_unmodified || partition.is_reassigning() || !partition.can_be_reassigned() {
             continue;
         }
         let mut replicas = partition.replicas.clone();
-        while replicas.len() < wanted {
+        while replicas.len() < replication_factor {
             let racks: Vec<_> = replicas.iter().filter_map(|id| rack(*id)).collect();
-            let others = held
+            let candidates = replica_counts
                 .iter_mut()
                 .filter(|(id, _)| is_up(**id) && !replicas.contains(id));
-            let best = others.min_by_key(|(id, count)| {
-                let has_neighbour = rack(**id).is_some_and(|rack| racks.contains(&rack));
-                (has_neighbour, **count)
+            let best = candidates.min_by_key(|(id, count)| {
+                let shares_rack = rack(**id).is_some_and(|rack| racks.contains(&rack));
+                (shares_rack, **count)
             });
             let Some((broker, count)) = best else {
                 break;
@@ -89,22 +97,22 @@ fn lacking(
             *count += 1;
             replicas.push(*broker);
         }
-        // Two bear the loss of neither: all at once, or none.
-        if replicas.len() == wanted && partition.replicas.len() < wanted {
-            lacking.push((index, replicas));
+        // Two replicas cannot tolerate the loss of either, so add all missing replicas or none.
+        if replicas.len() == replication_factor && partition.replicas.len() < replication_factor {
+            plan.push((index, replicas));
         }
     }
-    (!lacking.is_empty()).then_some((topic.id, lacking))
+    (!plan.is_empty()).then_some((topic.id, plan))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_metadata::{Broker, Partition, Topic};
     use millrace_common::ports::GroupId;
+    use millrace_metadata::{Broker, Partition, Topic};
     use std::sync::Arc;
 
-    fn image(brokers: &[(BrokerId, &str)], replicas: &[&[BrokerId]]) -> Image {
+    fn image(brokers: &[(BrokerId, &str)], replicas: &[&[BrokerId]]) -> MetadataImage {
         let partition = |(group, replicas): (u64, &&[BrokerId])| Partition {
             group: GroupId(group),
             replicas: replicas.to_vec(),
@@ -113,9 +121,9 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
-            made: replicas.to_vec(),
+            created: replicas.to_vec(),
         };
-        let mut image = Image::with(Topic {
+        let mut image = MetadataImage::with(Topic {
             id: Uuid::from_u128(7),
             name: OFFSETS_TOPIC.to_owned(),
             partitions: (1..).zip(replicas).map(partition).collect(),
@@ -137,24 +145,41 @@ mod tests {
     }
 
     #[test]
-    fn what_lacks_replicas_gets_them_in_other_racks_and_evenly() {
+    fn missing_replicas_are_spread_across_racks_and_brokers() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "c")];
         let image = image(&brokers, &[&[1], &[1], &[1, 3, 4]]);
-        let (_, more) = lacking(&image, 3, |_| true).expect("there is something to do");
-        assert_eq!(more, [(0, vec![1, 3, 4]), (1, vec![1, 3, 4])]);
-        let (_, more) = lacking(&image, 3, |id| id != 4).expect("there is something to do");
-        assert_eq!(more, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
+        let (_, plan) =
+            plan_missing_replicas(&image, 3, |_| true).expect("some partitions need replicas");
+        assert_eq!(plan, [(0, vec![1, 3, 4]), (1, vec![1, 3, 4])]);
+        let (_, plan) =
+            plan_missing_replicas(&image, 3, |id| id != 4).expect("some partitions need replicas");
+        assert_eq!(plan, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
         let mut changed = image.clone();
-        let topic = Arc::make_mut(changed.topics.values_mut().next().expect("it is there"));
+        let topic = Arc::make_mut(
+            changed
+                .topics
+                .values_mut()
+                .next()
+                .expect("the topic exists"),
+        );
         topic.partitions[0].last_peer = 2;
-        let (_, more) = lacking(&changed, 3, |_| true).expect("there is something to do");
-        assert_eq!(more.len(), 1, "somebody wants the other one as it is");
+        let (_, plan) =
+            plan_missing_replicas(&changed, 3, |_| true).expect("some partitions need replicas");
+        assert_eq!(
+            plan.len(),
+            1,
+            "the reassigned partition must be left unchanged"
+        );
     }
 
     #[test]
-    fn nothing_is_done_where_there_are_enough_or_nobody_else_is_there() {
+    fn no_replicas_are_added_if_satisfied_or_brokers_are_too_few() {
         let image = image(&[(1, "a"), (2, "b")], &[&[1], &[1, 2]]);
-        assert_eq!(lacking(&image, 1, |_| true), None);
-        assert_eq!(lacking(&image, 3, |_| true), None, "two are worse than one");
+        assert_eq!(plan_missing_replicas(&image, 1, |_| true), None);
+        assert_eq!(
+            plan_missing_replicas(&image, 3, |_| true),
+            None,
+            "two replicas are less available than one"
+        );
     }
 }

@@ -1,37 +1,37 @@
-//! The topics that there are, as the rules of groups see them.
+//! The topic catalog: the subset of cluster metadata that the group coordinator needs.
 
 use super::Name;
-use millrace_metadata::{self as metadata, Image};
+use millrace_metadata::{self as metadata, MetadataImage};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Topic {
+pub struct TopicInfo {
     pub id: Uuid,
     pub name: Name,
     /// For each partition, the racks that hold a replica of it.
     pub racks: Vec<BTreeSet<Name>>,
 }
 
-impl Topic {
-    /// The partitions, by their numbers.
+impl TopicInfo {
+    /// Returns the range of partition indexes.
     pub fn partitions(&self) -> std::ops::Range<i32> {
         0..i32::try_from(self.racks.len()).unwrap_or(i32::MAX)
     }
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Catalog {
-    /// Another catalog has another number.
+pub struct TopicCatalog {
+    /// The version of the metadata image this catalog was built from. Used to detect changes.
     pub version: u64,
-    by_name: BTreeMap<Name, Arc<Topic>>,
-    by_id: HashMap<Uuid, Arc<Topic>>,
+    by_name: BTreeMap<Name, Arc<TopicInfo>>,
+    by_id: HashMap<Uuid, Arc<TopicInfo>>,
 }
 
-impl FromIterator<Topic> for Catalog {
-    fn from_iter<T: IntoIterator<Item = Topic>>(topics: T) -> Catalog {
-        let mut catalog = Catalog::default();
+impl FromIterator<TopicInfo> for TopicCatalog {
+    fn from_iter<T: IntoIterator<Item = TopicInfo>>(topics: T) -> TopicCatalog {
+        let mut catalog = TopicCatalog::default();
         for topic in topics {
             let topic = Arc::new(topic);
             catalog.by_id.insert(topic.id, topic.clone());
@@ -41,9 +41,9 @@ impl FromIterator<Topic> for Catalog {
     }
 }
 
-impl Catalog {
-    /// What groups see of the cluster's metadata.
-    pub fn of(image: &Image) -> Catalog {
+impl TopicCatalog {
+    /// Builds the catalog from a metadata image.
+    pub fn from_image(image: &MetadataImage) -> TopicCatalog {
         let racks: HashMap<_, Name> = image
             .brokers
             .iter()
@@ -53,38 +53,38 @@ impl Catalog {
             let replicas = partition.replicas.iter();
             replicas.filter_map(|id| racks.get(id).cloned()).collect()
         };
-        let topics = image.topics.values().map(|topic| Topic {
+        let topics = image.topics.values().map(|topic| TopicInfo {
             id: topic.id,
             name: Name::from(&*topic.name),
             racks: topic.partitions.iter().map(racks_of).collect(),
         });
-        Catalog {
+        TopicCatalog {
             version: image.version,
-            ..Catalog::from_iter(topics)
+            ..TopicCatalog::from_iter(topics)
         }
     }
 
-    /// Whether the catalogs of two images are alike.
-    pub fn is_same(one: &Image, other: &Image) -> bool {
-        let topics = one.topics.values().zip(other.topics.values());
-        one.version == other.version
-            || one.topics.len() == other.topics.len()
+    /// Returns true if the two images are known to produce the same catalog.
+    pub fn is_same(left: &MetadataImage, right: &MetadataImage) -> bool {
+        let topics = left.topics.values().zip(right.topics.values());
+        left.version == right.version
+            || left.topics.len() == right.topics.len()
                 && topics
                     .into_iter()
-                    .all(|(one, other)| Arc::ptr_eq(one, other))
-                && one.brokers == other.brokers
+                    .all(|(left, right)| Arc::ptr_eq(left, right))
+                && left.brokers == right.brokers
     }
 
-    pub fn named(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn topic_by_name(&self, name: &str) -> Option<&Arc<TopicInfo>> {
         self.by_name.get(name)
     }
 
-    pub fn with_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
+    pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<TopicInfo>> {
         self.by_id.get(id)
     }
 
-    /// In the order of their names.
-    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+    /// Returns all topics, sorted by name.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicInfo>> {
         self.by_name.values()
     }
 }

@@ -1,40 +1,41 @@
-//! What a step of the rules comes to: records to append, and answers to those who wait.
+//! The output of a state machine step: records to append and responses for waiting requests.
 
 use super::Name;
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 use millrace_wire::group_records::GroupRecord;
 
-/// Someone who waits for an answer. Given out by who asks.
+/// Identifies a request that is waiting for its response. Allocated by the state machine's caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// Appended together, before any of the answers is given.
+    /// Appended together, before any of the responses is sent.
     pub records: Vec<GroupRecord>,
-    pub answers: Vec<(Ticket, Answer)>,
+    pub responses: Vec<(Ticket, DeferredResponse)>,
 }
 
+/// A response that may be produced by a later step than the one that received the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    Join(Joined),
-    Sync(Synced),
+pub enum DeferredResponse {
+    Join(JoinResult),
+    Sync(SyncResult),
 }
 
-/// To JoinGroup.
+/// The result of a JoinGroup request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Joined {
+pub struct JoinResult {
     pub error: Option<ErrorCode>,
-    /// -1 where there is none.
+    /// The generation ID, or -1 if there is none.
     pub generation: i32,
     pub protocol_type: Option<Name>,
     pub protocol: Option<Name>,
     pub leader: Option<Name>,
     pub member_id: Name,
-    /// The leader keeps the assignment as it is.
+    /// Tells the leader to keep the existing assignment (KIP-814).
     pub skips_assignment: bool,
-    /// For the leader: everybody.
+    /// All members of the group. Empty unless the recipient is the leader.
     pub members: Vec<JoinedMember>,
 }
 
@@ -45,45 +46,47 @@ pub struct JoinedMember {
     pub metadata: Bytes,
 }
 
-impl Joined {
-    pub fn failed(error: ErrorCode, member_id: Name) -> Joined {
-        Joined {
+impl JoinResult {
+    pub fn failed(error: ErrorCode, member_id: Name) -> JoinResult {
+        JoinResult {
             error: Some(error),
             generation: -1,
             member_id,
-            ..Joined::default()
+            ..JoinResult::default()
         }
     }
 }
 
-/// To SyncGroup.
+/// The result of a SyncGroup request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Synced {
+pub struct SyncResult {
     pub error: Option<ErrorCode>,
     pub protocol_type: Option<Name>,
     pub protocol: Option<Name>,
     pub assignment: Bytes,
 }
 
-impl Synced {
-    pub fn failed(error: ErrorCode) -> Synced {
-        Synced {
+impl SyncResult {
+    pub fn failed(error: ErrorCode) -> SyncResult {
+        SyncResult {
             error: Some(error),
-            ..Synced::default()
+            ..SyncResult::default()
         }
     }
 }
 
 impl Effects {
-    pub fn joined(&mut self, ticket: Ticket, answer: Joined) {
-        self.answers.push((ticket, Answer::Join(answer)));
+    pub fn respond_to_join(&mut self, ticket: Ticket, response: JoinResult) {
+        self.responses
+            .push((ticket, DeferredResponse::Join(response)));
     }
 
-    pub fn synced(&mut self, ticket: Ticket, answer: Synced) {
-        self.answers.push((ticket, Answer::Sync(answer)));
+    pub fn respond_to_sync(&mut self, ticket: Ticket, response: SyncResult) {
+        self.responses
+            .push((ticket, DeferredResponse::Sync(response)));
     }
 
     pub fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.answers.is_empty()
+        self.records.is_empty() && self.responses.is_empty()
     }
 }

@@ -1,80 +1,83 @@
-//! Consumer groups: who is in them, which partitions each member reads, and how far they have read.
+//! The group coordinator: group membership, partition assignment and committed offsets.
 //!
-//! A group belongs to one partition of `__consumer_offsets`, and is coordinated by the broker that leads it. What must
-//! survive is kept there in Kafka's own records. The rules are pure: [`machine::Machine`] is told a request and the time, and
-//! says what to append and whom to answer; [`coordinator`] gives it a log, a clock and clients, and [`Groups`] keeps one for each
-//! partition that is led here.
+//! Each group maps to one partition of `__consumer_offsets` and is coordinated by that partition's
+//! leader. Durable state is stored in that partition, in Kafka's record formats.
 //!
-//! **Architecture invariant:** the machine changes at once, and no answer leaves before the records that came with it, or
-//! before it, are committed. If an append fails, the machine is thrown away and read again from the log.
+//! The protocol logic is a pure state machine: `GroupStateMachine` takes a request and the current
+//! time, and produces records to append and responses to send. A `Coordinator` connects one state
+//! machine to its log, a clock and the waiting clients. `GroupCoordinators` holds one coordinator
+//! for each partition that this broker leads.
+//!
+//! **Architecture invariant:** the state machine applies changes immediately, but a response is
+//! sent only after the records of its own step and of all earlier steps are committed. If an append
+//! fails, the state machine is discarded and reloaded from the log.
 
 pub mod catalog;
 pub mod classic;
 pub mod consumer;
 pub mod effects;
-pub mod machine;
 pub mod offsets;
 pub mod placement;
 pub mod settings;
+pub mod state_machine;
 #[cfg(test)]
 mod tests;
 mod timers;
 
-
 use millrace_wire::ErrorCode;
 use std::sync::Arc;
 
-/// Of a group, a member, a topic: kept in many places.
+/// A shared, cheaply cloned identifier, such as a group ID, member ID or topic name.
 pub type Name = Arc<str>;
 
-/// A pure step's surroundings.
-pub struct Scene<'a> {
+/// The inputs and outputs of one state machine step.
+pub struct StepContext<'a> {
     pub now: Now,
-    pub settings: &'a settings::Settings,
-    pub catalog: &'a catalog::Catalog,
+    pub settings: &'a settings::CoordinatorSettings,
+    pub catalog: &'a catalog::TopicCatalog,
     pub timers: &'a mut timers::Timers,
     pub effects: &'a mut effects::Effects,
 }
 
-/// Why a request is refused, and in words for people.
+/// The error code and human-readable message for a rejected group request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct GroupRejection {
     pub code: ErrorCode,
     pub message: String,
 }
 
-impl Refusal {
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Refusal {
-        Refusal {
+impl GroupRejection {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> GroupRejection {
+        GroupRejection {
             code,
             message: message.into(),
         }
     }
 }
 
-/// In Kafka's own words.
-impl From<ErrorCode> for Refusal {
-    fn from(code: ErrorCode) -> Refusal {
-        Refusal::new(code, code.message())
+/// Uses the error code's default message.
+impl From<ErrorCode> for GroupRejection {
+    fn from(code: ErrorCode) -> GroupRejection {
+        GroupRejection::new(code, code.message())
     }
 }
 
-/// Two clocks, read once for each step.
+/// The current time on both clocks, read once per step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Never goes back; time-outs go by it.
-    pub clock_ms: u64,
-    /// Since 1970; what is written down goes by it.
+    /// Monotonic time, used for timeouts.
+    pub monotonic_ms: u64,
+    /// Unix time, used for timestamps in records.
     pub wall_ms: i64,
 }
 
-/// Of what a member's id begins with.
-const MAX_NAME_BYTES: usize = 32_000;
+/// Maximum length of the client ID or instance ID at the start of a generated member ID.
+const MAX_MEMBER_ID_PREFIX_BYTES: usize = 32_000;
 
-/// A member's id, for who has none yet: its own name, or its instance's, and something that nobody else has.
+/// Generates a member ID: the instance ID (or the client ID if there is none) and a random UUID.
 pub fn new_member_id(client_id: &str, instance_id: Option<&str>) -> Name {
-    let begin = instance_id.unwrap_or(client_id);
-    // Kafka's strings have 32,767 bytes at most.
-    let begin = &begin[..begin.floor_char_boundary(MAX_NAME_BYTES)];
-    format!("{begin}-{}", uuid::Uuid::new_v4()).into()
+    let prefix = instance_id.unwrap_or(client_id);
+    // Strings in the Kafka protocol are limited to 32,767 bytes.
+    let prefix = &prefix[..prefix.floor_char_boundary(MAX_MEMBER_ID_PREFIX_BYTES)];
+    format!("{prefix}-{}", uuid::Uuid::new_v4()).into()
 }

@@ -1,4 +1,4 @@
-//! How far groups have read: committed offsets, by group, topic and partition.
+//! Committed offsets, indexed by group, topic and partition.
 
 use super::Name;
 use millrace_wire::group_records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
@@ -7,28 +7,28 @@ use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedOffset {
     pub offset: i64,
-    /// Of the last record read; -1 where the client does not say.
+    /// The leader epoch of the last consumed record, or -1 if the client did not send it.
     pub leader_epoch: i32,
-    /// Whatever the client wants to keep beside it.
+    /// Opaque metadata supplied by the client.
     pub metadata: StrBytes,
     pub commit_ms: i64,
-    /// Of clients that say how long to keep it (OffsetCommit before version 5).
+    /// The expiry time, if the client chose a retention time (OffsetCommit before version 5).
     pub expire_ms: Option<i64>,
-    /// Nil where it is not known.
+    /// Nil if unknown.
     pub topic_id: Uuid,
 }
 
-pub type Topics = BTreeMap<Name, BTreeMap<i32, Committed>>;
+pub type OffsetsByTopic = BTreeMap<Name, BTreeMap<i32, CommittedOffset>>;
 
 #[derive(Debug, Default)]
-pub struct Offsets {
-    groups: HashMap<Name, Topics>,
+pub struct OffsetStore {
+    groups: HashMap<Name, OffsetsByTopic>,
 }
 
-impl Offsets {
-    pub fn set(&mut self, group: &Name, topic: Name, partition: i32, committed: Committed) {
+impl OffsetStore {
+    pub fn set(&mut self, group: &Name, topic: Name, partition: i32, committed: CommittedOffset) {
         let topics = self.groups.entry(group.clone()).or_default();
         topics
             .entry(topic)
@@ -36,20 +36,20 @@ impl Offsets {
             .insert(partition, committed);
     }
 
-    pub fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&Committed> {
+    pub fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.groups.get(group)?.get(topic)?.get(&partition)
     }
 
-    pub fn groups(&self) -> impl Iterator<Item = (&Name, &Topics)> {
+    pub fn groups(&self) -> impl Iterator<Item = (&Name, &OffsetsByTopic)> {
         self.groups.iter()
     }
 
-    /// All of a group; `None` if it has none.
-    pub fn of(&self, group: &str) -> Option<&Topics> {
+    /// Returns all offsets of a group, or `None` if it has none.
+    pub fn for_group(&self, group: &str) -> Option<&OffsetsByTopic> {
         self.groups.get(group)
     }
 
-    pub fn remove(&mut self, group: &str, topic: &str, partition: i32) -> Option<Committed> {
+    pub fn remove(&mut self, group: &str, topic: &str, partition: i32) -> Option<CommittedOffset> {
         let topics = self.groups.get_mut(group)?;
         let partitions = topics.get_mut(topic)?;
         let removed = partitions.remove(&partition);
@@ -62,23 +62,24 @@ impl Offsets {
         removed
     }
 
-    /// Takes out what `is_gone`, and says so to the log. Whether nothing is left.
+    /// Removes the offsets that match `should_remove` and adds their tombstones to `records`.
+    /// Returns true if the group has no offsets left.
     pub fn remove_if(
         &mut self,
         group: &Name,
         records: &mut Vec<GroupRecord>,
-        is_gone: impl Fn(&str, i32, &Committed) -> bool,
+        should_remove: impl Fn(&str, i32, &CommittedOffset) -> bool,
     ) -> bool {
         let Some(topics) = self.groups.get_mut(group) else {
             return true;
         };
         topics.retain(|topic, partitions| {
             partitions.retain(|partition, committed| {
-                let is_gone = is_gone(topic, *partition, committed);
-                if is_gone {
+                let should_remove = should_remove(topic, *partition, committed);
+                if should_remove {
                     records.push(tombstone(group, topic, *partition));
                 }
-                !is_gone
+                !should_remove
             });
             !partitions.is_empty()
         });
@@ -92,7 +93,12 @@ impl Offsets {
     pub fn replay(&mut self, key: &OffsetCommitKey, value: Option<&OffsetCommitValue>) {
         let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
         match value {
-            Some(value) => self.set(&group, topic, key.partition, Committed::replayed(value)),
+            Some(value) => self.set(
+                &group,
+                topic,
+                key.partition,
+                CommittedOffset::from_record(value),
+            ),
             None => {
                 self.remove(&group, &topic, key.partition);
             }
@@ -100,9 +106,10 @@ impl Offsets {
     }
 }
 
-impl Committed {
-    /// Whether it is of a topic with this id, as far as is known. One that is made anew under the same name begins without offsets.
-    pub fn is_of(&self, topic: &Uuid) -> bool {
+impl CommittedOffset {
+    /// Returns true if the offset belongs to the topic with this ID, or if its topic ID is unknown.
+    /// A topic recreated under the same name must start without offsets.
+    pub fn belongs_to(&self, topic: &Uuid) -> bool {
         self.topic_id.is_nil() || self.topic_id == *topic
     }
 
@@ -117,8 +124,8 @@ impl Committed {
         GroupRecord::OffsetCommit(key(group, topic, partition), Some(value))
     }
 
-    fn replayed(value: &OffsetCommitValue) -> Committed {
-        Committed {
+    fn from_record(value: &OffsetCommitValue) -> CommittedOffset {
+        CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
             metadata: value.metadata.clone(),
@@ -145,8 +152,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn committed(offset: i64, commit_ms: i64) -> Committed {
-        Committed {
+    fn committed(offset: i64, commit_ms: i64) -> CommittedOffset {
+        CommittedOffset {
             offset,
             leader_epoch: 3,
             metadata: StrBytes::from_static_str("why"),
@@ -157,14 +164,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_committed_is_found_again_after_its_records_are_read() {
+    fn replay_restores_committed_offsets() {
         let records = [
             committed(5, 1).record("g", "t", 0),
             committed(6, 1).record("g", "t", 1),
             committed(9, 2).record("g", "t", 0),
             tombstone("g", "t", 1),
         ];
-        let mut offsets = Offsets::default();
+        let mut offsets = OffsetStore::default();
         for record in &records {
             let (key, value) = record.encode().unwrap();
             let read = GroupRecord::decode(key, value).unwrap().unwrap();
@@ -175,22 +182,22 @@ mod tests {
         }
         assert_eq!(offsets.get("g", "t", 0), Some(&committed(9, 2)));
         assert_eq!(offsets.get("g", "t", 1), None);
-        assert_eq!(offsets.of("other"), None);
+        assert_eq!(offsets.for_group("other"), None);
     }
 
     #[test]
-    fn what_is_removed_is_said_to_the_log_and_nothing_else_is() {
-        let mut offsets = Offsets::default();
+    fn only_removed_offsets_get_tombstones() {
+        let mut offsets = OffsetStore::default();
         let group = Name::from("g");
         offsets.set(&group, "t".into(), 0, committed(1, 10));
         offsets.set(&group, "t".into(), 1, committed(1, 20));
         offsets.set(&group, "u".into(), 0, committed(1, 10));
         let mut records = Vec::new();
-        let is_empty = offsets.remove_if(&group, &mut records, |_, _, one| one.commit_ms < 20);
+        let is_empty = offsets.remove_if(&group, &mut records, |_, _, entry| entry.commit_ms < 20);
         assert!(!is_empty);
         assert_eq!(records, [tombstone("g", "t", 0), tombstone("g", "u", 0)]);
-        assert_eq!(offsets.of("g").unwrap().len(), 1);
+        assert_eq!(offsets.for_group("g").unwrap().len(), 1);
         assert!(offsets.remove_if(&group, &mut records, |_, _, _| true));
-        assert_eq!(offsets.of("g"), None);
+        assert_eq!(offsets.for_group("g"), None);
     }
 }

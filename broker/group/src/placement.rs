@@ -1,14 +1,14 @@
-//! Which partition of `__consumer_offsets` a group belongs to: Java's hash of its name, as in Kafka, so that the topic can be
-//! taken over.
+//! Maps a group to its `__consumer_offsets` partition. The mapping uses Java's string hash, as
+//! Kafka does, so that an offsets topic written by Kafka can be reused.
 
-/// Of a topic with `partitions` partitions.
+/// Returns the group's partition in an offsets topic with `partitions` partitions.
 pub fn partition_of(group: &str, partitions: usize) -> i32 {
     let count = i32::try_from(partitions).unwrap_or(i32::MAX).max(1);
-    // Of the least number Kafka makes 0, where Java's `abs` would leave it negative.
+    // Kafka maps `i32::MIN` to 0, whereas Java's `abs` would leave it negative.
     hash(group).checked_abs().unwrap_or(0) % count
 }
 
-/// `String.hashCode`
+/// Computes Java's `String.hashCode`.
 fn hash(text: &str) -> i32 {
     text.encode_utf16().fold(0i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hash_is_javas() {
+    fn hash_matches_java() {
         for (text, java) in [
             ("", 0),
             ("quickstart-events", 728_817_489),
@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_belongs_to_the_partition_that_kafka_gives_it() {
+    fn group_partition_matches_kafka() {
         assert_eq!(partition_of("polygenelubricants", 50), 0);
         assert_eq!(partition_of("my-group", 50), 12);
         assert_eq!(partition_of("quickstart-events", 50), 39);

@@ -1,54 +1,55 @@
-//! What of the broker's configuration the rules go by.
+//! The parts of the broker and group configuration that the group coordinator uses.
 
 use super::Name;
 use super::consumer::assignor::Assignor;
-use millrace_config::{BrokerConfig, GroupError, GroupSettings, table};
-use millrace_metadata::Image;
+use millrace_config::{BrokerConfig, GroupConfigError, GroupSettings, table};
+use millrace_metadata::MetadataImage;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct CoordinatorSettings {
     pub min_session_timeout_ms: i32,
     pub max_session_timeout_ms: i32,
-    /// Members of a classic group.
+    /// Maximum number of members in a classic group.
     pub max_size: usize,
     /// How long the first rebalance of an empty group waits for more members.
     pub initial_rebalance_delay_ms: u64,
-    /// How long a member may take to join after its first request, however long its session is.
+    /// How long a new member may wait for its first generation, regardless of its session timeout.
     pub new_member_join_timeout_ms: u64,
-    /// Bytes of what a client writes beside an offset.
+    /// Maximum size of the metadata that a client commits with an offset.
     pub max_offset_metadata_bytes: usize,
-    /// How long offsets outlive their group.
+    /// How long offsets are retained after their group becomes empty.
     pub offsets_retention_ms: i64,
     pub consumer: ConsumerSettings,
-    /// Of groups that have settings of their own.
-    pub own: Arc<HashMap<Name, OwnSettings>>,
+    /// Per-group overrides, by group ID.
+    pub overrides: Arc<HashMap<Name, GroupOverrides>>,
 }
 
-/// Of consumer groups (KIP-848).
+/// Settings for consumer groups (KIP-848).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerSettings {
-    /// Members of a group.
+    /// Maximum number of members in a group.
     pub max_size: usize,
-    pub pace: Pace,
-    /// The first one is for groups whose members have no wish.
+    pub timing: GroupTiming,
+    /// The enabled assignors. The first is the default if no member requests one.
     pub assignors: Vec<Assignor>,
     pub migration: MigrationPolicy,
 }
 
-/// How fast a consumer group goes.
+/// The timeouts and intervals of a consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
-    /// How long a member may be silent.
+pub struct GroupTiming {
+    /// How long a member may go without a heartbeat before it is removed.
     pub session_timeout_ms: u32,
-    /// How often a member is asked to speak.
+    /// How often members are told to send heartbeats.
     pub heartbeat_interval_ms: u32,
-    /// Between two decisions on who reads what.
+    /// Minimum time between two computations of the target assignment.
     pub assignment_interval_ms: u32,
 }
 
-/// `group.consumer.migration.policy`: whether a group may go from one protocol to the other while it is in use.
+/// `group.consumer.migration.policy`: whether a group that has members may be converted between the
+/// classic and consumer protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
     Disabled,
@@ -58,7 +59,7 @@ pub enum MigrationPolicy {
 }
 
 impl MigrationPolicy {
-    pub fn named(name: &str) -> Option<MigrationPolicy> {
+    pub fn from_name(name: &str) -> Option<MigrationPolicy> {
         match name.to_ascii_lowercase().as_str() {
             "disabled" => Some(MigrationPolicy::Disabled),
             "upgrade" => Some(MigrationPolicy::Upgrade),
@@ -83,117 +84,125 @@ impl MigrationPolicy {
     }
 }
 
-/// What was set on one group; the rest is the broker's.
+/// The settings overridden for one group. Unset values fall back to the broker's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OwnSettings {
+pub struct GroupOverrides {
     pub session_timeout_ms: Option<u32>,
     pub heartbeat_interval_ms: Option<u32>,
     pub assignment_interval_ms: Option<u32>,
 }
 
-/// A group's stored setting that this version does not know.
+/// A stored group setting that this version cannot interpret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PassedOver {
+pub struct SkippedSetting {
     pub group: Name,
-    pub error: GroupError,
+    pub error: GroupConfigError,
 }
 
-/// Kafka's, which has no setting for it.
+/// The same value as in Kafka, where it is not configurable either.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: u64 = 5 * 60 * 1000;
 
-impl Settings {
-    pub fn of(config: &BrokerConfig) -> Settings {
-        Settings {
+impl CoordinatorSettings {
+    pub fn from_config(config: &BrokerConfig) -> CoordinatorSettings {
+        CoordinatorSettings {
             min_session_timeout_ms: config.group_min_session_timeout_ms,
             max_session_timeout_ms: config.group_max_session_timeout_ms,
-            max_size: natural(config.group_max_size) as usize,
-            initial_rebalance_delay_ms: natural(config.group_initial_rebalance_delay_ms).into(),
+            max_size: non_negative(config.group_max_size) as usize,
+            initial_rebalance_delay_ms: non_negative(config.group_initial_rebalance_delay_ms)
+                .into(),
             new_member_join_timeout_ms: NEW_MEMBER_JOIN_TIMEOUT_MS,
-            max_offset_metadata_bytes: natural(config.offset_metadata_max_bytes) as usize,
+            max_offset_metadata_bytes: non_negative(config.offset_metadata_max_bytes) as usize,
             offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
-            consumer: ConsumerSettings::of(config),
-            own: Arc::default(),
+            consumer: ConsumerSettings::from_config(config),
+            overrides: Arc::default(),
         }
     }
 
-    /// With what is set on single groups, and what of that could not be read.
-    pub fn with_own(self, image: &Image, config: &BrokerConfig) -> (Settings, Vec<PassedOver>) {
-        let mut all_passed_over = Vec::new();
-        let own = image.group_configs().filter_map(|(group, stored)| {
+    /// Adds the per-group overrides from `image`. Also returns the stored settings that were
+    /// skipped.
+    pub fn with_group_overrides(
+        self,
+        image: &MetadataImage,
+        config: &BrokerConfig,
+    ) -> (CoordinatorSettings, Vec<SkippedSetting>) {
+        let mut all_skipped = Vec::new();
+        let overrides = image.group_configs().filter_map(|(group, stored)| {
             let pairs = stored.iter().map(|(name, value)| (&**name, &**value));
-            let (settings, passed_over) = GroupSettings::from_stored(pairs);
-            let passed_over = passed_over.into_iter().map(|error| PassedOver {
+            let (settings, skipped) = GroupSettings::from_stored(pairs);
+            let skipped = skipped.into_iter().map(|error| SkippedSetting {
                 group: Name::from(group),
                 error,
             });
-            all_passed_over.extend(passed_over);
-            let own = OwnSettings::of(&settings, config);
-            (own != OwnSettings::default()).then(|| (Name::from(group), own))
+            all_skipped.extend(skipped);
+            let overrides = GroupOverrides::from_config(&settings, config);
+            (overrides != GroupOverrides::default()).then(|| (Name::from(group), overrides))
         });
-        let settings = Settings {
-            own: Arc::new(own.collect()),
+        let settings = CoordinatorSettings {
+            overrides: Arc::new(overrides.collect()),
             ..self
         };
-        (settings, all_passed_over)
+        (settings, all_skipped)
     }
 
-    /// How fast this group goes.
-    pub fn pace(&self, group: &str) -> Pace {
-        let own = self.own.get(group).copied().unwrap_or_default();
-        let all = self.consumer.pace;
-        Pace {
-            session_timeout_ms: own.session_timeout_ms.unwrap_or(all.session_timeout_ms),
-            heartbeat_interval_ms: own
+    /// Returns the timing for a group, with its overrides applied.
+    pub fn timing(&self, group: &str) -> GroupTiming {
+        let overrides = self.overrides.get(group).copied().unwrap_or_default();
+        let defaults = self.consumer.timing;
+        GroupTiming {
+            session_timeout_ms: overrides
+                .session_timeout_ms
+                .unwrap_or(defaults.session_timeout_ms),
+            heartbeat_interval_ms: overrides
                 .heartbeat_interval_ms
-                .unwrap_or(all.heartbeat_interval_ms),
-            assignment_interval_ms: own
+                .unwrap_or(defaults.heartbeat_interval_ms),
+            assignment_interval_ms: overrides
                 .assignment_interval_ms
-                .unwrap_or(all.assignment_interval_ms),
+                .unwrap_or(defaults.assignment_interval_ms),
         }
     }
 }
 
 impl ConsumerSettings {
-    fn of(config: &BrokerConfig) -> ConsumerSettings {
-        // The only one that may change while the broker runs, past its bounds too.
+    fn from_config(config: &BrokerConfig) -> ConsumerSettings {
+        // This is the only dynamic setting here. It can be set outside its bounds, so clamp it.
         let assignment_interval_ms = config
             .group_consumer_assignment_interval_ms
             .min(config.group_consumer_max_assignment_interval_ms)
             .max(config.group_consumer_min_assignment_interval_ms);
         let assignors = config.group_consumer_assignors.iter();
         ConsumerSettings {
-            max_size: natural(config.group_consumer_max_size) as usize,
-            pace: Pace {
-                session_timeout_ms: natural(config.group_consumer_session_timeout_ms),
-                heartbeat_interval_ms: natural(config.group_consumer_heartbeat_interval_ms),
-                assignment_interval_ms: natural(assignment_interval_ms),
+            max_size: non_negative(config.group_consumer_max_size) as usize,
+            timing: GroupTiming {
+                session_timeout_ms: non_negative(config.group_consumer_session_timeout_ms),
+                heartbeat_interval_ms: non_negative(config.group_consumer_heartbeat_interval_ms),
+                assignment_interval_ms: non_negative(assignment_interval_ms),
             },
             assignors: assignors
-                .filter_map(|name| Assignor::named(table::assignor_name(name)))
+                .filter_map(|name| Assignor::from_name(table::assignor_name(name)))
                 .collect(),
-            migration: MigrationPolicy::named(&config.group_consumer_migration_policy)
+            migration: MigrationPolicy::from_name(&config.group_consumer_migration_policy)
                 .unwrap_or(MigrationPolicy::Bidirectional),
         }
     }
 }
 
-impl OwnSettings {
-    /// Within the bounds that the broker sets.
-    fn of(set: &GroupSettings, config: &BrokerConfig) -> OwnSettings {
-        let own = |name: &str| {
-            let bounded = set.bounded(name, config)?;
+impl GroupOverrides {
+    /// Extracts a group's overrides, clamped to the broker's bounds.
+    fn from_config(group_settings: &GroupSettings, config: &BrokerConfig) -> GroupOverrides {
+        let overrides = |name: &str| {
+            let bounded = group_settings.bounded(name, config)?;
             u32::try_from(bounded).ok()
         };
-        OwnSettings {
-            session_timeout_ms: own("consumer.session.timeout.ms"),
-            heartbeat_interval_ms: own("consumer.heartbeat.interval.ms"),
-            assignment_interval_ms: own("consumer.assignment.interval.ms"),
+        GroupOverrides {
+            session_timeout_ms: overrides("consumer.session.timeout.ms"),
+            heartbeat_interval_ms: overrides("consumer.heartbeat.interval.ms"),
+            assignment_interval_ms: overrides("consumer.assignment.interval.ms"),
         }
     }
 }
 
-/// The configuration has checked it.
-fn natural(value: i32) -> u32 {
+/// Converts a value that configuration validation has already checked to be non-negative.
+fn non_negative(value: i32) -> u32 {
     u32::try_from(value).unwrap_or(0)
 }
 
@@ -201,7 +210,7 @@ impl Default for ConsumerSettings {
     fn default() -> ConsumerSettings {
         ConsumerSettings {
             max_size: i32::MAX as usize,
-            pace: Pace {
+            timing: GroupTiming {
                 session_timeout_ms: 45_000,
                 heartbeat_interval_ms: 5_000,
                 assignment_interval_ms: 1_000,

@@ -1,27 +1,27 @@
-//! What is to happen when nobody asks for anything: one queue for all groups of a coordinator.
+//! The timer queue shared by all groups of one coordinator.
 
 use super::Name;
 use std::collections::{BTreeSet, HashMap};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A member has been silent for its session's time.
+    /// A member's session timeout.
     Session { group: Name, member: Name },
-    /// A member of a consumer group was asked to give partitions back.
+    /// The deadline for a consumer group member to revoke partitions.
     Revocation { group: Name, member: Name },
-    /// A member of the classic protocol in a consumer group was told to join again.
+    /// The deadline for a classic-protocol member of a consumer group to rejoin.
     Rejoining { group: Name, member: Name },
-    /// One has joined and not yet asked for its assignment.
+    /// The deadline for a classic-protocol member of a consumer group to send SyncGroup.
     Syncing { group: Name, member: Name },
-    /// A client was given an id and has not come back with it.
+    /// The deadline for a client to rejoin with the member ID it was given (KIP-394).
     Pending { group: Name, member: Name },
-    /// A rebalance waits no longer for members to join.
+    /// The end of a classic rebalance's join phase.
     Join { group: Name },
-    /// A rebalance waits no longer for members to ask for their assignment.
+    /// The deadline for all members of a classic group to send SyncGroup.
     Sync { group: Name },
 }
 
-/// At most one time for each timer.
+/// Scheduled timers, ordered by deadline. Each timer has at most one deadline.
 #[derive(Debug, Default)]
 pub struct Timers {
     queue: BTreeSet<(u64, Timer)>,
@@ -29,7 +29,7 @@ pub struct Timers {
 }
 
 impl Timers {
-    /// In place of the time that it had, if any.
+    /// Schedules a timer, replacing any previous deadline.
     pub fn set(&mut self, timer: Timer, due_ms: u64) {
         if let Some(before) = self.due.insert(timer.clone(), due_ms) {
             if before == due_ms {
@@ -50,14 +50,14 @@ impl Timers {
         }
     }
 
-    /// When there is something to do.
+    /// Returns the earliest deadline.
     pub fn next_ms(&self) -> Option<u64> {
         self.queue.first().map(|(due, _)| *due)
     }
 
-    /// The next one that is due, which it then is no more.
-    pub fn pop(&mut self, clock_ms: u64) -> Option<Timer> {
-        if self.next_ms()? > clock_ms {
+    /// Removes and returns the earliest expired timer.
+    pub fn pop(&mut self, monotonic_ms: u64) -> Option<Timer> {
+        if self.next_ms()? > monotonic_ms {
             return None;
         }
         let (_, timer) = self.queue.pop_first()?;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_come_in_the_order_of_their_times_and_once() {
+    fn timers_fire_once_in_deadline_order() {
         let mut timers = Timers::default();
         timers.set(join("a"), 30);
         timers.set(join("b"), 10);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_that_went_off_can_be_set_again() {
+    fn fired_timer_can_be_rescheduled() {
         let mut timers = Timers::default();
         timers.set(join("a"), 1);
         assert_eq!(timers.pop(1), Some(join("a")));

@@ -1,4 +1,5 @@
-//! The bytes of the metadata group's entries and of its snapshot: protobuf, so that a later release may add fields.
+//! The stored format of the metadata log's entries and snapshots. It uses protobuf so that later
+//! releases can add fields.
 
 use super::BrokerId;
 use super::quotas::{EntityQuotas, QuotasChanged};
@@ -6,15 +7,16 @@ use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A fact that a committed entry states. It was checked before it was proposed; applying it cannot be refused.
+/// One entry of the metadata log. It was validated before being proposed, so applying it cannot be
+/// rejected.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Change {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22")]
-    pub kind: Option<Kind>,
+pub struct MetadataChange {
+    #[prost(oneof = "ChangeKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22")]
+    pub kind: Option<ChangeKind>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub enum Kind {
+pub enum ChangeKind {
     #[prost(message, tag = "1")]
     BrokerRegistered(BrokerRecord),
     #[prost(message, tag = "2")]
@@ -28,11 +30,11 @@ pub enum Kind {
     #[prost(message, tag = "6")]
     ProducerIdsAllocated(ProducerIdsAllocated),
     #[prost(message, tag = "7")]
-    ReplicasMade(ReplicasMade),
-    /// The replicas of a broker are lost: it makes others in their place, which are other raft peers.
+    ReplicasCreated(ReplicasCreated),
+    /// A broker lost these replicas and will recreate them with new raft peer IDs.
     #[prost(message, tag = "8")]
-    ReplicasReplaced(ReplicasMade),
-    /// The replicas of a partition are to be others, or now are.
+    ReplicasReplaced(ReplicasCreated),
+    /// A partition reassignment started, was cancelled or completed.
     #[prost(message, tag = "9")]
     PartitionReassigned(PartitionReassigned),
     #[prost(message, tag = "20")]
@@ -43,7 +45,7 @@ pub enum Kind {
     BrokerUnregistered(BrokerUnregistered),
 }
 
-/// Levels by feature; of others nothing is said.
+/// New feature levels by name. Features that are not listed are unchanged.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FeaturesChanged {
     #[prost(btree_map = "string, int32", tag = "1")]
@@ -64,33 +66,37 @@ pub struct BrokerRecord {
     pub endpoints: Vec<EndpointRecord>,
     #[prost(string, optional, tag = "3")]
     pub rack: Option<String>,
-    /// Where other brokers reach it; none of a broker that is alone.
+    /// The broker's inter-broker endpoint. `None` for a standalone broker.
     #[prost(message, optional, tag = "4")]
     pub peer: Option<EndpointRecord>,
-    /// The raft peer that its replica of the metadata is.
+    /// The raft peer ID of the broker's metadata replica.
     #[prost(uint64, tag = "5")]
     pub metadata_replica: u64,
-    /// The id of the directory that this lies in: 16 bytes, none where an earlier release said it.
+    /// The 16-byte ID of the log directory that holds the metadata replica. Empty if written by an
+    /// older release.
     #[prost(bytes = "vec", tag = "6")]
     pub metadata_directory: Vec<u8>,
-    /// Whether it votes on the metadata only when that is asked for by hand. Without a word that stays as it was: so a broker may say the rest
-    /// again, and an earlier release may lead.
+    /// Whether the broker only becomes a metadata voter when an operator requests it. `None` keeps
+    /// the current value, so that re-registration and records from an older controller do not reset
+    /// it.
     #[prost(bool, optional, tag = "7")]
-    pub is_kept_from_voting: Option<bool>,
-    /// What this broker, which leads the metadata, has seen replicas of it to have. It rides on what earlier releases understand.
+    pub is_excluded_from_voting: Option<bool>,
+    /// The progress of metadata replicas, as observed by this broker while it is the active
+    /// controller. It is piggybacked on a record type that older releases understand.
     #[prost(message, repeated, tag = "8")]
-    pub held: Vec<Held>,
+    pub replica_progress: Vec<ObservedProgress>,
 }
 
-/// So much of the metadata's log a replica was seen to have on disk.
+/// How much of the metadata log a replica was observed to have on disk.
 #[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
-pub struct Held {
+pub struct ObservedProgress {
     #[prost(uint64, tag = "1")]
     pub replica: PeerId,
-    /// Of the process that had it, by chance.
+    /// The random incarnation ID of the broker process that was observed.
     #[prost(uint64, tag = "2")]
-    pub run: u64,
-    /// Of the last committed entry that it had.
+    #[serde(rename = "run")]
+    pub incarnation: u64,
+    /// The index of the last committed entry that the replica had.
     #[prost(uint64, tag = "3")]
     pub index: u64,
 }
@@ -127,25 +133,26 @@ pub struct PartitionRecord {
     #[prost(int32, repeated, tag = "2")]
     pub replicas: Vec<BrokerId>,
     #[prost(int32, repeated, tag = "3")]
-    pub made: Vec<BrokerId>,
-    /// The raft peer that each of `replicas` is. Where an earlier release placed it: 1 and so on.
+    pub created: Vec<BrokerId>,
+    /// The raft peer ID of each of `replicas`. Empty if written by an older release, in which case
+    /// they are numbered from 1.
     #[prost(uint64, repeated, tag = "4")]
     pub peers: Vec<u64>,
-    /// The largest of all that there ever were.
+    /// The highest peer ID ever assigned in this partition.
     #[prost(uint64, tag = "5")]
     pub last_peer: u64,
-    /// Those of `replicas` that it is to get, and to lose.
+    /// The members of `replicas` that a reassignment is adding and removing.
     #[prost(int32, repeated, tag = "6")]
     pub adding: Vec<BrokerId>,
     #[prost(int32, repeated, tag = "7")]
     pub removing: Vec<BrokerId>,
-    /// Whether its replicas are those that it began with.
+    /// Whether the partition still has its initial replicas.
     #[prost(bool, tag = "8")]
     pub is_original: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct ReplicasMade {
+pub struct ReplicasCreated {
     #[prost(int32, tag = "1")]
     pub broker: BrokerId,
     #[prost(message, repeated, tag = "2")]
@@ -158,9 +165,9 @@ pub struct PartitionReassigned {
     pub id: Vec<u8>,
     #[prost(uint32, tag = "2")]
     pub partition: u32,
-    /// But for who has made a replica: that is as it was.
+    /// The new assignment. Its `created` list is ignored in favor of the existing one.
     #[prost(message, optional, tag = "3")]
-    pub now: Option<PartitionRecord>,
+    pub assignment: Option<PartitionRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -202,12 +209,12 @@ pub enum ResourceRecord {
     Topic(Vec<u8>),
     #[prost(int32, tag = "2")]
     Broker(BrokerId),
-    /// What holds for every broker that says nothing else.
+    /// The cluster-wide default for all brokers.
     #[prost(bool, tag = "3")]
     AllBrokers(bool),
     #[prost(string, tag = "4")]
     Group(String),
-    /// What clients are asked to tell of themselves.
+    /// A client metrics subscription (KIP-714).
     #[prost(string, tag = "20")]
     ClientMetrics(String),
 }
@@ -218,17 +225,17 @@ pub struct ProducerIdsAllocated {
     pub next: i64,
 }
 
-/// The whole image.
+/// A snapshot of the whole metadata image.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Snapshot {
-    /// [`Snapshot::FORMAT`] when it was written.
+pub struct MetadataSnapshot {
+    /// The value of [`MetadataSnapshot::FORMAT`] in the release that wrote it.
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, repeated, tag = "2")]
     pub brokers: Vec<BrokerRecord>,
     #[prost(message, repeated, tag = "3")]
     pub topics: Vec<TopicRecord>,
-    /// Of brokers and groups; those of topics are with the topic.
+    /// Configs of all resources except topics, whose configs are in their `TopicRecord`.
     #[prost(message, repeated, tag = "4")]
     pub configs: Vec<ConfigsChanged>,
     #[prost(int64, tag = "5")]
@@ -241,16 +248,16 @@ pub struct Snapshot {
     pub quotas: Vec<EntityQuotas>,
     #[prost(btree_map = "string, int32", tag = "21")]
     pub features: BTreeMap<String, i32>,
-    /// Replicas of the metadata that were lost for good, as who recovered the cluster said: none of them may come back.
+    /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.
     #[prost(uint64, repeated, tag = "40")]
-    pub given_up: Vec<u64>,
-    /// Brokers that vote on the metadata only when that is asked for by hand.
+    pub fenced_replicas: Vec<u64>,
+    /// Brokers that only become metadata voters when an operator requests it.
     #[prost(int32, repeated, tag = "41")]
-    pub kept_from_voting: Vec<BrokerId>,
+    pub excluded_from_voting: Vec<BrokerId>,
     #[prost(message, repeated, tag = "42")]
-    pub held: Vec<Held>,
+    pub replica_progress: Vec<ObservedProgress>,
 }
 
-impl Snapshot {
+impl MetadataSnapshot {
     pub const FORMAT: u32 = 1;
 }

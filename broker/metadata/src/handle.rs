@@ -1,9 +1,10 @@
-//! What others hold of the metadata: the image to read, changes to wait for, commands to give.
+//! The handle through which the rest of the broker reads the metadata image, watches it and submits
+//! commands.
 
-use super::command::{Command, Output, Refusal};
-use super::image::Image;
+use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
+use super::image::MetadataImage;
 use millrace_common::ports::PeerId;
-use millrace_raft::{Failure, Reply, Status};
+use millrace_raft::{RaftError, RaftStatus, Reply};
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::pin::Pin;
@@ -12,169 +13,184 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-pub type Error = Failure<Refusal>;
+pub type MetadataError = RaftError<MetadataRejection>;
 
-/// How long a command looks for a leader, and how often.
-const PATIENCE: Duration = Duration::from_secs(30);
-const AGAIN: Duration = Duration::from_millis(20);
+/// How long a command waits for an active controller, and how often it retries.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// For so long what another broker knows may not be known here yet.
-const SEEN_PATIENCE: Duration = Duration::from_secs(1);
+/// How long the local image may lag behind another broker's.
+const IMAGE_LAG_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Hands a command to the group's worker; it must not wait.
-pub type Submit = Arc<dyn Fn(Command, Reply<Output, Refusal>) + Send + Sync>;
+/// Passes a command to the metadata raft worker. Must not block.
+pub type SubmitFn =
+    Arc<dyn Fn(MetadataCommand, Reply<MetadataOutput, MetadataRejection>) + Send + Sync>;
 
-/// Asks the group's worker how it stands; it must not wait. What is dropped unanswered was too much for the worker, or it has stopped.
-pub type AskStatus = Arc<dyn Fn(oneshot::Sender<Option<Status>>) + Send + Sync>;
+/// Requests the raft status from the metadata worker. Must not block. The sender is dropped if the
+/// worker is overloaded or has stopped.
+pub type StatusFn = Arc<dyn Fn(oneshot::Sender<Option<RaftStatus>>) + Send + Sync>;
 
-/// Hands a command to the broker whose replica leads. [`Failure::Stopped`] is no answer: nobody knows what became of it.
-pub type Forward = Box<
-    dyn Fn(PeerId, Command) -> Pin<Box<dyn Future<Output = Result<Done, Error>> + Send>>
+/// Forwards a command to the active controller. [`RaftError::Stopped`] means that no response
+/// arrived and the outcome is unknown.
+pub type ForwardFn = Box<
+    dyn Fn(
+            PeerId,
+            MetadataCommand,
+        ) -> Pin<Box<dyn Future<Output = Result<CommandResponse, MetadataError>> + Send>>
         + Send
         + Sync,
 >;
 
-/// What a leader answers to a command that was handed to it.
+/// The active controller's response to a forwarded command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Done {
-    pub output: Output,
-    /// Of an image that shows the change.
+pub struct CommandResponse {
+    pub output: MetadataOutput,
+    /// The version of an image that includes the change.
     pub version: u64,
 }
 
 #[derive(Clone)]
-pub struct Handle {
-    image: watch::Receiver<Arc<Image>>,
-    submit: Submit,
-    ask_status: AskStatus,
-    /// Set where there are other brokers.
-    forward: Arc<OnceLock<Forward>>,
+pub struct MetadataHandle {
+    image: watch::Receiver<Arc<MetadataImage>>,
+    submit: SubmitFn,
+    request_status: StatusFn,
+    /// Only set in a cluster with other brokers.
+    forward: Arc<OnceLock<ForwardFn>>,
 }
 
-impl Handle {
+impl MetadataHandle {
     pub fn new(
-        image: watch::Receiver<Arc<Image>>,
-        submit: Submit,
-        ask_status: AskStatus,
-    ) -> Handle {
-        Handle {
+        image: watch::Receiver<Arc<MetadataImage>>,
+        submit: SubmitFn,
+        request_status: StatusFn,
+    ) -> MetadataHandle {
+        MetadataHandle {
             image,
             submit,
-            ask_status,
+            request_status,
             forward: Arc::default(),
         }
     }
 
-    /// From now on commands reach a leader on another broker, too. All clones share it; the first one stays.
-    pub fn forward_with(&self, forward: Forward) {
+    /// Enables forwarding of commands to an active controller on another broker. It applies to all
+    /// clones, and only the first call has an effect.
+    pub fn set_forwarder(&self, forward: ForwardFn) {
         let _ = self.forward.set(forward);
     }
 
-    /// How the group's replica here stands; `None` when it cannot say.
-    pub async fn status(&self) -> Option<Status> {
+    /// Returns the raft status of the local metadata replica, or `None` if it is unavailable.
+    pub async fn status(&self) -> Option<RaftStatus> {
         let (sender, receiver) = oneshot::channel();
-        (self.ask_status)(sender);
+        (self.request_status)(sender);
         receiver.await.ok().flatten()
     }
 
-    /// As of now, as far as this broker has heard.
-    pub fn image(&self) -> Arc<Image> {
+    /// Returns this broker's current image.
+    pub fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
     }
 
-    /// For who wants to hear of every change.
-    pub fn watch(&self) -> watch::Receiver<Arc<Image>> {
+    /// Subscribes to image changes.
+    pub fn watch(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.clone()
     }
 
-    /// Answers when the change is committed and this broker's image shows it, whoever leads. While nobody does it waits, for a
-    /// while; a command whose leader is lost is given to the next one.
-    pub async fn submit(&self, command: Command) -> Result<Output, Error> {
-        let deadline = Instant::now() + PATIENCE;
-        // Whether it may have been done by somebody whose answer was lost.
-        let mut is_unsure = false;
+    /// Submits a command, and returns once its change is committed and visible in this broker's
+    /// image. Waits up to `SUBMIT_TIMEOUT` for an active controller, and retries on the next one if
+    /// the controller fails.
+    pub async fn submit(&self, command: MetadataCommand) -> Result<MetadataOutput, MetadataError> {
+        let deadline = Instant::now() + SUBMIT_TIMEOUT;
+        // Whether an earlier attempt may have succeeded although its response was lost.
+        let mut maybe_applied = false;
         loop {
-            let leader = match self.submit_here(command.clone()).await {
+            let leader = match self.submit_local(command.clone()).await {
                 Ok(done) => return Ok(done.output),
-                Err(Failure::NotLeader { leader }) => leader,
+                Err(RaftError::NotLeader { leader }) => leader,
                 Err(
-                    Failure::Transferring { .. }
-                    | Failure::UnknownGroup
-                    | Failure::Refused(Refusal::NotLeader { .. }),
+                    RaftError::Transferring { .. }
+                    | RaftError::UnknownGroup
+                    | RaftError::Rejected(MetadataRejection::NotLeader { .. }),
                 ) => 0,
-                Err(error) => return self.refused(&command, error, is_unsure).await,
+                Err(error) => return self.resolve_rejection(&command, error, maybe_applied).await,
             };
             let Some(forward) = self.forward.get() else {
-                return Err(Failure::NotLeader { leader });
+                return Err(RaftError::NotLeader { leader });
             };
             if leader != 0 {
                 match forward(leader, command.clone()).await {
-                    Ok(done) if self.has_seen(done.version, deadline).await => {
+                    Ok(done) if self.wait_for_version(done.version, deadline).await => {
                         return Ok(done.output);
                     }
-                    // Who follows an image that is older than the answer takes what is new for what was deleted.
-                    Ok(_) | Err(Failure::Stopped | Failure::Faulty(_)) => is_unsure = true,
+                    // Do not succeed before the local image has caught up: a caller would take a
+                    // newly created object for a deleted one.
+                    Ok(_) | Err(RaftError::Stopped | RaftError::Faulty(_)) => maybe_applied = true,
                     Err(
-                        Failure::NotLeader { .. }
-                        | Failure::Transferring { .. }
-                        | Failure::UnknownGroup
-                        | Failure::Refused(Refusal::NotLeader { .. }),
+                        RaftError::NotLeader { .. }
+                        | RaftError::Transferring { .. }
+                        | RaftError::UnknownGroup
+                        | RaftError::Rejected(MetadataRejection::NotLeader { .. }),
                     ) => {}
-                    Err(error) => return self.refused(&command, error, is_unsure).await,
+                    Err(error) => {
+                        return self.resolve_rejection(&command, error, maybe_applied).await;
+                    }
                 }
             }
             if Instant::now() >= deadline {
-                return Err(Failure::NotLeader { leader: 0 });
+                return Err(RaftError::NotLeader { leader: 0 });
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// A command that is given a second time, since the answer was lost with a leader, may be refused because it was done.
-    async fn refused(
+    /// Handles a rejection. A retry after a lost response may be rejected because the first attempt
+    /// succeeded, which counts as success.
+    async fn resolve_rejection(
         &self,
-        command: &Command,
-        error: Error,
-        is_unsure: bool,
-    ) -> Result<Output, Error> {
+        command: &MetadataCommand,
+        error: MetadataError,
+        maybe_applied: bool,
+    ) -> Result<MetadataOutput, MetadataError> {
         let mut images = self.image.clone();
-        let is_done = images.wait_for(|image| is_so(image, command));
-        let is_done = async { tokio::time::timeout(SEEN_PATIENCE, is_done).await };
-        match is_unsure && matches!(is_done.await, Ok(Ok(_))) {
-            true => Ok(Output::Done),
+        let is_done = images.wait_for(|image| is_applied(image, command));
+        let is_done = async { tokio::time::timeout(IMAGE_LAG_TIMEOUT, is_done).await };
+        match maybe_applied && matches!(is_done.await, Ok(Ok(_))) {
+            true => Ok(MetadataOutput::Done),
             false => Err(error),
         }
     }
 
-    /// The same when this broker's replica leads; else it is refused.
-    pub async fn submit_here(&self, command: Command) -> Result<Done, Error> {
+    /// Submits a command to the local replica, which rejects it unless it is the leader.
+    pub async fn submit_local(
+        &self,
+        command: MetadataCommand,
+    ) -> Result<CommandResponse, MetadataError> {
         let (sender, receiver) = oneshot::channel();
         let reply = Reply::new(move |result| {
             let _ = sender.send(result);
         });
         (self.submit)(command, reply);
-        let output = receiver.await.unwrap_or(Err(Failure::Stopped))?;
+        let output = receiver.await.unwrap_or(Err(RaftError::Stopped))?;
         let version = self.image().version;
-        Ok(Done { output, version })
+        Ok(CommandResponse { output, version })
     }
 
-    /// Returns when this broker's image is as new as that, or at `deadline`: then it is not.
-    async fn has_seen(&self, version: u64, deadline: Instant) -> bool {
+    /// Waits until the local image has reached `version`. Returns false if `deadline` passes first.
+    async fn wait_for_version(&self, version: u64, deadline: Instant) -> bool {
         let mut images = self.image.clone();
         let seen = images.wait_for(|image| image.version >= version);
         matches!(tokio::time::timeout_at(deadline, seen).await, Ok(Ok(_)))
     }
 }
 
-/// Whether what a command wants is so already.
-fn is_so(image: &Image, command: &Command) -> bool {
+/// Returns whether the image already reflects the command.
+fn is_applied(image: &MetadataImage, command: &MetadataCommand) -> bool {
     match command {
-        Command::DeleteTopic(id) => image.topic_by_id(id).is_none(),
-        Command::AddPartitions { id, total, .. } => {
+        MetadataCommand::DeleteTopic(id) => image.topic_by_id(id).is_none(),
+        MetadataCommand::AddPartitions { id, total, .. } => {
             let topic = image.topic_by_id(id);
             topic.is_some_and(|topic| topic.partitions.len() == *total as usize)
         }
-        Command::UnregisterBroker(id) => !image.brokers.contains_key(id),
+        MetadataCommand::UnregisterBroker(id) => !image.brokers.contains_key(id),
         _ => false,
     }
 }

@@ -1,44 +1,50 @@
-//! The state of the metadata at one moment.
+//! The metadata image: the cluster metadata as of one log index.
 
 use super::BrokerId;
 use super::change::{
-    BrokerRecord, Change, ConfigsChanged, EndpointRecord, Held, Kind, PartitionReassigned,
-    PartitionRecord, ReplicasMade, ResourceRecord, Snapshot, TopicRecord,
+    BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
+    ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
+    TopicRecord,
 };
 use super::features;
-use super::machine::Fault;
+use super::machine::MetadataFault;
 use super::quotas::{self, Quotas};
-use millrace_config::topic_name::collision_key;
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_config::topic_name::collision_key;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Cloning it copies pointers.
+/// The cluster metadata at one point in time. Brokers, topics and configs are behind `Arc`s, so a
+/// clone does not copy them.
 #[derive(Clone, Debug)]
-pub struct Image {
-    /// The index of the last entry in it: it grows with every change.
+pub struct MetadataImage {
+    /// The log index of the last applied change.
     pub version: u64,
     pub brokers: BTreeMap<BrokerId, Arc<Broker>>,
     pub topics: BTreeMap<String, Arc<Topic>>,
     by_id: HashMap<Uuid, String>,
-    /// Where partitions of one topic have groups that follow one another, as those do that are made at once: the first group, and whose it is.
+    /// Maps the first group ID of each range of consecutive IDs to its topic and partition index.
+    /// Partitions that are created together have consecutive group IDs.
     by_group: BTreeMap<GroupId, (Uuid, usize)>,
-    /// Of brokers and groups; those of topics are with the topic.
-    configs: BTreeMap<Resource, Arc<BTreeMap<String, String>>>,
-    /// Those that were recorded; see [`Image::level`].
+    /// Configs of all resources except topics, whose configs are in `Topic`.
+    configs: BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>,
+    /// The recorded feature levels. See [`MetadataImage::level`].
     features: BTreeMap<String, i16>,
     pub next_producer_id: i64,
     pub next_group: u64,
-    /// Of users, client ids and addresses.
+    /// Quotas of users, client IDs and IP addresses.
     pub quotas: Quotas,
-    /// Replicas of the metadata that took part before a recovery gave them up: they may know what was taken back, so none of them may come back.
-    pub given_up: BTreeSet<PeerId>,
-    /// Brokers that were taken from the voters on the metadata by hand: they vote again when they are added by hand.
-    pub kept_from_voting: BTreeSet<BrokerId>,
-    /// How much of the metadata's log its replicas were seen to have: whichever has less when it comes back is an old copy.
-    pub held: BTreeMap<PeerId, Held>,
+    /// Metadata replicas abandoned by a cluster recovery. They may hold entries that the recovery
+    /// discarded, so they may never rejoin.
+    pub fenced_replicas: BTreeSet<PeerId>,
+    /// Brokers that an operator removed from the metadata voters. They only vote again when an
+    /// operator adds them back.
+    pub excluded_from_voting: BTreeSet<BrokerId>,
+    /// How much of the metadata log each replica was observed to have. A replica that restarts with
+    /// less has a stale (rolled-back) disk.
+    pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,17 +52,17 @@ pub struct Broker {
     pub id: BrokerId,
     pub endpoints: Vec<Endpoint>,
     pub rack: Option<String>,
-    /// Where other brokers reach it; none of a broker that is alone.
+    /// The broker's inter-broker endpoint. `None` for a standalone broker.
     pub peer: Option<Endpoint>,
-    /// The raft peer that its replica of the metadata is.
+    /// The raft peer ID of the broker's metadata replica.
     pub metadata_replica: PeerId,
-    /// The id of the directory that this lies in, by which Kafka's tools know it; nil where an earlier release registered the broker, or
-    /// formatted the directory.
+    /// The ID of the log directory that holds the metadata replica, by which Kafka's tools identify
+    /// it. Nil if an older release registered the broker or formatted the directory.
     #[serde(default)]
     pub metadata_directory: Uuid,
 }
 
-/// Where clients reach a broker: an advertised listener.
+/// An advertised listener of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
     pub listener: String,
@@ -70,43 +76,46 @@ pub struct Topic {
     pub id: Uuid,
     pub name: String,
     pub partitions: Vec<Partition>,
-    /// What was set on the topic itself.
+    /// The topic's own config overrides.
     pub configs: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
     pub group: GroupId,
-    /// The preferred leader first.
+    /// The assigned brokers, preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// The raft peer that each of `replicas` is. A broker that gets a replica a second time becomes another one.
+    /// The raft peer ID of each of `replicas`. A broker that is assigned the partition again gets a
+    /// new ID.
     pub peers: Vec<PeerId>,
-    /// The largest of all that there ever were: none is used twice.
+    /// The highest peer ID ever assigned in this partition. IDs are never reused.
     pub last_peer: PeerId,
-    /// Those of `replicas` that it is to get, and to lose: a reassignment is under way.
+    /// The members of `replicas` that a reassignment in progress is adding and removing.
     pub adding: Vec<BrokerId>,
     pub removing: Vec<BrokerId>,
-    /// Whether its replicas are those that it began with: who makes one knows then who votes. Else who leads tells.
+    /// Whether the partition still has its initial replicas. If so, a broker that creates its
+    /// replica knows the voters. Otherwise it learns them from the leader.
     pub is_original: bool,
-    /// Those of them that have made their replica.
-    pub made: Vec<BrokerId>,
+    /// The brokers that have created their replica.
+    #[serde(rename = "made")]
+    pub created: Vec<BrokerId>,
 }
 
-/// What can have settings of its own.
+/// A resource that can have its own configs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Resource {
+pub enum ConfigResource {
     Topic(Uuid),
     Broker(BrokerId),
-    /// Every broker that says nothing else.
+    /// The cluster-wide default for all brokers.
     AllBrokers,
     Group(String),
-    /// What clients are asked to tell of themselves (KIP-714).
+    /// A client metrics subscription (KIP-714).
     ClientMetrics(String),
 }
 
-impl Default for Image {
-    fn default() -> Image {
-        Image {
+impl Default for MetadataImage {
+    fn default() -> MetadataImage {
+        MetadataImage {
             version: 0,
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
@@ -117,14 +126,14 @@ impl Default for Image {
             next_producer_id: 0,
             next_group: super::GROUP.0 + 1,
             quotas: Quotas::default(),
-            given_up: BTreeSet::new(),
-            kept_from_voting: BTreeSet::new(),
-            held: BTreeMap::new(),
+            fenced_replicas: BTreeSet::new(),
+            excluded_from_voting: BTreeSet::new(),
+            replica_progress: BTreeMap::new(),
         }
     }
 }
 
-impl Image {
+impl MetadataImage {
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
@@ -134,143 +143,155 @@ impl Image {
     }
 
     pub fn partition_of(&self, group: GroupId) -> Option<&Partition> {
-        self.place_of(group).map(|(.., partition)| partition)
+        self.locate_group(group).map(|(.., partition)| partition)
     }
 
-    /// The partition of a group, behind its topic and its number there.
-    pub fn place_of(&self, group: GroupId) -> Option<(Uuid, u32, &Partition)> {
+    /// Returns the topic ID, partition index and partition of a raft group.
+    pub fn locate_group(&self, group: GroupId) -> Option<(Uuid, u32, &Partition)> {
         let (first, (id, at)) = self.by_group.range(..=group).next_back()?;
         let index = at + usize::try_from(group.0 - first.0).ok()?;
         let partition = self.topic_by_id(id)?.partitions.get(index)?;
         (partition.group == group).then_some((*id, index as u32, partition))
     }
 
-    /// What was set on `resource` itself, by name.
-    pub fn configs(&self, resource: &Resource) -> Option<&BTreeMap<String, String>> {
+    /// Returns the configs set directly on `resource`.
+    pub fn configs(&self, resource: &ConfigResource) -> Option<&BTreeMap<String, String>> {
         match resource {
-            Resource::Topic(id) => self.topic_by_id(id).map(|topic| &topic.configs),
+            ConfigResource::Topic(id) => self.topic_by_id(id).map(|topic| &topic.configs),
             other => self.configs.get(other).map(|configs| &**configs),
         }
     }
 
-    /// What was set on single groups, by their names.
+    /// Returns the configs of individual consumer groups, by group ID.
     pub fn group_configs(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
-        // Whatever comes behind groups is passed over.
-        let groups = self.configs.range(Resource::Group(String::new())..);
+        // Skip the resource types that sort after groups.
+        let groups = self.configs.range(ConfigResource::Group(String::new())..);
         groups.filter_map(|(resource, configs)| match resource {
-            Resource::Group(group) => Some((&**group, &**configs)),
+            ConfigResource::Group(group) => Some((&**group, &**configs)),
             _ => None,
         })
     }
 
-    /// What clients are asked to tell of themselves, by the names of subscriptions.
+    /// Returns the client metrics subscriptions by name.
     pub fn client_metrics(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
-        let all = self.configs.range(Resource::ClientMetrics(String::new())..);
+        let all = self
+            .configs
+            .range(ConfigResource::ClientMetrics(String::new())..);
         all.filter_map(|(resource, configs)| match resource {
-            Resource::ClientMetrics(name) => Some((&**name, &**configs)),
+            ConfigResource::ClientMetrics(name) => Some((&**name, &**configs)),
             _ => None,
         })
     }
 
-    /// The level that a feature is at.
+    /// Returns a feature's current level.
     pub fn level(&self, feature: &str) -> i16 {
         let recorded = self.features.get(feature).copied();
-        recorded.unwrap_or_else(|| features::before(feature))
+        recorded.unwrap_or_else(|| features::legacy_level(feature))
     }
 
     pub(super) fn has_features(&self) -> bool {
         !self.features.is_empty()
     }
 
-    fn change_features(&mut self, levels: &BTreeMap<String, i32>) -> Result<(), Fault> {
+    fn change_features(&mut self, levels: &BTreeMap<String, i32>) -> Result<(), MetadataFault> {
         for (feature, level) in levels {
-            let level = i16::try_from(*level)
-                .map_err(|_| Fault(format!("feature {feature} is at level {level}")))?;
+            let level = i16::try_from(*level).map_err(|_| {
+                MetadataFault(format!(
+                    "level {level} of feature {feature} is out of range"
+                ))
+            })?;
             self.features.insert(feature.clone(), level);
         }
         Ok(())
     }
 
-    /// A topic whose name differs from `name` in `.` and `_` only: their metrics could not be told apart.
+    /// Returns an existing topic whose name differs from `name` only in `.` versus `_`. Their
+    /// metrics would be indistinguishable.
     pub fn colliding(&self, name: &str) -> Option<&str> {
         if !name.contains(['.', '_']) {
             return None;
         }
-        let wanted = collision_key(name);
+        let key = collision_key(name);
         self.topics
             .keys()
             .find(|other| {
-                other.len() == name.len() && *other != name && collision_key(other) == wanted
+                other.len() == name.len() && *other != name && collision_key(other) == key
             })
             .map(String::as_str)
     }
 
-    /// Applies a committed, or a proposed, change.
-    pub(super) fn apply(&mut self, index: u64, change: &Change) -> Result<(), Fault> {
+    /// Applies a committed or proposed change.
+    pub(super) fn apply(
+        &mut self,
+        index: u64,
+        change: &MetadataChange,
+    ) -> Result<(), MetadataFault> {
         let unknown = || {
-            Fault(format!(
-                "entry {index} is of a kind that this release does not know"
+            MetadataFault(format!(
+                "metadata entry {index} has a type that this release does not support"
             ))
         };
         match change.kind.as_ref().ok_or_else(unknown)? {
-            Kind::BrokerRegistered(record) => {
-                let broker = Arc::new(Broker::of(record)?);
+            ChangeKind::BrokerRegistered(record) => {
+                let broker = Arc::new(Broker::from_record(record)?);
                 let before = self.brokers.insert(record.id, broker);
                 if let Some(before) = before
                     && before.metadata_replica != record.metadata_replica
                 {
-                    self.held.remove(&before.metadata_replica);
+                    self.replica_progress.remove(&before.metadata_replica);
                 }
-                self.note_held(&record.held);
-                match record.is_kept_from_voting {
-                    Some(true) => self.kept_from_voting.insert(record.id),
-                    Some(false) => self.kept_from_voting.remove(&record.id),
+                self.record_progress(&record.replica_progress);
+                match record.is_excluded_from_voting {
+                    Some(true) => self.excluded_from_voting.insert(record.id),
+                    Some(false) => self.excluded_from_voting.remove(&record.id),
                     None => false,
                 };
             }
-            Kind::TopicCreated(record) => self.insert(Topic::of(record)?),
-            Kind::TopicDeleted(record) => {
+            ChangeKind::TopicCreated(record) => self.insert(Topic::from_record(record)?),
+            ChangeKind::TopicDeleted(record) => {
                 let name = self.by_id.remove(&id(&record.id)?);
                 if let Some(topic) = name.and_then(|name| self.topics.remove(&name)) {
-                    for (group, _) in topic.rows_of_groups() {
+                    for (group, _) in topic.group_ranges() {
                         self.by_group.remove(&group);
                     }
                 }
             }
-            Kind::PartitionsAdded(record) => {
+            ChangeKind::PartitionsAdded(record) => {
                 let topic = self.topic_by_id(&id(&record.id)?).cloned();
                 if let Some(mut topic) = topic {
-                    let added = record.partitions.iter().map(Partition::of);
+                    let added = record.partitions.iter().map(Partition::from_record);
                     Arc::make_mut(&mut topic).partitions.extend(added);
                     self.insert_shared(topic);
                 }
             }
-            Kind::ConfigsChanged(record) => self.change_configs(record)?,
-            Kind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
-            Kind::ReplicasMade(record) => self.mark_made(record)?,
-            Kind::ReplicasReplaced(record) => self.replace(record)?,
-            Kind::PartitionReassigned(record) => self.reassign(record)?,
-            Kind::QuotasChanged(record) => quotas::apply(&mut self.quotas, &record.entities)?,
-            Kind::FeaturesChanged(record) => self.change_features(&record.levels)?,
-            Kind::BrokerUnregistered(record) => {
-                if let Some(gone) = self.brokers.remove(&record.id) {
-                    self.held.remove(&gone.metadata_replica);
+            ChangeKind::ConfigsChanged(record) => self.change_configs(record)?,
+            ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
+            ChangeKind::ReplicasCreated(record) => self.mark_created(record)?,
+            ChangeKind::ReplicasReplaced(record) => self.replace(record)?,
+            ChangeKind::PartitionReassigned(record) => self.reassign(record)?,
+            ChangeKind::QuotasChanged(record) => quotas::apply(&mut self.quotas, &record.entities)?,
+            ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
+            ChangeKind::BrokerUnregistered(record) => {
+                if let Some(removed) = self.brokers.remove(&record.id) {
+                    self.replica_progress.remove(&removed.metadata_replica);
                 }
-                self.kept_from_voting.remove(&record.id);
+                self.excluded_from_voting.remove(&record.id);
             }
         }
         self.version = index;
         Ok(())
     }
 
-    fn note_held(&mut self, held: &[Held]) {
-        let held = held.iter().map(|one| (one.replica, one.clone()));
-        self.held.extend(held);
+    fn record_progress(&mut self, replica_progress: &[ObservedProgress]) {
+        let replica_progress = replica_progress
+            .iter()
+            .map(|one| (one.replica, one.clone()));
+        self.replica_progress.extend(replica_progress);
     }
 
     #[cfg(any(test, feature = "test-util"))]
-    pub fn with(topic: Topic) -> Image {
-        let mut image = Image::default();
+    pub fn with(topic: Topic) -> MetadataImage {
+        let mut image = MetadataImage::default();
         image.insert(topic);
         image
     }
@@ -287,40 +308,40 @@ impl Image {
             .max();
         self.next_group = self.next_group.max(highest.unwrap_or(0) + 1);
         self.by_id.insert(topic.id, topic.name.clone());
-        let rows = topic.rows_of_groups();
+        let ranges = topic.group_ranges();
         self.by_group
-            .extend(rows.map(|(group, at)| (group, (topic.id, at))));
+            .extend(ranges.map(|(group, at)| (group, (topic.id, at))));
         self.topics.insert(topic.name.clone(), topic);
     }
 
-    fn mark_made(&mut self, record: &ReplicasMade) -> Result<(), Fault> {
+    fn mark_created(&mut self, record: &ReplicasCreated) -> Result<(), MetadataFault> {
         self.each_replica(record, |partition, broker| {
-            if !partition.made.contains(&broker) {
-                partition.made.push(broker);
+            if !partition.created.contains(&broker) {
+                partition.created.push(broker);
             }
         })
     }
 
-    fn replace(&mut self, record: &ReplicasMade) -> Result<(), Fault> {
+    fn replace(&mut self, record: &ReplicasCreated) -> Result<(), MetadataFault> {
         self.each_replica(record, |partition, broker| {
             let at = partition.replicas.iter().position(|id| *id == broker);
-            if let Some(at) = at.filter(|_| partition.made.contains(&broker)) {
+            if let Some(at) = at.filter(|_| partition.created.contains(&broker)) {
                 partition.is_original = false;
                 partition.last_peer += 1;
                 partition.peers[at] = partition.last_peer;
-                partition.made.retain(|id| *id != broker);
+                partition.created.retain(|id| *id != broker);
             }
         })
     }
 
-    fn reassign(&mut self, record: &PartitionReassigned) -> Result<(), Fault> {
+    fn reassign(&mut self, record: &PartitionReassigned) -> Result<(), MetadataFault> {
         let topic = self.topic_by_id(&id(&record.id)?).cloned();
-        if let (Some(mut topic), Some(now)) = (topic, &record.now) {
+        if let (Some(mut topic), Some(assignment)) = (topic, &record.assignment) {
             let partitions = &mut Arc::make_mut(&mut topic).partitions;
             if let Some(partition) = partitions.get_mut(record.partition as usize) {
-                let mut next = Partition::of(now);
-                next.made.clone_from(&partition.made);
-                next.made.retain(|broker| next.replicas.contains(broker));
+                let mut next = Partition::from_record(assignment);
+                next.created.clone_from(&partition.created);
+                next.created.retain(|broker| next.replicas.contains(broker));
                 *partition = next;
             }
             self.insert_shared(topic);
@@ -330,11 +351,11 @@ impl Image {
 
     fn each_replica(
         &mut self,
-        record: &ReplicasMade,
+        record: &ReplicasCreated,
         change: impl Fn(&mut Partition, BrokerId),
-    ) -> Result<(), Fault> {
+    ) -> Result<(), MetadataFault> {
         for of in &record.topics {
-            // It may have been deleted meanwhile.
+            // The topic may have been deleted in the meantime.
             let Some(mut topic) = self.topic_by_id(&id(&of.id)?).cloned() else {
                 continue;
             };
@@ -349,15 +370,15 @@ impl Image {
         Ok(())
     }
 
-    fn change_configs(&mut self, record: &ConfigsChanged) -> Result<(), Fault> {
+    fn change_configs(&mut self, record: &ConfigsChanged) -> Result<(), MetadataFault> {
         let change = |configs: &mut BTreeMap<String, String>| {
             for name in &record.removed {
                 configs.remove(name);
             }
             configs.extend(record.set.clone());
         };
-        let resource = Resource::of(record.resource.as_ref())?;
-        if let Resource::Topic(id) = &resource {
+        let resource = ConfigResource::from_record(record.resource.as_ref())?;
+        if let ConfigResource::Topic(id) = &resource {
             if let Some(mut topic) = self.topic_by_id(id).cloned() {
                 change(&mut Arc::make_mut(&mut topic).configs);
                 self.insert_shared(topic);
@@ -372,7 +393,7 @@ impl Image {
         Ok(())
     }
 
-    pub(super) fn to_snapshot(&self) -> Snapshot {
+    pub(super) fn to_snapshot(&self) -> MetadataSnapshot {
         let configs = self
             .configs
             .iter()
@@ -381,8 +402,8 @@ impl Image {
                 set: (**configs).clone(),
                 removed: Vec::new(),
             });
-        Snapshot {
-            format: Snapshot::FORMAT,
+        MetadataSnapshot {
+            format: MetadataSnapshot::FORMAT,
             brokers: self
                 .brokers
                 .values()
@@ -399,28 +420,30 @@ impl Image {
                 .iter()
                 .map(|(feature, level)| (feature.clone(), i32::from(*level)))
                 .collect(),
-            given_up: self.given_up.iter().copied().collect(),
-            kept_from_voting: self.kept_from_voting.iter().copied().collect(),
-            held: self.held.values().cloned().collect(),
+            fenced_replicas: self.fenced_replicas.iter().copied().collect(),
+            excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
+            replica_progress: self.replica_progress.values().cloned().collect(),
         }
     }
 
-    pub(super) fn from_snapshot(snapshot: &Snapshot) -> Result<Image, Fault> {
-        if snapshot.format != Snapshot::FORMAT {
-            return Err(Fault(format!(
-                "the metadata snapshot has format {}, this release reads {}",
+    pub(super) fn from_snapshot(
+        snapshot: &MetadataSnapshot,
+    ) -> Result<MetadataImage, MetadataFault> {
+        if snapshot.format != MetadataSnapshot::FORMAT {
+            return Err(MetadataFault(format!(
+                "the metadata snapshot has format {}, but this release only reads format {}",
                 snapshot.format,
-                Snapshot::FORMAT
+                MetadataSnapshot::FORMAT
             )));
         }
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         for record in &snapshot.brokers {
             image
                 .brokers
-                .insert(record.id, Arc::new(Broker::of(record)?));
+                .insert(record.id, Arc::new(Broker::from_record(record)?));
         }
         for record in &snapshot.topics {
-            image.insert(Topic::of(record)?);
+            image.insert(Topic::from_record(record)?);
         }
         for record in &snapshot.configs {
             image.change_configs(record)?;
@@ -430,25 +453,36 @@ impl Image {
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
         quotas::apply(&mut image.quotas, &snapshot.quotas)?;
-        image.given_up.extend(&snapshot.given_up);
-        image.kept_from_voting.extend(&snapshot.kept_from_voting);
-        image.note_held(&snapshot.held);
+        image.fenced_replicas.extend(&snapshot.fenced_replicas);
+        image
+            .excluded_from_voting
+            .extend(&snapshot.excluded_from_voting);
+        image.record_progress(&snapshot.replica_progress);
         Ok(image)
     }
 }
 
-fn id(bytes: &[u8]) -> Result<Uuid, Fault> {
-    Uuid::from_slice(bytes).map_err(|_| Fault(format!("an id has {} bytes, not 16", bytes.len())))
+fn id(bytes: &[u8]) -> Result<Uuid, MetadataFault> {
+    Uuid::from_slice(bytes).map_err(|_| {
+        MetadataFault(format!(
+            "a UUID in the metadata has {} bytes instead of 16",
+            bytes.len()
+        ))
+    })
 }
 
 impl Broker {
-    fn of(record: &BrokerRecord) -> Result<Broker, Fault> {
-        let endpoints = record.endpoints.iter().map(Endpoint::of);
+    fn from_record(record: &BrokerRecord) -> Result<Broker, MetadataFault> {
+        let endpoints = record.endpoints.iter().map(Endpoint::from_record);
         Ok(Broker {
             id: record.id,
-            endpoints: endpoints.collect::<Result<_, Fault>>()?,
+            endpoints: endpoints.collect::<Result<_, MetadataFault>>()?,
             rack: record.rack.clone(),
-            peer: record.peer.as_ref().map(Endpoint::of).transpose()?,
+            peer: record
+                .peer
+                .as_ref()
+                .map(Endpoint::from_record)
+                .transpose()?,
             metadata_replica: record.metadata_replica,
             metadata_directory: match &record.metadata_directory[..] {
                 [] => Uuid::nil(),
@@ -468,12 +502,12 @@ impl Broker {
                 true => Vec::new(),
                 false => self.metadata_directory.as_bytes().to_vec(),
             },
-            is_kept_from_voting: None,
-            held: Vec::new(),
+            is_excluded_from_voting: None,
+            replica_progress: Vec::new(),
         }
     }
 
-    /// Where a client that came in through `listener` reaches this broker.
+    /// Returns this broker's endpoint for clients of `listener`.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints
             .iter()
@@ -482,13 +516,14 @@ impl Broker {
 }
 
 impl Endpoint {
-    fn of(record: &EndpointRecord) -> Result<Endpoint, Fault> {
+    fn from_record(record: &EndpointRecord) -> Result<Endpoint, MetadataFault> {
         Ok(Endpoint {
             listener: record.listener.clone(),
             protocol: record.protocol.clone(),
             host: record.host.clone(),
-            port: u16::try_from(record.port)
-                .map_err(|_| Fault(format!("a broker's port is {}", record.port)))?,
+            port: u16::try_from(record.port).map_err(|_| {
+                MetadataFault(format!("broker port {} is out of range", record.port))
+            })?,
         })
     }
 
@@ -503,11 +538,15 @@ impl Endpoint {
 }
 
 impl Topic {
-    pub(super) fn of(record: &TopicRecord) -> Result<Topic, Fault> {
+    pub(super) fn from_record(record: &TopicRecord) -> Result<Topic, MetadataFault> {
         Ok(Topic {
             id: id(&record.id)?,
             name: record.name.clone(),
-            partitions: record.partitions.iter().map(Partition::of).collect(),
+            partitions: record
+                .partitions
+                .iter()
+                .map(Partition::from_record)
+                .collect(),
             configs: record.configs.clone(),
         })
     }
@@ -521,8 +560,8 @@ impl Topic {
         }
     }
 
-    /// The first group of each row of partitions whose groups follow one another, and which partition it is.
-    fn rows_of_groups(&self) -> impl Iterator<Item = (GroupId, usize)> + '_ {
+    /// Returns the first group ID and partition index of each range of consecutive group IDs.
+    fn group_ranges(&self) -> impl Iterator<Item = (GroupId, usize)> + '_ {
         let mut next = None;
         let partitions = self.partitions.iter().enumerate();
         partitions.filter_map(move |(at, partition)| {
@@ -532,13 +571,14 @@ impl Topic {
         })
     }
 
-    /// Of consumer groups, transactions and share groups: clients may read them, not write to them.
+    /// Returns whether this is the internal topic for consumer groups, transactions or share
+    /// groups. Clients may read those but not write to them.
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
     }
 }
 
-/// Whether a topic of this name belongs to the broker itself.
+/// Returns whether `name` is an internal topic.
 pub fn is_internal(name: &str) -> bool {
     matches!(
         name,
@@ -547,10 +587,10 @@ pub fn is_internal(name: &str) -> bool {
 }
 
 impl Partition {
-    fn of(record: &PartitionRecord) -> Partition {
+    fn from_record(record: &PartitionRecord) -> Partition {
         let peers = match record.peers.len() == record.replicas.len() {
             true => record.peers.clone(),
-            // Placed by an earlier release.
+            // Older releases did not record peer IDs.
             false => (1..=record.replicas.len() as PeerId).collect(),
         };
         let largest = peers.iter().copied().max().unwrap_or(0);
@@ -562,11 +602,11 @@ impl Partition {
             adding: record.adding.clone(),
             removing: record.removing.clone(),
             is_original: record.is_original,
-            made: record.made.clone(),
+            created: record.created.clone(),
         }
     }
 
-    /// Each replica: the raft peer, and the broker that it is on.
+    /// Returns the raft peer ID and broker of each replica.
     pub fn members(&self) -> impl Iterator<Item = (PeerId, BrokerId)> + '_ {
         let peers = self.peers.iter().copied();
         peers.zip(self.replicas.iter().copied())
@@ -582,20 +622,22 @@ impl Partition {
             .find_map(|(of, broker)| (of == peer).then_some(broker))
     }
 
-    pub fn is_reassigned(&self) -> bool {
+    pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// The replicas that it had before, and has again when what is under way is given up.
-    pub fn before(&self) -> Vec<BrokerId> {
-        let mut before = self.replicas.clone();
-        before.retain(|id| !self.adding.contains(id));
-        before
+    /// Returns the replicas from before the current reassignment, which are restored if it is
+    /// cancelled.
+    pub fn original_replicas(&self) -> Vec<BrokerId> {
+        let mut original = self.replicas.clone();
+        original.retain(|id| !self.adding.contains(id));
+        original
     }
 
-    /// As it is when its replicas are to be `target`: those that must go stay until the others have all they have.
-    pub fn reassigned(&self, target: &[BrokerId]) -> Partition {
-        let before = self.before();
+    /// Returns the partition with a reassignment to `target` in progress. Replicas being removed
+    /// stay until the new ones have caught up.
+    pub fn with_reassignment(&self, target: &[BrokerId]) -> Partition {
+        let original = self.original_replicas();
         let mut next = Partition {
             replicas: Vec::new(),
             peers: Vec::new(),
@@ -619,20 +661,20 @@ impl Partition {
         let all = next.replicas.iter().copied();
         next.removing = all.clone().filter(|id| !target.contains(id)).collect();
         next.adding = all
-            .filter(|id| target.contains(id) && !before.contains(id))
+            .filter(|id| target.contains(id) && !original.contains(id))
             .collect();
         next
     }
 
-    /// The members that it has when what was to come is there.
-    pub fn wanted(&self) -> impl Iterator<Item = (PeerId, BrokerId)> {
+    /// Returns the members that remain once the reassignment completes.
+    pub fn target_members(&self) -> impl Iterator<Item = (PeerId, BrokerId)> {
         self.members()
             .filter(|(_, broker)| !self.removing.contains(broker))
     }
 
-    /// As it is then.
-    pub fn settled(&self) -> Partition {
-        let (peers, replicas) = self.wanted().unzip();
+    /// Returns the partition as it will be once the reassignment completes.
+    pub fn with_reassignment_completed(&self) -> Partition {
+        let (peers, replicas) = self.target_members().unzip();
         Partition {
             replicas,
             peers,
@@ -642,22 +684,23 @@ impl Partition {
         }
     }
 
-    /// Other brokers learn its records from those that have it: one that nobody has made yet never gets a leader elsewhere.
+    /// Returns whether the partition can be reassigned. New replicas are filled by existing ones,
+    /// so a partition that was never created would never get a leader on other brokers.
     pub fn can_be_reassigned(&self) -> bool {
         !self.is_original || self.has_quorum()
     }
 
-    /// Whether so many have made their replica that they can elect a leader.
+    /// Returns whether enough replicas have been created to elect a leader.
     pub fn has_quorum(&self) -> bool {
-        let made = self.replicas.iter().filter(|id| self.made.contains(id));
-        made.count() > self.replicas.len() / 2
+        let created = self.replicas.iter().filter(|id| self.created.contains(id));
+        created.count() > self.replicas.len() / 2
     }
 
     pub(super) fn record(&self) -> PartitionRecord {
         PartitionRecord {
             group: self.group.0,
             replicas: self.replicas.clone(),
-            made: self.made.clone(),
+            created: self.created.clone(),
             peers: self.peers.clone(),
             last_peer: self.last_peer,
             adding: self.adding.clone(),
@@ -667,27 +710,30 @@ impl Partition {
     }
 }
 
-impl Resource {
-    fn of(record: Option<&ResourceRecord>) -> Result<Resource, Fault> {
+impl ConfigResource {
+    fn from_record(record: Option<&ResourceRecord>) -> Result<ConfigResource, MetadataFault> {
         match record {
-            Some(ResourceRecord::Topic(bytes)) => Ok(Resource::Topic(id(bytes)?)),
-            Some(ResourceRecord::Broker(id)) => Ok(Resource::Broker(*id)),
-            Some(ResourceRecord::AllBrokers(_)) => Ok(Resource::AllBrokers),
-            Some(ResourceRecord::Group(group)) => Ok(Resource::Group(group.clone())),
-            Some(ResourceRecord::ClientMetrics(name)) => Ok(Resource::ClientMetrics(name.clone())),
-            None => Err(Fault(
-                "settings of a kind of resource that this release does not know".to_owned(),
+            Some(ResourceRecord::Topic(bytes)) => Ok(ConfigResource::Topic(id(bytes)?)),
+            Some(ResourceRecord::Broker(id)) => Ok(ConfigResource::Broker(*id)),
+            Some(ResourceRecord::AllBrokers(_)) => Ok(ConfigResource::AllBrokers),
+            Some(ResourceRecord::Group(group)) => Ok(ConfigResource::Group(group.clone())),
+            Some(ResourceRecord::ClientMetrics(name)) => {
+                Ok(ConfigResource::ClientMetrics(name.clone()))
+            }
+            None => Err(MetadataFault(
+                "the metadata has configs for a resource type that this release does not support"
+                    .to_owned(),
             )),
         }
     }
 
     pub(super) fn record(&self) -> ResourceRecord {
         match self {
-            Resource::Topic(id) => ResourceRecord::Topic(id.as_bytes().to_vec()),
-            Resource::Broker(id) => ResourceRecord::Broker(*id),
-            Resource::AllBrokers => ResourceRecord::AllBrokers(true),
-            Resource::Group(group) => ResourceRecord::Group(group.clone()),
-            Resource::ClientMetrics(name) => ResourceRecord::ClientMetrics(name.clone()),
+            ConfigResource::Topic(id) => ResourceRecord::Topic(id.as_bytes().to_vec()),
+            ConfigResource::Broker(id) => ResourceRecord::Broker(*id),
+            ConfigResource::AllBrokers => ResourceRecord::AllBrokers(true),
+            ConfigResource::Group(group) => ResourceRecord::Group(group.clone()),
+            ConfigResource::ClientMetrics(name) => ResourceRecord::ClientMetrics(name.clone()),
         }
     }
 }

@@ -1,9 +1,12 @@
-//! What all brokers agree on: brokers, topics, their configuration, blocks of producer ids, quotas. One raft group of its own.
+//! The cluster metadata: brokers, topics, configs, producer ID blocks and quotas, replicated by a
+//! dedicated raft group (the metadata quorum).
 //!
-//! [`Command`] is what may be asked for; the leader checks it against all it has proposed and turns it into a [`change::Change`],
-//! a fact that every replica applies to its [`Image`]. Readers hold the image as of some moment and never wait.
+//! The active controller validates each [`MetadataCommand`] against its state, including
+//! uncommitted proposals, and turns it into a [`change::MetadataChange`]. Every replica applies
+//! that change to its [`MetadataImage`]. Readers hold an immutable image and never block.
 //!
-//! It knows no Kafka request: what a setting may be is checked by who asks, before it asks.
+//! This layer knows nothing about Kafka requests. Callers validate config values before they submit
+//! a command.
 
 pub mod change;
 mod command;
@@ -14,27 +17,27 @@ mod machine;
 mod placement;
 mod quotas;
 
-pub use change::Held;
-pub use command::{Command, NewTopic, Output, Placement, Refusal};
-pub use handle::{AskStatus, Done, Error, Forward, Handle, Submit};
+pub use change::ObservedProgress;
+pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
+pub use handle::{CommandResponse, ForwardFn, MetadataError, MetadataHandle, StatusFn, SubmitFn};
 pub use image::is_internal;
-pub use image::{Broker, Endpoint, Image, Partition, Resource, Topic};
-pub use machine::{Fault, Machine, preview};
-pub use placement::Refusal as PlacementRefusal;
+pub use image::{Broker, ConfigResource, Endpoint, MetadataImage, Partition, Topic};
+pub use machine::{MetadataFault, MetadataStateMachine, preview};
+pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
 
 use millrace_common::ports::GroupId;
 
-/// The group of the metadata itself. Partitions' groups are numbered from 1.
+/// The ID of the metadata raft group. Partition groups are numbered from 1.
 pub const GROUP: GroupId = GroupId(0);
 
-/// What Kafka calls the topic of its own metadata. Nobody may have a topic of this name.
+/// The name of Kafka's metadata topic. It is reserved and cannot be used for a regular topic.
 pub const TOPIC: &str = "__cluster_metadata";
 
-/// A broker's `node.id`. Zero is a normal one.
+/// A broker's `node.id`. Zero is a valid ID.
 pub type BrokerId = i32;
 
-/// How many producer ids a broker takes at a time, as Kafka's brokers do.
+/// The number of producer IDs that a broker allocates at a time, the same as in Kafka.
 pub const PRODUCER_ID_BLOCK: i64 = 1_000;

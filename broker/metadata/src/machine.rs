@@ -1,18 +1,19 @@
-//! The replicated state machine: the committed image, and on the leader a second one that counts what it has proposed.
+//! The metadata state machine. It holds the committed image and, on the active controller, a second
+//! image that includes uncommitted proposals.
 
 use super::change::{
-    BrokerUnregistered, Change, ConfigsChanged, FeaturesChanged, Kind, PartitionReassigned,
-    PartitionRecord, PartitionsAdded, ProducerIdsAllocated, ReplicasMade, Snapshot, TopicDeleted,
-    TopicRecord, TopicReplicas,
+    BrokerUnregistered, ChangeKind, ConfigsChanged, FeaturesChanged, MetadataChange,
+    MetadataSnapshot, PartitionReassigned, PartitionRecord, PartitionsAdded, ProducerIdsAllocated,
+    ReplicasCreated, TopicDeleted, TopicRecord, TopicReplicas,
 };
-use super::command::{Command, NewTopic, Output, Placement, Refusal};
+use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features;
-use super::image::{Image, Partition, Resource, Topic};
+use super::image::{ConfigResource, MetadataImage, Partition, Topic};
 use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas};
-use millrace_common::ports::{PeerId, Prepared, StateMachine};
+use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use bytes::Bytes;
+use millrace_common::ports::{PeerId, PreparedCommand, StateMachine};
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 use std::collections::BTreeMap;
@@ -20,331 +21,376 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-/// The metadata log of this broker cannot be understood: it must not go on.
+/// The local metadata log cannot be decoded or applied, so the broker must stop.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("metadata: {0}")]
-pub struct Fault(pub String);
+pub struct MetadataFault(pub String);
 
 #[derive(Debug)]
-pub struct Machine {
-    image: watch::Sender<Arc<Image>>,
-    /// While this replica leads.
-    tail: Option<Tail>,
-    pending: Option<Change>,
+pub struct MetadataStateMachine {
+    image: watch::Sender<Arc<MetadataImage>>,
+    /// The image including uncommitted changes. Only set while this replica is the leader.
+    uncommitted: Option<UncommittedState>,
+    pending: Option<MetadataChange>,
 }
 
 #[derive(Debug)]
-struct Tail {
+struct UncommittedState {
     term: u64,
-    image: Image,
+    image: MetadataImage,
 }
 
-impl Machine {
-    /// Of a cluster that has just been made.
-    pub fn new() -> Machine {
-        Machine::with(Image::default())
+impl MetadataStateMachine {
+    /// Creates the empty state of a new cluster.
+    pub fn new() -> MetadataStateMachine {
+        MetadataStateMachine::with(MetadataImage::default())
     }
 
-    /// As it was when `row` was its [`StateMachine::snapshot`].
-    pub fn from_snapshot_row(row: &[u8]) -> Result<Machine, Fault> {
-        decode(row).map(Machine::with)
+    /// Restores the state from the output of [`StateMachine::snapshot`].
+    pub fn from_snapshot_row(row: &[u8]) -> Result<MetadataStateMachine, MetadataFault> {
+        decode(row).map(MetadataStateMachine::with)
     }
 
-    fn with(image: Image) -> Machine {
-        Machine {
+    fn with(image: MetadataImage) -> MetadataStateMachine {
+        MetadataStateMachine {
             image: watch::Sender::new(Arc::new(image)),
-            tail: None,
+            uncommitted: None,
             pending: None,
         }
     }
 
-    /// As of now.
-    pub fn image(&self) -> Arc<Image> {
+    /// Returns the current committed image.
+    pub fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
     }
 
-    /// Changes the image without an entry that says so: only where nobody else applies the entries that made it.
-    pub fn amend(&mut self, change: impl FnOnce(&mut Image)) {
-        self.tail = None;
+    /// Modifies the image without a log entry. This is only safe if no other replica applies the
+    /// log that produced it.
+    pub fn amend(&mut self, change: impl FnOnce(&mut MetadataImage)) {
+        self.uncommitted = None;
         self.pending = None;
         self.image.send_modify(|image| change(Arc::make_mut(image)));
     }
 
-    pub fn watch(&self) -> watch::Receiver<Arc<Image>> {
+    pub fn watch(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.subscribe()
     }
 }
 
-impl Default for Machine {
-    fn default() -> Machine {
-        Machine::new()
+impl Default for MetadataStateMachine {
+    fn default() -> MetadataStateMachine {
+        MetadataStateMachine::new()
     }
 }
 
-/// What `command` would be answered if nothing else changed before it; nothing is done.
-pub fn preview(image: &Image, command: Command) -> Result<Output, Refusal> {
+/// Returns the result that `command` would have against `image`, without changing anything.
+pub fn preview(
+    image: &MetadataImage,
+    command: MetadataCommand,
+) -> Result<MetadataOutput, MetadataRejection> {
     decide(image, command).map(|(_, output)| output)
 }
 
-/// What `command` becomes; `None` when it is so already.
-fn decide(image: &Image, command: Command) -> Result<(Option<Kind>, Output), Refusal> {
+/// Validates `command` and returns its change and output. The change is `None` if the image already
+/// reflects the command.
+fn decide(
+    image: &MetadataImage,
+    command: MetadataCommand,
+) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
     match command {
-        Command::RegisterBroker(broker) => {
+        MetadataCommand::RegisterBroker(broker) => {
             let known = image
                 .brokers
                 .get(&broker.id)
                 .is_some_and(|known| **known == broker);
-            let change = (!known).then(|| Kind::BrokerRegistered(broker.record()));
-            Ok((change, Output::Done))
+            let change = (!known).then(|| ChangeKind::BrokerRegistered(broker.record()));
+            Ok((change, MetadataOutput::Done))
         }
-        Command::UnregisterBroker(id) => {
+        MetadataCommand::UnregisterBroker(id) => {
             if !image.brokers.contains_key(&id) {
-                return Err(Refusal::UnknownBroker(id));
+                return Err(MetadataRejection::UnknownBroker(id));
             }
-            let change = Kind::BrokerUnregistered(BrokerUnregistered { id });
-            Ok((Some(change), Output::Done))
+            let change = ChangeKind::BrokerUnregistered(BrokerUnregistered { id });
+            Ok((Some(change), MetadataOutput::Done))
         }
-        Command::KeepFromVoting { broker, is_kept } => {
+        MetadataCommand::ExcludeFromVoting {
+            broker,
+            is_excluded,
+        } => {
             let known = image.brokers.get(&broker);
-            let mut record = known.ok_or(Refusal::UnknownBroker(broker))?.record();
-            record.is_kept_from_voting = Some(is_kept);
-            let is_change = image.kept_from_voting.contains(&broker) != is_kept;
-            let change = is_change.then_some(Kind::BrokerRegistered(record));
-            Ok((change, Output::Done))
+            let mut record = known
+                .ok_or(MetadataRejection::UnknownBroker(broker))?
+                .record();
+            record.is_excluded_from_voting = Some(is_excluded);
+            let is_change = image.excluded_from_voting.contains(&broker) != is_excluded;
+            let change = is_change.then_some(ChangeKind::BrokerRegistered(record));
+            Ok((change, MetadataOutput::Done))
         }
-        Command::NoteHeld { by, mut held } => {
-            let known = image.brokers.get(&by);
-            let mut record = known.ok_or(Refusal::UnknownBroker(by))?.record();
-            for one in &mut held {
-                let before = image.held.get(&one.replica);
+        MetadataCommand::RecordProgress {
+            controller,
+            mut progress,
+        } => {
+            let known = image.brokers.get(&controller);
+            let mut record = known
+                .ok_or(MetadataRejection::UnknownBroker(controller))?
+                .record();
+            for one in &mut progress {
+                let before = image.replica_progress.get(&one.replica);
                 one.index = one.index.max(before.map_or(0, |before| before.index));
             }
-            held.retain(|one| image.held.get(&one.replica) != Some(one));
-            let is_change = !held.is_empty();
-            record.held = held;
+            progress.retain(|one| image.replica_progress.get(&one.replica) != Some(one));
+            let is_change = !progress.is_empty();
+            record.replica_progress = progress;
             Ok((
-                is_change.then_some(Kind::BrokerRegistered(record)),
-                Output::Done,
+                is_change.then_some(ChangeKind::BrokerRegistered(record)),
+                MetadataOutput::Done,
             ))
         }
-        Command::BeginFeatures => {
-            let levels = features::first(image.brokers.is_empty());
-            let change = Kind::FeaturesChanged(FeaturesChanged { levels });
-            Ok(((!image.has_features()).then_some(change), Output::Done))
+        MetadataCommand::InitFeatures => {
+            let levels = features::initial_levels(image.brokers.is_empty());
+            let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
+            Ok((
+                (!image.has_features()).then_some(change),
+                MetadataOutput::Done,
+            ))
         }
-        Command::UpdateFeatures {
+        MetadataCommand::UpdateFeatures {
             controller,
             updates,
         } => {
-            let levels = features::update(image, controller, &updates).map_err(Refusal::Feature)?;
+            let levels = features::update(image, controller, &updates)
+                .map_err(MetadataRejection::Feature)?;
             let is_change = !levels.is_empty();
-            let change = Kind::FeaturesChanged(FeaturesChanged { levels });
-            Ok((is_change.then_some(change), Output::Done))
+            let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
+            Ok((is_change.then_some(change), MetadataOutput::Done))
         }
-        Command::CreateTopic(new) => {
-            // Who asks a second time may have lost the answer with the leader that gave it.
-            if let Some(made) = image.topic_by_id(&new.id) {
-                return Ok((None, Output::Topic(made.clone())));
+        MetadataCommand::CreateTopic(new) => {
+            // This is a retry whose first response was lost with the previous controller.
+            if let Some(created) = image.topic_by_id(&new.id) {
+                return Ok((None, MetadataOutput::Topic(created.clone())));
             }
             let record = create_topic(image, new)?;
-            let topic = Topic::of(&record).map_err(|Fault(why)| Refusal::InvalidPartitions(why))?;
+            let topic = Topic::from_record(&record)
+                .map_err(|MetadataFault(reason)| MetadataRejection::InvalidPartitions(reason))?;
             Ok((
-                Some(Kind::TopicCreated(record)),
-                Output::Topic(Arc::new(topic)),
+                Some(ChangeKind::TopicCreated(record)),
+                MetadataOutput::Topic(Arc::new(topic)),
             ))
         }
-        Command::DeleteTopic(id) => {
-            let topic = image.topic_by_id(&id).ok_or(Refusal::UnknownTopic)?;
+        MetadataCommand::DeleteTopic(id) => {
+            let topic = image
+                .topic_by_id(&id)
+                .ok_or(MetadataRejection::UnknownTopic)?;
             let id = id.as_bytes().to_vec();
             Ok((
-                Some(Kind::TopicDeleted(TopicDeleted { id })),
-                Output::Topic(topic.clone()),
+                Some(ChangeKind::TopicDeleted(TopicDeleted { id })),
+                MetadataOutput::Topic(topic.clone()),
             ))
         }
-        Command::AddPartitions {
+        MetadataCommand::AddPartitions {
             id,
             total,
             placement,
         } => {
-            let topic = image.topic_by_id(&id).ok_or(Refusal::UnknownTopic)?;
+            let topic = image
+                .topic_by_id(&id)
+                .ok_or(MetadataRejection::UnknownTopic)?;
             let partitions = add_partitions(image, topic, total, placement)?;
             let added = PartitionsAdded {
                 id: id.as_bytes().to_vec(),
                 partitions,
             };
-            Ok((Some(Kind::PartitionsAdded(added)), Output::Done))
+            Ok((
+                Some(ChangeKind::PartitionsAdded(added)),
+                MetadataOutput::Done,
+            ))
         }
-        Command::ChangeConfigs { resource, changes } => change_configs(image, &resource, changes),
-        Command::MarkMade { broker, topics } => {
-            let made = Kind::ReplicasMade(replicas_on(broker, topics));
-            Ok((Some(made), Output::Done))
+        MetadataCommand::ChangeConfigs { resource, changes } => {
+            change_configs(image, &resource, changes)
         }
-        Command::ReplaceReplicas { broker, topics } => {
-            let replaced = Kind::ReplicasReplaced(replicas_on(broker, topics));
-            Ok((Some(replaced), Output::Done))
+        MetadataCommand::MarkCreated { broker, topics } => {
+            let created = ChangeKind::ReplicasCreated(replicas_on(broker, topics));
+            Ok((Some(created), MetadataOutput::Done))
         }
-        Command::Reassign {
+        MetadataCommand::ReplaceReplicas { broker, topics } => {
+            let replaced = ChangeKind::ReplicasReplaced(replicas_on(broker, topics));
+            Ok((Some(replaced), MetadataOutput::Done))
+        }
+        MetadataCommand::Reassign {
             id,
             partition,
             replicas,
         } => {
-            let now = partition_of(image, &id, partition)?;
+            let current = partition_of(image, &id, partition)?;
             let target = match replicas {
                 Some(target) => {
                     placement::check_one(image, &target)?;
                     target
                 }
-                // What only loses replicas is not given up: some may be gone.
-                None if !now.adding.is_empty() => now.before(),
-                None => return Err(Refusal::NoReassignment),
+                // A reassignment that only removes replicas cannot be cancelled, because some may
+                // already be deleted.
+                None if !current.adding.is_empty() => current.original_replicas(),
+                None => return Err(MetadataRejection::NoReassignment),
             };
-            if !now.can_be_reassigned() && target != now.replicas {
-                return Err(Refusal::NotMade(now.replicas.clone()));
+            if !current.can_be_reassigned() && target != current.replicas {
+                return Err(MetadataRejection::NotCreated(current.replicas.clone()));
             }
-            let next = now.reassigned(&target);
-            let is_change = next.replicas != now.replicas
-                || next.is_reassigned() != now.is_reassigned()
-                || next.adding != now.adding
-                || next.removing != now.removing;
+            let next = current.with_reassignment(&target);
+            let is_change = next.replicas != current.replicas
+                || next.is_reassigning() != current.is_reassigning()
+                || next.adding != current.adding
+                || next.removing != current.removing;
             Ok((
-                is_change.then(|| reassigned(id, partition, &next)),
-                Output::Done,
+                is_change.then(|| reassignment_change(id, partition, &next)),
+                MetadataOutput::Done,
             ))
         }
-        Command::EndReassignment {
+        MetadataCommand::EndReassignment {
             id,
             partition,
             peers,
         } => {
-            let now = partition_of(image, &id, partition)?;
-            let next = now.settled();
-            // It may have been changed again meanwhile.
-            let is_it = now.is_reassigned() && next.peers == peers;
+            let current = partition_of(image, &id, partition)?;
+            let next = current.with_reassignment_completed();
+            // The target may have changed again in the meantime.
+            let is_target = current.is_reassigning() && next.peers == peers;
             Ok((
-                is_it.then(|| reassigned(id, partition, &next)),
-                Output::Done,
+                is_target.then(|| reassignment_change(id, partition, &next)),
+                MetadataOutput::Done,
             ))
         }
-        Command::AllocateProducerIds => {
+        MetadataCommand::AllocateProducerIds => {
             let first = image.next_producer_id;
             let next = first
                 .checked_add(PRODUCER_ID_BLOCK)
-                .ok_or(Refusal::ProducerIdsExhausted)?;
-            let change = Kind::ProducerIdsAllocated(ProducerIdsAllocated { next });
-            Ok((Some(change), Output::ProducerIds(first)))
+                .ok_or(MetadataRejection::ProducerIdsExhausted)?;
+            let change = ChangeKind::ProducerIdsAllocated(ProducerIdsAllocated { next });
+            Ok((Some(change), MetadataOutput::ProducerIds(first)))
         }
-        Command::ChangeQuotas(alterations) => {
+        MetadataCommand::ChangeQuotas(alterations) => {
             let changed = quotas::decide(&image.quotas, alterations);
-            Ok((changed.map(Kind::QuotasChanged), Output::Done))
+            Ok((changed.map(ChangeKind::QuotasChanged), MetadataOutput::Done))
         }
     }
 }
 
-fn partition_of<'a>(image: &'a Image, id: &Uuid, partition: u32) -> Result<&'a Partition, Refusal> {
-    let topic = image.topic_by_id(id).ok_or(Refusal::UnknownTopic)?;
+fn partition_of<'a>(
+    image: &'a MetadataImage,
+    id: &Uuid,
+    partition: u32,
+) -> Result<&'a Partition, MetadataRejection> {
+    let topic = image
+        .topic_by_id(id)
+        .ok_or(MetadataRejection::UnknownTopic)?;
     let partition = topic.partitions.get(partition as usize);
-    partition.ok_or(Refusal::UnknownTopic)
+    partition.ok_or(MetadataRejection::UnknownTopic)
 }
 
-fn reassigned(id: Uuid, partition: u32, next: &Partition) -> Kind {
-    Kind::PartitionReassigned(PartitionReassigned {
+fn reassignment_change(id: Uuid, partition: u32, next: &Partition) -> ChangeKind {
+    ChangeKind::PartitionReassigned(PartitionReassigned {
         id: id.as_bytes().to_vec(),
         partition,
-        now: Some(next.record()),
+        assignment: Some(next.record()),
     })
 }
 
-fn replicas_on(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasMade {
+fn replicas_on(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
     let topics = topics.into_iter().map(|(id, partitions)| TopicReplicas {
         id: id.as_bytes().to_vec(),
         partitions,
     });
     let topics = topics.collect();
-    ReplicasMade { broker, topics }
+    ReplicasCreated { broker, topics }
 }
 
-fn create_topic(image: &Image, new: NewTopic) -> Result<TopicRecord, Refusal> {
+fn create_topic(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, MetadataRejection> {
     if image.topics.contains_key(&new.name) {
-        return Err(Refusal::TopicExists(new.name));
+        return Err(MetadataRejection::TopicExists(new.name));
     }
     if let Some(other) = image.colliding(&new.name) {
         let other = other.to_owned();
-        return Err(Refusal::TopicCollides {
+        return Err(MetadataRejection::TopicCollides {
             name: new.name,
             other,
         });
     }
     if new.partitions == 0 {
-        let why = "Number of partitions must be larger than 0.";
-        return Err(Refusal::InvalidPartitions(why.to_owned()));
+        let reason = "a topic must have at least 1 partition";
+        return Err(MetadataRejection::InvalidPartitions(reason.to_owned()));
     }
-    let replicas = replicas_of(image, 0, new.partitions, new.placement, None)?;
+    let replicas = assign_replicas(image, 0, new.partitions, new.placement, None)?;
     Ok(TopicRecord {
         id: new.id.as_bytes().to_vec(),
         name: new.name,
-        partitions: number(image, replicas),
+        partitions: partition_records(image, replicas),
         configs: new.configs,
     })
 }
 
 fn add_partitions(
-    image: &Image,
+    image: &MetadataImage,
     topic: &Topic,
     total: u32,
     placement: Placement,
-) -> Result<Vec<PartitionRecord>, Refusal> {
-    let there = topic.partitions.len() as u32;
-    if total < there {
-        return Err(Refusal::InvalidPartitions(format!(
-            "The topic {} currently has {there} partition(s); {total} would not be an increase.",
+) -> Result<Vec<PartitionRecord>, MetadataRejection> {
+    let existing = topic.partitions.len() as u32;
+    if total < existing {
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "cannot reduce topic {} from {existing} to {total} partition(s): the partition count can only grow",
             topic.name
         )));
     }
-    if total == there {
-        return Err(Refusal::InvalidPartitions(format!(
-            "Topic already has {there} partition(s)."
+    if total == existing {
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "the partition count is already {existing}: the new count must be higher"
         )));
     }
-    let as_before = topic.partitions.first().map(|first| first.replicas.len());
-    let replicas = replicas_of(image, there, total - there, placement, as_before)?;
-    Ok(number(image, replicas))
+    let replication_factor = topic.partitions.first().map(|first| first.replicas.len());
+    let replicas = assign_replicas(
+        image,
+        existing,
+        total - existing,
+        placement,
+        replication_factor,
+    )?;
+    Ok(partition_records(image, replicas))
 }
 
-fn replicas_of(
-    image: &Image,
+fn assign_replicas(
+    image: &MetadataImage,
     first: u32,
     count: u32,
     placement: Placement,
-    as_before: Option<usize>,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    replication_factor: Option<usize>,
+) -> Result<Vec<Vec<BrokerId>>, MetadataRejection> {
     let (first, count) = (first as usize, count as usize);
     match placement {
         Placement::Automatic {
             replicas,
             seed,
-            away,
+            down,
         } => Ok(placement::place(
             image,
-            &away,
+            &down,
             first..first + count,
             replicas.into(),
             seed,
         )?),
         Placement::Manual(replicas) => {
             if replicas.len() != count {
-                return Err(placement::Refusal::Assignment(format!(
-                    "Attempted to add {count} additional partition(s), but only {} assignment(s) were specified.",
+                return Err(placement::PlacementRejection::Assignment(format!(
+                    "expected a replica assignment for each of the {count} new partition(s), but got {}",
                     replicas.len()
                 ))
                 .into());
             }
-            placement::check(image, &replicas, as_before)?;
+            placement::check(image, &replicas, replication_factor)?;
             Ok(replicas)
         }
     }
 }
 
-fn number(image: &Image, replicas: Vec<Vec<BrokerId>>) -> Vec<PartitionRecord> {
+fn partition_records(image: &MetadataImage, replicas: Vec<Vec<BrokerId>>) -> Vec<PartitionRecord> {
     replicas
         .into_iter()
         .zip(image.next_group..)
@@ -356,130 +402,141 @@ fn number(image: &Image, replicas: Vec<Vec<BrokerId>>) -> Vec<PartitionRecord> {
             adding: Vec::new(),
             removing: Vec::new(),
             replicas,
-            made: Vec::new(),
+            created: Vec::new(),
         })
         .collect()
 }
 
 fn change_configs(
-    image: &Image,
-    resource: &Resource,
+    image: &MetadataImage,
+    resource: &ConfigResource,
     changes: BTreeMap<String, Option<String>>,
-) -> Result<(Option<Kind>, Output), Refusal> {
-    if let Resource::Topic(id) = resource {
-        image.topic_by_id(id).ok_or(Refusal::UnknownTopic)?;
+) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
+    if let ConfigResource::Topic(id) = resource {
+        image
+            .topic_by_id(id)
+            .ok_or(MetadataRejection::UnknownTopic)?;
     }
     let none = BTreeMap::new();
-    let now = image.configs(resource).unwrap_or(&none);
+    let current = image.configs(resource).unwrap_or(&none);
     let mut record = ConfigsChanged {
         resource: Some(resource.record()),
         ..Default::default()
     };
     for (name, value) in changes {
         match value {
-            Some(value) if now.get(&name) != Some(&value) => {
+            Some(value) if current.get(&name) != Some(&value) => {
                 record.set.insert(name, value);
             }
-            None if now.contains_key(&name) => record.removed.push(name),
+            None if current.contains_key(&name) => record.removed.push(name),
             _ => {}
         }
     }
     let is_change = !record.set.is_empty() || !record.removed.is_empty();
     Ok((
-        is_change.then_some(Kind::ConfigsChanged(record)),
-        Output::Done,
+        is_change.then_some(ChangeKind::ConfigsChanged(record)),
+        MetadataOutput::Done,
     ))
 }
 
-fn decode(row: &[u8]) -> Result<Image, Fault> {
-    let body = row
-        .get(SnapshotHeader::LEN..)
-        .ok_or_else(|| Fault(format!("a snapshot has {} bytes", row.len())))?;
-    let snapshot = Snapshot::decode(body)
-        .map_err(|error| Fault(format!("the snapshot cannot be decoded: {error}")))?;
-    Image::from_snapshot(&snapshot)
+fn decode(row: &[u8]) -> Result<MetadataImage, MetadataFault> {
+    let body = row.get(SnapshotHeader::LEN..).ok_or_else(|| {
+        MetadataFault(format!(
+            "the snapshot is truncated: it has only {} bytes",
+            row.len()
+        ))
+    })?;
+    let snapshot = MetadataSnapshot::decode(body)
+        .map_err(|error| MetadataFault(format!("the snapshot cannot be decoded: {error}")))?;
+    MetadataImage::from_snapshot(&snapshot)
 }
 
-fn change_of(entry: &Entry) -> Result<Option<Change>, Fault> {
+fn decode_change(entry: &Entry) -> Result<Option<MetadataChange>, MetadataFault> {
     if entry.get_entry_type() != EntryType::EntryNormal || entry.data.is_empty() {
         return Ok(None);
     }
-    Change::decode(&*entry.data)
+    MetadataChange::decode(&*entry.data)
         .map(Some)
-        .map_err(|error| Fault(format!("entry {} cannot be decoded: {error}", entry.index)))
+        .map_err(|error| MetadataFault(format!("entry {} cannot be decoded: {error}", entry.index)))
 }
 
-impl StateMachine for Machine {
-    type Command = Command;
-    type Output = Output;
-    type Refusal = Refusal;
-    type Fault = Fault;
+impl StateMachine for MetadataStateMachine {
+    type Command = MetadataCommand;
+    type Output = MetadataOutput;
+    type Rejection = MetadataRejection;
+    type Fault = MetadataFault;
 
-    fn prepare(&mut self, term: u64, command: Command) -> Result<Prepared<Output>, Refusal> {
+    fn prepare(
+        &mut self,
+        term: u64,
+        command: MetadataCommand,
+    ) -> Result<PreparedCommand<MetadataOutput>, MetadataRejection> {
         self.pending = None;
-        let tail = self
-            .tail
+        let uncommitted = self
+            .uncommitted
             .as_ref()
-            .filter(|tail| tail.term == term)
-            .ok_or(Refusal::NotLeader { term })?;
-        let (kind, output) = decide(&tail.image, command)?;
+            .filter(|uncommitted| uncommitted.term == term)
+            .ok_or(MetadataRejection::NotLeader { term })?;
+        let (kind, output) = decide(&uncommitted.image, command)?;
         let Some(kind) = kind else {
-            // It may be so because of a change that is not committed yet: wait for that.
-            let index = tail.image.version;
-            return Ok(Prepared::After { index, output });
+            // The no-op may depend on an uncommitted change, so wait for that to commit.
+            let index = uncommitted.image.version;
+            return Ok(PreparedCommand::After { index, output });
         };
-        let change = Change { kind: Some(kind) };
+        let change = MetadataChange { kind: Some(kind) };
         let data = Bytes::from(change.encode_to_vec());
         self.pending = Some(change);
-        Ok(Prepared::Entry {
+        Ok(PreparedCommand::Entry {
             context: Bytes::new(),
             data,
             output,
         })
     }
 
-    fn refusal_rests_on(&self) -> u64 {
-        self.tail.as_ref().map_or(0, |tail| tail.image.version)
+    fn rejection_depends_on(&self) -> u64 {
+        self.uncommitted
+            .as_ref()
+            .map_or(0, |uncommitted| uncommitted.image.version)
     }
 
     fn proposed(&mut self, _term: u64, index: u64) {
-        let (Some(tail), Some(change)) = (&mut self.tail, self.pending.take()) else {
-            debug_assert!(false, "an entry at {index} was proposed, but none prepared");
+        let (Some(uncommitted), Some(change)) = (&mut self.uncommitted, self.pending.take()) else {
+            debug_assert!(false, "entry {index} was proposed without being prepared");
             return;
         };
-        // Made by `decide` from this very image.
-        let applied = tail.image.apply(index, &change);
+        // This cannot fail, because `decide` produced the change from this same image.
+        let applied = uncommitted.image.apply(index, &change);
         debug_assert!(applied.is_ok(), "{applied:?}");
     }
 
-    fn lead(&mut self, term: u64, unapplied: &[Entry]) {
+    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
         let mut image = (**self.image.borrow()).clone();
         for entry in unapplied {
-            let applied = change_of(entry).and_then(|change| match change {
+            let applied = decode_change(entry).and_then(|change| match change {
                 Some(change) => image.apply(entry.index, &change),
                 None => Ok(()),
             });
             if applied.is_err() {
-                // A fault once it is applied; until then this leader accepts nothing.
-                self.tail = None;
+                // Applying this entry will fault the replica. Until then, reject all commands.
+                self.uncommitted = None;
                 return;
             }
         }
         self.pending = None;
-        self.tail = Some(Tail { term, image });
+        self.uncommitted = Some(UncommittedState { term, image });
     }
 
-    fn follow(&mut self, _term: u64, _leader: PeerId) {
-        self.tail = None;
+    fn become_follower(&mut self, _term: u64, _leader: PeerId) {
+        self.uncommitted = None;
         self.pending = None;
     }
 
-    fn apply(&mut self, entry: &Entry) -> Result<(), Fault> {
-        let Some(change) = change_of(entry)? else {
+    fn apply(&mut self, entry: &Entry) -> Result<(), MetadataFault> {
+        let Some(change) = decode_change(entry)? else {
             return Ok(());
         };
         let mut applied = Ok(());
-        // Copies the image's maps only when somebody is reading it at this moment.
+        // The image's maps are only copied if a reader currently holds it.
         self.image
             .send_modify(|image| applied = Arc::make_mut(image).apply(entry.index, &change));
         applied
@@ -487,20 +544,20 @@ impl StateMachine for Machine {
 
     fn persisted(&mut self, _index: u64) {}
 
-    fn snapshot(&mut self) -> Result<Bytes, Fault> {
+    fn snapshot(&mut self) -> Result<Bytes, MetadataFault> {
         let header = SnapshotHeader {
             next_offset: Offset(0),
             log_start: Offset(0),
         };
         let mut out = header.encode().to_vec();
         let encoded = self.image.borrow().to_snapshot().encode(&mut out);
-        encoded.map_err(|error| Fault(error.to_string()))?;
+        encoded.map_err(|error| MetadataFault(error.to_string()))?;
         Ok(out.into())
     }
 
-    fn restore(&mut self, snapshot: &raft::eraftpb::Snapshot) -> Result<(), Fault> {
+    fn restore(&mut self, snapshot: &raft::eraftpb::Snapshot) -> Result<(), MetadataFault> {
         let image = decode(&snapshot.data)?;
-        self.tail = None;
+        self.uncommitted = None;
         self.pending = None;
         self.image.send_replace(Arc::new(image));
         Ok(())

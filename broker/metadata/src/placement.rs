@@ -1,50 +1,48 @@
-//! Which brokers hold the replicas of new partitions.
+//! Replica placement for new partitions.
 //!
-//! Brokers are taken in turn, alternating between racks, so that leaders (the first replica of each) spread evenly and a
-//! partition's replicas lie in as many racks as there are.
+//! Brokers are chosen round-robin, alternating between racks. This spreads the preferred leaders
+//! (the first replicas) evenly, and puts each partition's replicas in as many racks as possible.
 
 use super::BrokerId;
-use super::image::Image;
+use super::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// The most replicas a partition may have.
+/// Maximum number of replicas per partition.
 pub const MAX_REPLICAS: usize = 128;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum Refusal {
-    #[error(
-        "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be reached because only {brokers} broker(s) are registered."
-    )]
+pub enum PlacementRejection {
+    #[error("replication factor {wanted} exceeds the number of registered brokers ({brokers})")]
     TooFewBrokers { wanted: usize, brokers: usize },
-    #[error("Replication factor must be larger than 0.")]
+    #[error("the replication factor must be at least 1")]
     NoReplicas,
     #[error("{0}")]
     Assignment(String),
 }
 
-/// The replicas of partitions. Brokers that are `away` are taken where the others are too few.
+/// Assigns replicas to `partitions`. Brokers in `down` are only used if there are too few others.
 pub fn place(
-    image: &Image,
-    away: &BTreeSet<BrokerId>,
+    image: &MetadataImage,
+    down: &BTreeSet<BrokerId>,
     partitions: Range<usize>,
     replicas: usize,
     seed: u64,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, PlacementRejection> {
     if replicas == 0 {
-        return Err(Refusal::NoReplicas);
+        return Err(PlacementRejection::NoReplicas);
     }
     let all = alternate_racks(image);
     if replicas > all.len() {
-        return Err(Refusal::TooFewBrokers {
+        return Err(PlacementRejection::TooFewBrokers {
             wanted: replicas,
             brokers: all.len(),
         });
     }
-    let is_away = |(id, _): &(BrokerId, _)| away.contains(id);
-    let (spare, order): (Vec<_>, Vec<_>) = all.into_iter().partition(is_away);
-    // Whoever asks is there, unless it is no broker any more.
+    let is_down = |(id, _): &(BrokerId, _)| down.contains(id);
+    let (spare, order): (Vec<_>, Vec<_>) = all.into_iter().partition(is_down);
+    // The requesting broker is alive, so all brokers can only be down if it has been unregistered.
     let (spare, order) = match order.is_empty() {
         true => (order, spare),
         false => (spare, order),
@@ -53,71 +51,73 @@ pub fn place(
     let start = (seed % brokers as u64) as usize;
     let place_one = |partition: usize| {
         let leader = (start + partition) % brokers;
-        // Followers shift by one each time all brokers have led once, so that a dead broker's load goes to all others.
+        // Shift the followers by one after each full round of leaders, so that a failed broker's
+        // load spreads over all others.
         let shift = partition / brokers;
         let mut chosen = vec![order[leader].0];
         let mut racks = BTreeSet::from([order[leader].1.clone()]);
         let others = (0..brokers - 1).map(|n| (leader + 1 + (n + shift) % (brokers - 1)) % brokers);
         let others: Vec<usize> = others.collect();
-        for of_new_rack in [true, false] {
+        for require_new_rack in [true, false] {
             for at in &others {
                 let (id, rack) = &order[*at];
                 if chosen.len() < replicas
                     && !chosen.contains(id)
-                    && (!of_new_rack || !racks.contains(rack))
+                    && (!require_new_rack || !racks.contains(rack))
                 {
                     chosen.push(*id);
                     racks.insert(rack.clone());
                 }
             }
         }
-        let lacking = replicas - chosen.len();
-        let spare = spare.iter().cycle().skip(partition).take(lacking);
+        let missing = replicas - chosen.len();
+        let spare = spare.iter().cycle().skip(partition).take(missing);
         chosen.extend(spare.map(|(id, _)| *id));
         chosen
     };
     Ok(partitions.map(place_one).collect())
 }
 
-/// Checks what a caller has chosen. `as_before` is how many replicas the partitions have that are there already.
+/// Validates a manual assignment. `replication_factor` is that of the topic's existing partitions,
+/// if any.
 pub fn check(
-    image: &Image,
+    image: &MetadataImage,
     assignment: &[Vec<BrokerId>],
-    as_before: Option<usize>,
-) -> Result<(), Refusal> {
-    let refuse = |why: String| Err(Refusal::Assignment(why));
-    let wanted = as_before.or(assignment.first().map(Vec::len));
+    replication_factor: Option<usize>,
+) -> Result<(), PlacementRejection> {
+    let reject = |reason: String| Err(PlacementRejection::Assignment(reason));
+    let wanted = replication_factor.or(assignment.first().map(Vec::len));
     for brokers in assignment {
         if brokers.is_empty() {
-            return refuse(
-                "The manual partition assignment includes an empty replica list.".to_owned(),
+            return reject(
+                "invalid replica assignment: a partition has an empty list of replicas".to_owned(),
             );
         }
         if brokers.len() > MAX_REPLICAS {
-            return refuse(format!(
-                "The manual partition assignment includes a partition with {} replica(s), the most is {MAX_REPLICAS}.",
+            return reject(format!(
+                "invalid replica assignment: a partition has {} replicas, but the maximum is {MAX_REPLICAS}",
                 brokers.len()
             ));
         }
         let mut sorted = brokers.clone();
         sorted.sort_unstable();
-        let mut before = None;
+        let mut previous = None;
         for id in sorted {
             if !image.brokers.contains_key(&id) {
-                return refuse(format!(
-                    "The manual partition assignment includes broker {id}, but no such broker is registered."
+                return reject(format!(
+                    "invalid replica assignment: broker {id} is not registered"
                 ));
             }
-            if before == Some(id) {
-                return refuse(format!(
-                    "The manual partition assignment includes the broker {id} more than once."
+            if previous == Some(id) {
+                return reject(format!(
+                    "invalid replica assignment: broker {id} is listed more than once for a partition"
                 ));
             }
-            before = Some(id);
+            previous = Some(id);
         }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != brokers.len()) {
-            return refuse(format!(
-                "The manual partition assignment includes a partition with {} replica(s), but this is not consistent with previous partitions, which have {wanted} replica(s).",
+            return reject(format!(
+                "invalid replica assignment: a partition has {} replica(s), but the other partitions have {wanted}",
                 brokers.len()
             ));
         }
@@ -125,13 +125,14 @@ pub fn check(
     Ok(())
 }
 
-/// The same for one partition by itself.
-pub fn check_one(image: &Image, replicas: &[BrokerId]) -> Result<(), Refusal> {
+/// Validates the replicas of a single partition.
+pub fn check_one(image: &MetadataImage, replicas: &[BrokerId]) -> Result<(), PlacementRejection> {
     check(image, &[replicas.to_vec()], None)
 }
 
-/// Brokers by turns of their racks: the first of each, then the second of each.
-fn alternate_racks(image: &Image) -> Vec<(BrokerId, Option<String>)> {
+/// Orders the brokers by interleaving racks: the first broker of each rack, then the second, and so
+/// on.
+fn alternate_racks(image: &MetadataImage) -> Vec<(BrokerId, Option<String>)> {
     let mut racks: BTreeMap<Option<String>, Vec<BrokerId>> = BTreeMap::new();
     for broker in image.brokers.values() {
         racks
@@ -140,12 +141,12 @@ fn alternate_racks(image: &Image) -> Vec<(BrokerId, Option<String>)> {
             .push(broker.id);
     }
     let longest = racks.values().map(Vec::len).max().unwrap_or(0);
-    let turn = |at: usize| {
+    let nth_of_each_rack = |at: usize| {
         racks
             .iter()
             .filter_map(move |(rack, brokers)| brokers.get(at).map(|id| (*id, rack.clone())))
     };
-    (0..longest).flat_map(turn).collect()
+    (0..longest).flat_map(nth_of_each_rack).collect()
 }
 
 #[cfg(test)]
@@ -154,8 +155,8 @@ mod tests {
     use super::*;
     use crate::Broker;
 
-    fn image(brokers: &[(BrokerId, &str)]) -> Image {
-        let mut image = Image::default();
+    fn image(brokers: &[(BrokerId, &str)]) -> MetadataImage {
+        let mut image = MetadataImage::default();
         for (id, rack) in brokers {
             let broker = Broker {
                 id: *id,
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_lie_in_as_many_racks_as_there_are() {
+    fn replicas_span_as_many_racks_as_possible() {
         let racks = [(0, "a"), (1, "a"), (2, "b"), (3, "b"), (4, "c"), (5, "c")];
         let image = image(&racks);
         for replicas in place(&image, &BTreeSet::new(), 0..24, 3, 1).unwrap() {
@@ -198,46 +199,46 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_is_away_gets_replicas_only_where_others_are_too_few() {
+    fn down_brokers_get_replicas_only_as_a_last_resort() {
         let image = image(&[(0, ""), (1, ""), (2, ""), (3, "")]);
-        let away = BTreeSet::from([1, 2]);
-        for replicas in place(&image, &away, 0..8, 2, 5).unwrap() {
-            assert!(away.is_disjoint(&replicas.into_iter().collect()));
+        let down = BTreeSet::from([1, 2]);
+        for replicas in place(&image, &down, 0..8, 2, 5).unwrap() {
+            assert!(down.is_disjoint(&replicas.into_iter().collect()));
         }
-        let placed = place(&image, &away, 0..8, 3, 5).unwrap();
+        let placed = place(&image, &down, 0..8, 3, 5).unwrap();
         for replicas in &placed {
-            assert!(!away.contains(&replicas[0]), "{placed:?}");
+            assert!(!down.contains(&replicas[0]), "{placed:?}");
             assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), 3);
         }
-        for id in away {
+        for id in down {
             assert_eq!(placed.iter().filter(|p| p.contains(&id)).count(), 4);
         }
     }
 
     #[test]
-    fn more_replicas_than_brokers_are_refused() {
+    fn invalid_replication_factor_is_rejected() {
         assert_eq!(
             place(&image(&[(1, "")]), &BTreeSet::new(), 0..1, 2, 0).unwrap_err(),
-            Refusal::TooFewBrokers {
+            PlacementRejection::TooFewBrokers {
                 wanted: 2,
                 brokers: 1
             }
         );
         assert_eq!(
             place(&image(&[(1, "")]), &BTreeSet::new(), 0..1, 0, 0),
-            Err(Refusal::NoReplicas)
+            Err(PlacementRejection::NoReplicas)
         );
     }
 
     #[test]
     fn a_manual_assignment_must_be_even_and_name_known_brokers_once() {
         let image = image(&[(0, ""), (1, "")]);
-        let refused =
+        let rejection =
             |assignment: &[Vec<BrokerId>]| check(&image, assignment, None).unwrap_err().to_string();
         assert_eq!(check(&image, &[vec![0, 1], vec![1, 0]], None), Ok(()));
-        assert!(refused(&[vec![0, 1], vec![1]]).contains("not consistent"));
-        assert!(refused(&[vec![0, 0]]).contains("more than once"));
-        assert!(refused(&[vec![0, 7]]).contains("broker 7"));
-        assert!(refused(&[vec![]]).contains("empty"));
+        assert!(rejection(&[vec![0, 1], vec![1]]).contains("but the other partitions have 2"));
+        assert!(rejection(&[vec![0, 0]]).contains("more than once"));
+        assert!(rejection(&[vec![0, 7]]).contains("broker 7"));
+        assert!(rejection(&[vec![]]).contains("empty"));
     }
 }

@@ -1,21 +1,22 @@
-//! Quotas: how much of the brokers a user, a client id or an address may take.
+//! Client quotas in the metadata: limits per user, client ID or IP address.
 //!
-//! Which keys there are, and what they may be, is checked by who asks; here they are names and numbers.
+//! Callers validate the keys and values. This module stores them as plain names and numbers.
 
-use super::machine::Fault;
+use super::machine::MetadataFault;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Whom a quota holds for, of one kind.
+/// One component of a quota entity: a specific name or the default.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum QuotaName {
-    /// Everybody of the kind who has no quota of their own.
+    /// Applies to every user, client ID or address that has no quota of its own.
     Default,
-    Of(String),
+    #[serde(rename = "Of")]
+    Named(String),
 }
 
-/// Whom quotas hold for. One with neither is nobody.
+/// The entity that quotas apply to. At least one component must be set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct QuotaEntity {
     pub user: Option<QuotaName>,
@@ -23,16 +24,16 @@ pub struct QuotaEntity {
     pub ip: Option<QuotaName>,
 }
 
-/// What is set, by key.
+/// Quota values by key.
 pub type QuotaValues = BTreeMap<String, f64>;
 
-/// All that there are. Who holds it can tell by the pointer whether anything has changed.
+/// All quotas. A holder can detect changes by comparing pointers.
 pub type Quotas = Arc<BTreeMap<QuotaEntity, QuotaValues>>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct QuotaAlteration {
     pub entity: QuotaEntity,
-    /// `None` takes the quota away.
+    /// `None` removes the quota.
     pub changes: BTreeMap<String, Option<f64>>,
 }
 
@@ -58,15 +59,15 @@ pub struct EntityQuotas {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct NameRecord {
-    /// None is the default.
+    /// `None` means the default entity.
     #[prost(string, optional, tag = "1")]
     pub name: Option<String>,
 }
 
 impl QuotaName {
-    fn of(record: &NameRecord) -> QuotaName {
+    fn from_record(record: &NameRecord) -> QuotaName {
         match &record.name {
-            Some(name) => QuotaName::Of(name.clone()),
+            Some(name) => QuotaName::Named(name.clone()),
             None => QuotaName::Default,
         }
     }
@@ -77,25 +78,26 @@ impl QuotaName {
         }
     }
 
-    /// None for the default.
+    /// Returns the name, or `None` for the default.
     pub fn name(&self) -> Option<&str> {
         match self {
             QuotaName::Default => None,
-            QuotaName::Of(name) => Some(name),
+            QuotaName::Named(name) => Some(name),
         }
     }
 }
 
 impl QuotaEntity {
-    fn of(record: &EntityQuotas) -> Result<QuotaEntity, Fault> {
+    fn from_record(record: &EntityQuotas) -> Result<QuotaEntity, MetadataFault> {
         let entity = QuotaEntity {
-            user: record.user.as_ref().map(QuotaName::of),
-            client_id: record.client_id.as_ref().map(QuotaName::of),
-            ip: record.ip.as_ref().map(QuotaName::of),
+            user: record.user.as_ref().map(QuotaName::from_record),
+            client_id: record.client_id.as_ref().map(QuotaName::from_record),
+            ip: record.ip.as_ref().map(QuotaName::from_record),
         };
         match entity == QuotaEntity::default() {
-            true => Err(Fault(
-                "quotas of a kind of entity that this release does not know".to_owned(),
+            true => Err(MetadataFault(
+                "the metadata has quotas for an entity type that this release does not support"
+                    .to_owned(),
             )),
             false => Ok(entity),
         }
@@ -111,19 +113,19 @@ impl QuotaEntity {
     }
 }
 
-/// What `alterations` come to, one after the other; `None` when it is so already.
+/// Returns the change that results from `alterations`, or `None` if they change nothing.
 pub(super) fn decide(quotas: &Quotas, alterations: Vec<QuotaAlteration>) -> Option<QuotasChanged> {
     let none = QuotaValues::new();
     let mut changed = QuotasChanged::default();
     for alteration in alterations {
-        let now = quotas.get(&alteration.entity).unwrap_or(&none);
+        let current = quotas.get(&alteration.entity).unwrap_or(&none);
         let mut record = alteration.entity.record();
         for (key, value) in alteration.changes {
             match value {
-                Some(value) if now.get(&key) != Some(&value) => {
+                Some(value) if current.get(&key) != Some(&value) => {
                     record.set.insert(key, value);
                 }
-                None if now.contains_key(&key) => record.removed.push(key),
+                None if current.contains_key(&key) => record.removed.push(key),
                 _ => {}
             }
         }
@@ -134,13 +136,13 @@ pub(super) fn decide(quotas: &Quotas, alterations: Vec<QuotaAlteration>) -> Opti
     (!changed.entities.is_empty()).then_some(changed)
 }
 
-pub(super) fn apply(quotas: &mut Quotas, changed: &[EntityQuotas]) -> Result<(), Fault> {
+pub(super) fn apply(quotas: &mut Quotas, changed: &[EntityQuotas]) -> Result<(), MetadataFault> {
     if changed.is_empty() {
         return Ok(());
     }
     let quotas = Arc::make_mut(quotas);
     for record in changed {
-        let entity = QuotaEntity::of(record)?;
+        let entity = QuotaEntity::from_record(record)?;
         let values = quotas.entry(entity.clone()).or_default();
         for key in &record.removed {
             values.remove(key);
@@ -153,7 +155,7 @@ pub(super) fn apply(quotas: &mut Quotas, changed: &[EntityQuotas]) -> Result<(),
     Ok(())
 }
 
-/// For the snapshot.
+/// Encodes all quotas for a snapshot.
 pub(super) fn records(quotas: &Quotas) -> Vec<EntityQuotas> {
     let record = |(entity, values): (&QuotaEntity, &QuotaValues)| EntityQuotas {
         set: values.clone(),
@@ -183,19 +185,19 @@ mod tests {
     }
 
     #[test]
-    fn an_entity_without_quotas_is_gone() {
+    fn entity_without_quotas_is_removed() {
         let mut quotas = Quotas::default();
         let entity = of_user(QuotaName::Default);
-        for (value, is_there) in [(Some(5.0), true), (Some(6.0), true), (None, false)] {
+        for (value, exists) in [(Some(5.0), true), (Some(6.0), true), (None, false)] {
             let changed = decide(&quotas, change(&entity, "k", value)).unwrap();
             apply(&mut quotas, &changed.entities).unwrap();
-            assert_eq!(quotas.contains_key(&entity), is_there);
+            assert_eq!(quotas.contains_key(&entity), exists);
             assert_eq!(decide(&quotas, change(&entity, "k", value)), None);
         }
     }
 
     #[test]
-    fn who_holds_the_quotas_sees_none_of_a_change() {
+    fn change_does_not_affect_existing_holders() {
         let mut quotas = Quotas::default();
         let held = quotas.clone();
         let changed = decide(
@@ -207,22 +209,22 @@ mod tests {
     }
 
     #[test]
-    fn quotas_of_nobody_are_a_fault() {
-        let nobody = EntityQuotas::default();
-        assert!(apply(&mut Quotas::default(), &[nobody]).is_err());
+    fn empty_entity_is_a_fault() {
+        let empty_entity = EntityQuotas::default();
+        assert!(apply(&mut Quotas::default(), &[empty_entity]).is_err());
     }
 
     fn name() -> impl Strategy<Value = Option<QuotaName>> {
         prop_oneof![
             Just(None),
             Just(Some(QuotaName::Default)),
-            "[a-z]{0,3}".prop_map(|name| Some(QuotaName::Of(name))),
+            "[a-z]{0,3}".prop_map(|name| Some(QuotaName::Named(name))),
         ]
     }
 
     proptest! {
         #[test]
-        fn records_are_the_quotas(
+        fn quota_records_round_trip(
             entities in prop::collection::btree_map(
                 (name(), name(), name()),
                 prop::collection::btree_map("[a-z]{1,3}", 0.1_f64..1e12, 1..3),

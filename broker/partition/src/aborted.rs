@@ -1,35 +1,39 @@
-//! Which transactions were aborted, so that a read_committed consumer can leave their records out (KIP-98).
+//! The index of aborted transactions, which lets read_committed consumers skip their records
+//! (KIP-98).
 
+use super::codec::{DecodeError, Reader, encoded_count};
 use crate::cleaner::AbortedRange;
-use super::codec::{DecodeError, Reader, count_of};
-use millrace_common::ids::Offset;
 use bytes::{BufMut, BytesMut};
+use millrace_common::ids::Offset;
 
 const VERSION: u8 = 1;
 const ENTRY_LEN: usize = 4 * 8;
 
-/// The records of `producer_id` from `first_offset` on, up to its abort marker at `last_offset`.
+/// An aborted transaction: the records of `producer_id` from `first_offset` up to the abort marker
+/// at `last_offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
     pub producer_id: i64,
     pub first_offset: Offset,
     pub last_offset: Offset,
-    /// The last stable offset once this transaction had ended: all that is aborted below it is known by then.
+    /// The last stable offset right after this transaction ended. Every aborted transaction with
+    /// records below it had ended by then.
     pub last_stable: Offset,
 }
 
-/// Strictly ascending by `last_offset`; `last_stable` never descends.
+/// The aborted transactions of a partition. Entries are strictly ascending by `last_offset`, and
+/// `last_stable` never decreases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Aborted {
+pub struct AbortedIndex {
     entries: Vec<AbortedTransaction>,
 }
 
-impl Aborted {
+impl AbortedIndex {
     pub fn entries(&self) -> &[AbortedTransaction] {
         &self.entries
     }
 
-    /// Adds the transaction whose abort marker was applied last.
+    /// Appends the transaction whose abort marker was just applied.
     pub fn push(&mut self, transaction: AbortedTransaction) {
         debug_assert!(
             self.entries
@@ -39,7 +43,7 @@ impl Aborted {
         self.entries.push(transaction);
     }
 
-    /// The aborted transactions with records in `from..to`.
+    /// Returns the aborted transactions that have records in `from..to`.
     pub fn overlapping(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
         let first = self.entries.partition_point(|t| t.last_offset < from);
         let mut found = Vec::new();
@@ -47,7 +51,7 @@ impl Aborted {
             if transaction.first_offset < to {
                 found.push(*transaction);
             }
-            // All that was aborted with records below `to` ended no later than this one.
+            // No later entry can have records below `to`.
             if transaction.last_stable >= to {
                 break;
             }
@@ -55,14 +59,14 @@ impl Aborted {
         found
     }
 
-    /// Forgets the transactions that ended below the log start. True if there were any.
+    /// Removes the transactions that ended below the log start. Returns true if there were any.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
-        let gone = self.entries.partition_point(|t| t.last_offset < start);
-        self.entries.drain(..gone);
-        gone > 0
+        let removed = self.entries.partition_point(|t| t.last_offset < start);
+        self.entries.drain(..removed);
+        removed > 0
     }
 
-    /// Forgets the transactions whose marker lies at or above `end`.
+    /// Removes the transactions whose marker is at or above `end`.
     pub fn truncate_from_end(&mut self, end: Offset) {
         let kept = self.entries.partition_point(|t| t.last_offset < end);
         self.entries.truncate(kept);
@@ -70,7 +74,7 @@ impl Aborted {
 
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
-        out.put_u32(count_of(self.entries.len()));
+        out.put_u32(encoded_count(self.entries.len()));
         for transaction in &self.entries {
             out.put_i64(transaction.producer_id);
             out.put_i64(transaction.first_offset.0);
@@ -79,30 +83,30 @@ impl Aborted {
         }
     }
 
-    pub(super) fn decode(from: &mut Reader<'_>) -> Result<Aborted, DecodeError> {
-        from.version("aborted transactions", VERSION)?;
-        let count = from.count("number of aborted transactions", ENTRY_LEN)?;
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AbortedIndex, DecodeError> {
+        reader.version("aborted transactions", VERSION)?;
+        let count = reader.count("number of aborted transactions", ENTRY_LEN)?;
         let mut entries: Vec<AbortedTransaction> = Vec::with_capacity(count);
         for _ in 0..count {
             let transaction = AbortedTransaction {
-                producer_id: from.i64("producer id of an abort")?,
-                first_offset: Offset(from.i64("first offset of an abort")?),
-                last_offset: Offset(from.i64("last offset of an abort")?),
-                last_stable: Offset(from.i64("last stable offset of an abort")?),
+                producer_id: reader.i64("producer id of an aborted transaction")?,
+                first_offset: Offset(reader.i64("first offset of an aborted transaction")?),
+                last_offset: Offset(reader.i64("last offset of an aborted transaction")?),
+                last_stable: Offset(reader.i64("last stable offset of an aborted transaction")?),
             };
             if entries.last().is_some_and(|last| {
                 last.last_offset >= transaction.last_offset
                     || last.last_stable > transaction.last_stable
             }) {
-                return Err(from.invalid(
-                    "last offset of an abort",
+                return Err(reader.invalid(
+                    "last offset of an aborted transaction",
                     transaction.last_offset.0,
-                    "aborts must ascend",
+                    "aborted transactions must be in ascending order",
                 ));
             }
             entries.push(transaction);
         }
-        Ok(Aborted { entries })
+        Ok(AbortedIndex { entries })
     }
 }
 
@@ -122,8 +126,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn aborted(transactions: &[(i64, i64, i64, i64)]) -> Aborted {
-        let mut aborted = Aborted::default();
+    fn aborted(transactions: &[(i64, i64, i64, i64)]) -> AbortedIndex {
+        let mut aborted = AbortedIndex::default();
         for (producer_id, first, last, stable) in transactions {
             aborted.push(AbortedTransaction {
                 producer_id: *producer_id,
@@ -145,7 +149,7 @@ mod tests {
     const THREE: [(i64, i64, i64, i64); 3] = [(1, 0, 10, 5), (2, 5, 20, 21), (3, 30, 40, 41)];
 
     #[test]
-    fn a_fetch_sees_the_aborts_that_overlap_it() {
+    fn overlapping_aborts_are_returned() {
         check(&THREE, 0, 100, &[1, 2, 3]);
         check(&THREE, 10, 21, &[1, 2]);
         check(&THREE, 11, 21, &[2]);
@@ -154,12 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn a_later_abort_that_began_inside_the_range_is_seen() {
+    fn later_abort_that_began_inside_the_range_is_returned() {
         check(&THREE, 0, 6, &[1, 2]);
     }
 
     #[test]
-    fn the_search_ends_where_all_below_the_range_was_stable() {
+    fn search_stops_at_the_last_stable_offset() {
         check(&THREE, 0, 5, &[1]);
     }
 
@@ -175,8 +179,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_encoded_is_decoded(steps in prop::collection::vec((any::<i64>(), 0i64..9, 1i64..9), 0..20)) {
-            let mut before = Aborted::default();
+        fn encoding_round_trips(steps in prop::collection::vec((any::<i64>(), 0i64..9, 1i64..9), 0..20)) {
+            let mut before = AbortedIndex::default();
             let mut end = 0;
             for (producer_id, back, ahead) in steps {
                 end += ahead;
@@ -189,7 +193,7 @@ mod tests {
             }
             let mut bytes = BytesMut::new();
             before.encode(&mut bytes);
-            prop_assert_eq!(Aborted::decode(&mut Reader::new(&bytes)).unwrap(), before);
+            prop_assert_eq!(AbortedIndex::decode(&mut Reader::new(&bytes)).unwrap(), before);
         }
     }
 }

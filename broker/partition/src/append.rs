@@ -1,51 +1,56 @@
-//! What is checked in batches before a leader appends them, and what it writes into them: Kafka's rules for message format
-//! v2, from the header alone. Records were looked at before, by whoever took them from a client (`api/produce`).
+//! Batch validation and offset assignment before the leader appends.
+//!
+//! The checks are Kafka's rules for message format v2 and use only the batch headers. The Produce
+//! handler has already validated the individual records.
 
-use super::command::{Append, Origin, Refusal};
+use super::batch_effect::effect_of;
+use super::command::{Append, AppendOrigin, PartitionRejection};
 use super::config::TopicConfig;
-use super::producer::ProducerRefusal;
-use super::tracked::track;
-use millrace_common::ids::Offset;
+use super::producer::ProducerRejection;
 use bytes::{Bytes, BytesMut};
+use millrace_common::ids::Offset;
 use millrace_wire::Batch;
 use millrace_wire::batch::{self, BatchMut, split};
 
 impl Append {
-    /// `batches` as a client sent them, if they are fit to be appended as far as they themselves can tell. They are copied unless this is the only reference.
+    /// Validates `batches` as sent by a client, using only the checks that need no partition state.
+    /// The bytes are copied unless this is the only reference to them.
     pub fn new(
         batches: Bytes,
         now_ms: i64,
-        origin: Origin,
+        origin: AppendOrigin,
         config: &TopicConfig,
-    ) -> Result<Append, Refusal> {
-        let mut tracked = Vec::with_capacity(1);
+    ) -> Result<Append, PartitionRejection> {
+        let mut effects = Vec::with_capacity(1);
         let mut next = Offset(0);
         let mut max_timestamp_ms = -1;
         let mut position = 0;
         for batch in split(batches.clone()) {
-            let batch = batch.map_err(|at| Refusal::CorruptBatch {
+            let batch = batch.map_err(|at| PartitionRejection::CorruptBatch {
                 position: at.position,
                 error: at.error,
             })?;
             check_batch(&batch, position, origin, config)?;
             let header = batch.header();
-            let found = track(&batch, next, header.max_timestamp_ms);
-            tracked.push(found.map_err(|error| Refusal::CorruptRecords {
+            let effect = effect_of(&batch, next, header.max_timestamp_ms);
+            effects.push(effect.map_err(|error| PartitionRejection::CorruptRecords {
                 position,
                 reason: error.to_string(),
             })?);
             max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
-            // Each has at most as many as fit 32 bits, and there is no room for so many that 64 would not do.
+            // Cannot overflow: a record count fits in 32 bits, and no buffer holds enough batches
+            // to exceed 64.
             next = next + i64::from(header.record_count);
             position += header.size_bytes;
         }
-        if tracked.is_empty() {
-            return Err(invalid(0, "there is no batch".to_owned()));
+        if effects.is_empty() {
+            return Err(invalid(0, "the request contains no batch".to_owned()));
         }
         Ok(Append {
-            // Copied here, where they were just read, and not by the worker that all partitions wait for.
+            // Copy here, while the bytes are in the CPU cache, and not on the raft worker, which
+            // many partitions share.
             batches: BytesMut::from(batches).freeze(),
-            tracked,
+            effects,
             records: next.0,
             max_timestamp_ms,
             now_ms,
@@ -57,21 +62,22 @@ impl Append {
 fn check_batch(
     batch: &Batch,
     position: usize,
-    origin: Origin,
+    origin: AppendOrigin,
     config: &TopicConfig,
-) -> Result<(), Refusal> {
+) -> Result<(), PartitionRejection> {
     let header = batch.header();
-    if origin == Origin::Client && header.base_offset != 0 {
+    if origin == AppendOrigin::Client && header.base_offset != 0 {
         let found = header.base_offset;
         return Err(invalid(
             position,
-            format!("its base offset is {found}, not 0"),
+            format!("its base offset is {found}, expected 0"),
         ));
     }
-    // What a coordinator knows of its groups it cannot take back because it does not fit.
-    let is_limited = !matches!(origin, Origin::Coordinator { .. });
+    // Coordinator writes are exempt from the size limit, because a coordinator cannot undo a state
+    // change whose record is too large.
+    let is_limited = !matches!(origin, AppendOrigin::Coordinator { .. });
     if is_limited && header.size_bytes > config.max_message_bytes as usize {
-        return Err(Refusal::MessageTooLarge {
+        return Err(PartitionRejection::MessageTooLarge {
             position,
             bytes: header.size_bytes,
             limit: config.max_message_bytes,
@@ -79,59 +85,70 @@ fn check_batch(
     }
     batch
         .verify_crc()
-        .map_err(|error| Refusal::CorruptBatch { position, error })?;
+        .map_err(|error| PartitionRejection::CorruptBatch { position, error })?;
     check_header(batch, position, origin)
 }
 
-fn check_header(batch: &Batch, position: usize, origin: Origin) -> Result<(), Refusal> {
+fn check_header(
+    batch: &Batch,
+    position: usize,
+    origin: AppendOrigin,
+) -> Result<(), PartitionRejection> {
     let header = batch.header();
     let has_producer = header.has_producer_id();
     let checked = match batch.validate_produced() {
-        Err(batch::Refusal::ControlBatch) if origin != Origin::Client => Ok(()),
+        Err(batch::ProducedBatchError::ControlBatch) if origin != AppendOrigin::Client => Ok(()),
         // Coordinators write without sequence numbers.
-        Err(batch::Refusal::NegativeSequence { .. }) if origin != Origin::Client => Ok(()),
+        Err(batch::ProducedBatchError::NegativeSequence { .. })
+            if origin != AppendOrigin::Client =>
+        {
+            Ok(())
+        }
         checked => checked,
     };
-    checked.map_err(|refusal| of_wire(position, refusal))?;
-    let is_marker = matches!(origin, Origin::TransactionMarkers { .. });
+    checked.map_err(|rejection| from_wire_error(position, rejection))?;
+    let is_marker = matches!(origin, AppendOrigin::TransactionMarkers { .. });
     if has_producer && header.producer_epoch < 0 {
-        return Err(Refusal::Producer(ProducerRefusal::NegativeEpoch {
-            producer_id: header.producer_id,
-            found: header.producer_epoch,
-        }));
+        return Err(PartitionRejection::Producer(
+            ProducerRejection::NegativeEpoch {
+                producer_id: header.producer_id,
+                found: header.producer_epoch,
+            },
+        ));
     }
-    let fault = if is_marker != header.attributes.is_control() {
-        "only transaction markers are control batches"
+    let reason = if is_marker != header.attributes.is_control() {
+        "transaction markers must be control batches, and other batches must not be"
     } else if is_marker && (!has_producer || header.record_count != 1) {
-        "a transaction marker is one record of one producer"
+        "a transaction marker must have a producer id and exactly one record"
     } else if header.attributes.is_transactional() && !has_producer {
         "it is transactional, but has no producer id"
     } else {
         return Ok(());
     };
-    Err(invalid(position, fault.to_owned()))
+    Err(invalid(position, reason.to_owned()))
 }
 
-fn invalid(position: usize, reason: String) -> Refusal {
-    Refusal::InvalidRecord { position, reason }
+fn invalid(position: usize, reason: String) -> PartitionRejection {
+    PartitionRejection::InvalidRecord { position, reason }
 }
 
-fn of_wire(position: usize, refusal: batch::Refusal) -> Refusal {
-    use batch::Refusal as Wire;
-    match refusal {
-        Wire::UnknownCompression { bits } => Refusal::UnsupportedCompression {
+fn from_wire_error(position: usize, rejection: batch::ProducedBatchError) -> PartitionRejection {
+    use batch::ProducedBatchError as Wire;
+    match rejection {
+        Wire::UnknownCompression { bits } => PartitionRejection::UnsupportedCompression {
             position,
             found: bits,
         },
-        refusal @ (Wire::NoRecords
+        rejection @ (Wire::NoRecords
         | Wire::CountMismatch { .. }
         | Wire::ControlBatch
-        | Wire::NegativeSequence { .. }) => invalid(position, refusal.to_string()),
+        | Wire::NegativeSequence { .. }) => invalid(position, rejection.to_string()),
     }
 }
 
-/// Writes offsets from `base_offset` on, the leader epoch and, if given, the log-append time into checked batches; in place
-/// if `batches` is the only reference to its bytes.
+/// Writes consecutive offsets starting at `base_offset`, the leader epoch and the optional log
+/// append time into validated batches. Works in place if `batches` is the only reference to its
+/// bytes.
 pub(super) fn assign(
     batches: Bytes,
     base_offset: Offset,

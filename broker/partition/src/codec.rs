@@ -1,31 +1,32 @@
-//! Reading the bytes of a partition's snapshot: big-endian, every length checked against what remains.
+//! Decoding helpers for partition snapshots. Integers are big-endian, and every length is checked
+//! against the remaining bytes.
 
 use bytes::Buf;
 
-/// Why a snapshot was not believed. `position` counts bytes from its start.
+/// An invalid partition snapshot. `position` is a byte offset from the start of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     #[error("{field} at byte {position} needs {needed} bytes, but {remaining} remain")]
-    Short {
+    Truncated {
         field: &'static str,
         position: usize,
         needed: u64,
         remaining: usize,
     },
-    #[error("{what} has version {found}, this broker knows version {known}")]
+    #[error("{what} has version {found}, but this broker supports only version {supported}")]
     Version {
         what: &'static str,
         found: u8,
-        known: u8,
+        supported: u8,
     },
-    #[error("checksum is {stored:#010x}, but the bytes have {computed:#010x}")]
+    #[error("checksum mismatch: stored {stored:#010x}, computed {computed:#010x}")]
     Checksum { stored: u32, computed: u32 },
-    #[error("{field} at byte {position} is {value}: {why}")]
+    #[error("{field} at byte {position} is {value}: {reason}")]
     Invalid {
         field: &'static str,
         position: usize,
         value: i64,
-        why: &'static str,
+        reason: &'static str,
     },
 }
 
@@ -37,7 +38,7 @@ pub(super) struct Reader<'a> {
 macro_rules! fixed {
     ($name:ident, $get:ident, $type:ty) => {
         pub(super) fn $name(&mut self, field: &'static str) -> Result<$type, DecodeError> {
-            self.need(field, size_of::<$type>() as u64)?;
+            self.ensure_remaining(field, size_of::<$type>() as u64)?;
             Ok(self.bytes.$get())
         }
     };
@@ -55,14 +56,14 @@ impl<'a> Reader<'a> {
         self.len - self.bytes.len()
     }
 
-    /// What has not been read yet.
+    /// Returns the unread bytes.
     pub(super) fn rest(&self) -> &'a [u8] {
         self.bytes
     }
 
-    fn need(&self, field: &'static str, needed: u64) -> Result<(), DecodeError> {
+    fn ensure_remaining(&self, field: &'static str, needed: u64) -> Result<(), DecodeError> {
         if (self.bytes.len() as u64) < needed {
-            return Err(DecodeError::Short {
+            return Err(DecodeError::Truncated {
                 field,
                 position: self.position(),
                 needed,
@@ -78,17 +79,26 @@ impl<'a> Reader<'a> {
     fixed!(u32, get_u32, u32);
     fixed!(i64, get_i64, i64);
 
-    /// A count of things that occupy at least `each` bytes; refused unless that many bytes remain.
-    pub(super) fn count(&mut self, field: &'static str, each: usize) -> Result<usize, DecodeError> {
+    /// Reads a count of elements that take at least `element_bytes` each. Fails if too few bytes
+    /// remain.
+    pub(super) fn count(
+        &mut self,
+        field: &'static str,
+        element_bytes: usize,
+    ) -> Result<usize, DecodeError> {
         let count = self.u32(field)?;
-        self.need(field, u64::from(count) * each as u64)?;
+        self.ensure_remaining(field, u64::from(count) * element_bytes as u64)?;
         Ok(count as usize)
     }
 
-    pub(super) fn version(&mut self, what: &'static str, known: u8) -> Result<(), DecodeError> {
+    pub(super) fn version(&mut self, what: &'static str, supported: u8) -> Result<(), DecodeError> {
         let found = self.u8(what)?;
-        if found != known {
-            return Err(DecodeError::Version { what, found, known });
+        if found != supported {
+            return Err(DecodeError::Version {
+                what,
+                found,
+                supported,
+            });
         }
         Ok(())
     }
@@ -97,29 +107,29 @@ impl<'a> Reader<'a> {
         &self,
         field: &'static str,
         value: i64,
-        why: &'static str,
+        reason: &'static str,
     ) -> DecodeError {
         DecodeError::Invalid {
             field,
             position: self.position(),
             value,
-            why,
+            reason,
         }
     }
 
-    pub(super) fn end(&self) -> Result<(), DecodeError> {
+    pub(super) fn expect_end(&self) -> Result<(), DecodeError> {
         if !self.bytes.is_empty() {
             return Err(self.invalid(
-                "bytes after the end",
+                "number of trailing bytes",
                 self.bytes.len() as i64,
-                "nothing may follow",
+                "expected none",
             ));
         }
         Ok(())
     }
 }
 
-/// The number of elements as it is written in front of them.
-pub(super) fn count_of(len: usize) -> u32 {
+/// Converts a collection length to the count that is written before its elements.
+pub(super) fn encoded_count(len: usize) -> u32 {
     u32::try_from(len).expect("a partition holds fewer than 2^32 producers, epochs and aborts")
 }

@@ -1,9 +1,9 @@
-//! What can be asked of a partition, what it answers, and why it refuses.
+//! The commands that a partition accepts, their results, and their errors.
 
-use super::producer::ProducerRefusal;
-use super::tracked::Tracked;
-use millrace_common::ids::Offset;
+use super::batch_effect::BatchEffect;
+use super::producer::ProducerRejection;
 use bytes::Bytes;
+use millrace_common::ids::Offset;
 
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -11,87 +11,92 @@ pub enum Command {
     SetLogStart(SetLogStart),
 }
 
-/// Adds records at the end of the log: all batches, or none. Made by [`Append::new`], which looks at them: whoever brings them has the time for that, and the
-/// leader, of all commands of many partitions, has not.
+/// Appends batches to the log atomically. [`Append::new`] validates them on the caller's thread, so
+/// that the raft worker, which serves many partitions, does not have to.
 #[derive(Clone, Debug)]
 pub struct Append {
-    /// One or more sound v2 record batches. They are given their offsets in place when nobody else holds the bytes.
+    /// One or more valid v2 record batches. Offsets are assigned in place if this is the only
+    /// reference to the bytes.
     pub(super) batches: Bytes,
-    /// What each of them means, if it were the first in the log.
-    pub(super) tracked: Vec<Tracked>,
+    /// The effect of each batch on producer state, with offsets counted from 0.
+    pub(super) effects: Vec<BatchEffect>,
     pub(super) records: i64,
     pub(super) max_timestamp_ms: i64,
     /// The leader's clock, read once per command.
     pub(super) now_ms: i64,
-    pub(super) origin: Origin,
+    pub(super) origin: AppendOrigin,
 }
 
-/// Who wrote the batches decides what is checked.
+/// The source of an append, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// A produce request, whose records were looked at before: batch and header are checked.
+pub enum AppendOrigin {
+    /// A Produce request. Its records are already validated; the batches and their headers are
+    /// checked here.
     Client,
-    /// The group or transaction coordinator of this broker writes records without sequence numbers. It has read all that came before
-    /// `term`, and knows nothing of what a leader of a later one wrote.
+    /// This broker's group or transaction coordinator, which writes without sequence numbers. It
+    /// has loaded everything written before `term` and has not seen writes from later terms.
     Coordinator { term: u64 },
-    /// The transaction coordinator ends transactions with control batches.
+    /// Control batches with which the transaction coordinator ends transactions.
     TransactionMarkers { transaction_version: u8 },
 }
 
 /// Removes the records below `offset` (DeleteRecords, retention).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetLogStart {
-    /// The new log start; `None` is the high watermark (Kafka's -1).
+    /// The new log start offset. `None` means the high watermark (Kafka's -1).
     pub offset: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
-    Appended(Appended),
-    /// The log starts here once the answer's entry is applied, or already does.
+    Appended(AppendInfo),
+    /// The log start offset after the command has taken effect.
     LogStart(Offset),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendInfo {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// `None` unless the topic's timestamps are the leader's.
+    /// `None` unless the topic uses `LogAppendTime`.
     pub log_append_time_ms: Option<i64>,
     pub log_start: Offset,
 }
 
-/// What a client may be told. `position` counts bytes from the start of the request's batches.
+/// The reason a command was rejected, suitable for returning to a client. `position` is a byte
+/// offset into the request's batches.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    #[error("this replica does not lead in term {term}")]
+pub enum PartitionRejection {
+    #[error("this replica is not the leader in term {term}")]
     NotLeader { term: u64 },
-    #[error("in term {term} there is no leader epoch")]
+    #[error("term {term} cannot be represented as a leader epoch")]
     TermTooLarge { term: u64 },
-    /// Not a v2 batch, or not the one that its CRC was computed from.
+    /// The batch is not in format v2, or its CRC does not match.
     #[error("batch at byte {position} is corrupt: {error}")]
     CorruptBatch {
         position: usize,
         error: millrace_wire::batch::Error,
     },
-    /// The batch is well-formed, its records are not.
+    /// The batch is well-formed, but its records are not.
     #[error("batch at byte {position} has corrupt records: {reason}")]
     CorruptRecords { position: usize, reason: String },
     #[error("batch at byte {position} is invalid: {reason}")]
     InvalidRecord { position: usize, reason: String },
-    #[error("batch at byte {position} has {bytes} bytes, max.message.bytes is {limit}")]
+    #[error("batch at byte {position} has {bytes} bytes, but max.message.bytes is {limit}")]
     MessageTooLarge {
         position: usize,
         bytes: usize,
         limit: u32,
     },
-    #[error("batch at byte {position} has compression type {found}")]
+    #[error("batch at byte {position} has unsupported compression type {found}")]
     UnsupportedCompression { position: usize, found: u8 },
     #[error(transparent)]
-    Producer(#[from] ProducerRefusal),
-    #[error("what producer {producer_id} sent before was refused a moment ago, and comes first")]
-    OutOfTurn { producer_id: i64 },
-    #[error("offset {found} is outside the log, {log_start}..={high_watermark}")]
+    Producer(#[from] ProducerRejection),
+    #[error(
+        "an earlier batch of producer {producer_id} was just rejected and must be retried first"
+    )]
+    AwaitingEarlierBatch { producer_id: i64 },
+    #[error("offset {found} is outside the log range {log_start}..={high_watermark}")]
     OffsetOutOfRange {
         found: Offset,
         log_start: Offset,

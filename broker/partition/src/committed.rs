@@ -1,34 +1,36 @@
-//! The state that every replica of a partition reaches from the same committed entries, and its snapshot.
+//! The committed state of a partition and its snapshot format. Every replica derives the same state
+//! from the same committed entries.
 //!
-//! **Invariant:** nothing here looks at a clock, refuses a client, or depends on who leads.
+//! **Invariant:** this code never reads a clock, rejects a client request, or depends on which
+//! replica is the leader.
 
-use super::aborted::{Aborted, AbortedTransaction};
+use super::aborted::{AbortedIndex, AbortedTransaction};
+use super::batch_effect::{BatchEffect, ControlBatchError, effect_of};
 use super::codec::{DecodeError, Reader};
-use super::epochs::{Epochs, leader_epoch_of};
-use super::producers::Producers;
-use super::tracked::{TrackError, Tracked, track};
-use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
-use millrace_common::ids::Offset;
+use super::epochs::{LeaderEpochs, leader_epoch_of};
+use super::producers::ProducerStates;
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
+use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
+use millrace_common::ids::Offset;
 use millrace_wire::batch::{self, split};
 use raft::eraftpb::{Entry, EntryType};
 
-/// This replica's state or log can no longer be trusted; it goes offline.
+/// An inconsistency in this replica's state or log. The replica goes offline.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum PartitionFault {
     #[error("entry {index}: {error}")]
     UnknownEntry { index: u64, error: HeaderError },
-    #[error("entry {index} has term {term}, in which there is no leader epoch")]
+    #[error("entry {index} has term {term}, which cannot be represented as a leader epoch")]
     NoLeaderEpoch { index: u64, term: u64 },
     #[error("entry {index} begins at offset {found}, expected {expected}")]
-    Gap {
+    OffsetGap {
         index: u64,
         expected: Offset,
         found: Offset,
     },
-    #[error("entry {index} says that it ends at offset {claimed}, but its batches end at {found}")]
-    Length {
+    #[error("the header of entry {index} ends at offset {claimed}, but its batches end at {found}")]
+    LengthMismatch {
         index: u64,
         claimed: Offset,
         found: Offset,
@@ -51,37 +53,38 @@ pub enum Fault {
     Control {
         index: u64,
         offset: Offset,
-        error: TrackError,
+        error: ControlBatchError,
     },
-    #[error("snapshot of a partition: {0}")]
+    #[error("invalid partition snapshot: {0}")]
     Snapshot(#[from] DecodeError),
 }
 
-/// What a raft entry holds for the partition.
+/// The decoded payload of a raft entry.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Content {
-    /// Nothing: a new leader's empty entry, a membership change.
-    Nothing,
+pub(super) enum EntryContent {
+    /// An entry without partition data: a new leader's empty entry or a membership change.
+    Empty,
     Batches {
         header: EntryHeader,
-        batches: Vec<Tracked>,
+        batches: Vec<BatchEffect>,
     },
     LogStart(Offset),
 }
 
-impl Content {
-    pub(super) fn read(entry: &Entry) -> Result<Content, Fault> {
+impl EntryContent {
+    pub(super) fn read(entry: &Entry) -> Result<EntryContent, PartitionFault> {
         let index = entry.index;
         if entry.entry_type != EntryType::EntryNormal {
-            return Ok(Content::Nothing);
+            return Ok(EntryContent::Empty);
         }
         let header = EntryHeader::decode(&entry.context);
-        let Some(header) = header.map_err(|error| Fault::UnknownEntry { index, error })? else {
-            return Ok(Content::Nothing);
+        let Some(header) = header.map_err(|error| PartitionFault::UnknownEntry { index, error })?
+        else {
+            return Ok(EntryContent::Empty);
         };
         match header.kind {
-            EntryKind::LogStart => Ok(Content::LogStart(header.base_offset)),
-            EntryKind::Batches => Ok(Content::Batches {
+            EntryKind::LogStart => Ok(EntryContent::LogStart(header.base_offset)),
+            EntryKind::Batches => Ok(EntryContent::Batches {
                 header,
                 batches: read_batches(index, &header, &entry.data)?,
             }),
@@ -89,25 +92,29 @@ impl Content {
     }
 }
 
-fn read_batches(index: u64, header: &EntryHeader, data: &Bytes) -> Result<Vec<Tracked>, Fault> {
+fn read_batches(
+    index: u64,
+    header: &EntryHeader,
+    data: &Bytes,
+) -> Result<Vec<BatchEffect>, PartitionFault> {
     let mut next = header.base_offset;
     let mut batches = Vec::with_capacity(1);
     for batch in split(data.clone()) {
-        let batch = batch.map_err(|at| Fault::Batch {
+        let batch = batch.map_err(|at| PartitionFault::Batch {
             index,
             position: at.position,
             error: at.error,
         })?;
         let found = Offset(batch.header().base_offset);
         if found != next {
-            return Err(Fault::Gap {
+            return Err(PartitionFault::OffsetGap {
                 index,
                 expected: next,
                 found,
             });
         }
-        let tracked = track(&batch, found, batch.header().max_timestamp_ms);
-        batches.push(tracked.map_err(|error| Fault::Control {
+        let effect = effect_of(&batch, found, batch.header().max_timestamp_ms);
+        batches.push(effect.map_err(|error| PartitionFault::Control {
             index,
             offset: found,
             error,
@@ -115,7 +122,7 @@ fn read_batches(index: u64, header: &EntryHeader, data: &Bytes) -> Result<Vec<Tr
         next = Offset(batch.header().next_offset());
     }
     if next != header.next_offset() {
-        return Err(Fault::Length {
+        return Err(PartitionFault::LengthMismatch {
             index,
             claimed: header.next_offset(),
             found: next,
@@ -124,64 +131,66 @@ fn read_batches(index: u64, header: &EntryHeader, data: &Bytes) -> Result<Vec<Tr
     Ok(batches)
 }
 
-pub(super) fn leader_epoch(entry: &Entry) -> Result<i32, Fault> {
-    leader_epoch_of(entry.term).ok_or(Fault::NoLeaderEpoch {
+pub(super) fn leader_epoch(entry: &Entry) -> Result<i32, PartitionFault> {
+    leader_epoch_of(entry.term).ok_or(PartitionFault::NoLeaderEpoch {
         index: entry.index,
         term: entry.term,
     })
 }
 
-/// What `apply` changed beyond the high watermark.
+/// The changes made by `apply`, other than advancing the high watermark.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
-    /// Producers that wrote.
+pub(super) struct AppliedChanges {
+    /// The producers that have batches in the entry.
     pub producer_ids: Vec<i64>,
     pub aborted: Vec<AbortedTransaction>,
     pub is_new_epoch: bool,
     pub is_new_log_start: bool,
 }
 
-/// `log_start <= last_stable <= high_watermark`
+/// The state derived from committed entries. Invariant: `log_start <= last_stable <=
+/// high_watermark`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Committed {
+pub(super) struct CommittedState {
     /// The offset after the last committed record.
     pub high_watermark: Offset,
     pub log_start: Offset,
     /// The largest timestamp that was ever appended, or -1.
     pub max_timestamp_ms: i64,
-    pub producers: Producers,
-    pub epochs: Epochs,
-    pub aborted: Aborted,
+    pub producers: ProducerStates,
+    pub epochs: LeaderEpochs,
+    pub aborted: AbortedIndex,
 }
 
 const VERSION: u8 = 1;
 
-impl Committed {
-    pub(super) fn empty() -> Committed {
-        Committed {
+impl CommittedState {
+    pub(super) fn empty() -> CommittedState {
+        CommittedState {
             max_timestamp_ms: -1,
-            ..Committed::default()
+            ..CommittedState::default()
         }
     }
 
-    /// Below it every transaction has ended. One that began below the log start no longer holds it back further.
+    /// Returns the last stable offset, below which every transaction has ended. It is never below
+    /// the log start, even if an open transaction began there.
     pub(super) fn last_stable(&self) -> Offset {
         self.producers
             .first_unstable()
             .map_or(self.high_watermark, |first| first.max(self.log_start))
     }
 
-    pub(super) fn apply(&mut self, entry: &Entry) -> Result<Changes, Fault> {
+    pub(super) fn apply(&mut self, entry: &Entry) -> Result<AppliedChanges, PartitionFault> {
         let epoch = leader_epoch(entry)?;
-        let content = Content::read(entry)?;
+        let content = EntryContent::read(entry)?;
         self.check(entry.index, &content)?;
-        let mut changes = Changes {
+        let mut changes = AppliedChanges {
             is_new_epoch: self.epochs.assign(epoch, self.high_watermark),
-            ..Changes::default()
+            ..AppliedChanges::default()
         };
         match content {
-            Content::Nothing => {}
-            Content::LogStart(offset) => {
+            EntryContent::Empty => {}
+            EntryContent::LogStart(offset) => {
                 if offset > self.log_start {
                     self.log_start = offset;
                     self.epochs.truncate_from_start(offset);
@@ -189,9 +198,9 @@ impl Committed {
                     changes.is_new_log_start = true;
                 }
             }
-            Content::Batches { header, batches } => {
+            EntryContent::Batches { header, batches } => {
                 for batch in &batches {
-                    self.track(batch, &mut changes);
+                    self.apply_effect(batch, &mut changes);
                 }
                 self.high_watermark = header.next_offset();
                 self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
@@ -200,34 +209,36 @@ impl Committed {
         Ok(changes)
     }
 
-    fn check(&self, index: u64, content: &Content) -> Result<(), Fault> {
+    fn check(&self, index: u64, content: &EntryContent) -> Result<(), PartitionFault> {
         let high_watermark = self.high_watermark;
         match content {
-            Content::Batches { header, .. } if header.base_offset != high_watermark => {
-                Err(Fault::Gap {
+            EntryContent::Batches { header, .. } if header.base_offset != high_watermark => {
+                Err(PartitionFault::OffsetGap {
                     index,
                     expected: high_watermark,
                     found: header.base_offset,
                 })
             }
-            Content::LogStart(found) if *found > high_watermark => Err(Fault::LogStart {
-                index,
-                found: *found,
-                high_watermark,
-            }),
+            EntryContent::LogStart(found) if *found > high_watermark => {
+                Err(PartitionFault::LogStart {
+                    index,
+                    found: *found,
+                    high_watermark,
+                })
+            }
             _ => Ok(()),
         }
     }
 
-    fn track(&mut self, batch: &Tracked, changes: &mut Changes) {
+    fn apply_effect(&mut self, batch: &BatchEffect, changes: &mut AppliedChanges) {
         match batch {
-            Tracked::Plain => {}
-            Tracked::Records(batch) => {
+            BatchEffect::Plain => {}
+            BatchEffect::Records(batch) => {
                 self.producers.record(batch);
                 changes.producer_ids.push(batch.producer_id);
             }
-            Tracked::End(marker) => {
-                let started = self.producers.end(marker);
+            BatchEffect::Marker(marker) => {
+                let started = self.producers.end_transaction(marker);
                 changes.producer_ids.push(marker.producer_id);
                 if let Some(first_offset) = started
                     && !marker.is_commit
@@ -245,7 +256,8 @@ impl Committed {
         }
     }
 
-    /// A version, the CRC32C of what follows, and the state.
+    /// Encodes a snapshot: the snapshot header, a version byte, a CRC-32C of header and body, and
+    /// the body.
     pub(super) fn encode(&self) -> Bytes {
         let header = SnapshotHeader {
             next_offset: self.high_watermark,
@@ -265,42 +277,46 @@ impl Committed {
         out.freeze()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Committed, DecodeError> {
-        let mut from = Reader::new(bytes);
-        let high_watermark = Offset(from.i64("high watermark")?);
-        let log_start = Offset(from.i64("log start")?);
-        from.version("partition state", VERSION)?;
-        let stored = from.u32("checksum")?;
-        let computed = crc32c_append(crc32c(&bytes[..SnapshotHeader::LEN]), from.rest());
+    pub(super) fn decode(bytes: &[u8]) -> Result<CommittedState, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let high_watermark = Offset(reader.i64("high watermark")?);
+        let log_start = Offset(reader.i64("log start")?);
+        reader.version("partition state", VERSION)?;
+        let stored = reader.u32("checksum")?;
+        let computed = crc32c_append(crc32c(&bytes[..SnapshotHeader::LEN]), reader.rest());
         if stored != computed {
             return Err(DecodeError::Checksum { stored, computed });
         }
         if log_start < Offset(0) || log_start > high_watermark {
-            return Err(from.invalid(
+            return Err(reader.invalid(
                 "log start",
                 log_start.0,
-                "must lie between 0 and the high watermark",
+                "must be between 0 and the high watermark",
             ));
         }
-        let committed = Committed {
+        let committed = CommittedState {
             high_watermark,
             log_start,
-            max_timestamp_ms: from.i64("max timestamp")?,
-            producers: Producers::decode(&mut from)?,
-            epochs: Epochs::decode(&mut from)?,
-            aborted: Aborted::decode(&mut from)?,
+            max_timestamp_ms: reader.i64("max timestamp")?,
+            producers: ProducerStates::decode(&mut reader)?,
+            epochs: LeaderEpochs::decode(&mut reader)?,
+            aborted: AbortedIndex::decode(&mut reader)?,
         };
-        from.end()?;
-        let beyond = [
+        reader.expect_end()?;
+        let producer_offsets = [
             committed.producers.first_unstable(),
             committed.producers.last_offset(),
             committed.aborted.entries().last().map(|t| t.last_offset),
         ];
-        if let Some(offset) = beyond.into_iter().flatten().find(|o| *o >= high_watermark) {
-            return Err(from.invalid(
-                "offset of a producer",
+        if let Some(offset) = producer_offsets
+            .into_iter()
+            .flatten()
+            .find(|o| *o >= high_watermark)
+        {
+            return Err(reader.invalid(
+                "producer offset",
                 offset.0,
-                "must lie below the high watermark",
+                "must be below the high watermark",
             ));
         }
         Ok(committed)

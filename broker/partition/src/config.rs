@@ -1,4 +1,4 @@
-//! What a partition must know of its topic's configuration. Names, units and defaults are Kafka's (4.x).
+//! The topic settings that a partition needs. Names, units and defaults follow Kafka 4.x.
 
 use millrace_config as config;
 
@@ -8,11 +8,11 @@ pub enum TimestampType {
     /// The producer's timestamps are kept.
     #[default]
     CreateTime,
-    /// The leader's clock at the time of the append replaces them.
+    /// Timestamps are replaced with the leader's clock at append time.
     LogAppendTime,
 }
 
-/// `cleanup.policy`: what may remove records.
+/// `cleanup.policy`: how records may be removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CleanupPolicy {
     #[default]
@@ -22,7 +22,7 @@ pub enum CleanupPolicy {
 }
 
 impl CleanupPolicy {
-    /// Retention and DeleteRecords may move the log start.
+    /// Returns true if retention and DeleteRecords may advance the log start.
     pub fn is_delete(self) -> bool {
         matches!(
             self,
@@ -30,7 +30,7 @@ impl CleanupPolicy {
         )
     }
 
-    /// Every record needs a key, and only the newest of a key is kept.
+    /// Returns true if records need a key and only the newest record of each key is kept.
     pub fn is_compact(self) -> bool {
         matches!(
             self,
@@ -41,22 +41,23 @@ impl CleanupPolicy {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
-    /// `max.message.bytes`: the largest batch, as it is stored.
+    /// `max.message.bytes`: the maximum stored size of a batch.
     pub max_message_bytes: u32,
     pub message_timestamp_type: TimestampType,
-    /// `retention.ms`; `None` is Kafka's -1, for ever.
+    /// `retention.ms`. `None` means unlimited (Kafka's -1).
     pub retention_ms: Option<i64>,
-    /// `retention.bytes`; `None` is Kafka's -1, without a limit.
+    /// `retention.bytes`. `None` means unlimited (Kafka's -1).
     pub retention_bytes: Option<u64>,
     pub cleanup_policy: CleanupPolicy,
-    /// `min.cleanable.dirty.ratio`: how much of the log must be new for a round of compaction.
+    /// `min.cleanable.dirty.ratio`: the uncompacted fraction of the log that triggers compaction.
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: i64,
     pub max_compaction_lag_ms: i64,
-    /// `segment.ms` and `segment.bytes`: what a compacted log keeps out of compaction at most, as Kafka does with its active segment.
+    /// `segment.ms` and `segment.bytes` bound the tail that is exempt from compaction, which
+    /// corresponds to Kafka's active segment.
     pub segment_ms: i64,
     pub segment_bytes: u64,
-    /// `delete.retention.ms`: how long a tombstone outlives the compaction that saw it first.
+    /// `delete.retention.ms`: how long a tombstone is kept after compaction first sees it.
     pub delete_retention_ms: i64,
     /// `producer.id.expiration.ms`: how long an idle producer's sequence numbers are remembered.
     pub producer_id_expiration_ms: i64,
@@ -83,10 +84,10 @@ impl Default for TopicConfig {
 }
 
 impl TopicConfig {
-    /// What a partition of a topic goes by. Records are checked, and compressed anew where that is asked for, before they are
-    /// appended: what that goes by stays with the topic.
-    pub fn of(topic: &config::TopicConfig, producer_id_expiration_ms: i64) -> TopicConfig {
-        // Neither policy: nothing is ever removed, which is to delete what exceeds no bound.
+    /// Extracts the partition's settings from the topic's. Settings for record validation and
+    /// recompression are left out, because those steps happen before the append.
+    pub fn from_topic(topic: &config::TopicConfig, producer_id_expiration_ms: i64) -> TopicConfig {
+        // With an empty policy nothing is removed, which equals `delete` with unlimited retention.
         let keeps_all = !topic.cleanup_policy.deletes && !topic.cleanup_policy.compacts;
         TopicConfig {
             max_message_bytes: topic.max_message_bytes,
@@ -115,23 +116,23 @@ impl TopicConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_config::{BrokerConfig, Sources, TopicSettings};
+    use millrace_config::{BrokerConfig, ConfigSources, TopicSettings};
 
     fn broker() -> BrokerConfig {
-        let sources = Sources {
+        let sources = ConfigSources {
             overrides: vec!["node.id=1".to_owned()],
-            ..Sources::default()
+            ..ConfigSources::default()
         };
         BrokerConfig::load(&sources)
-            .expect("an id is enough")
+            .expect("node.id is the only required setting")
             .config
     }
 
     #[test]
-    fn a_topic_that_sets_nothing_has_the_defaults() {
+    fn topic_without_overrides_has_the_defaults() {
         let broker = broker();
         let expiration_ms = broker.producer_id_expiration_ms.into();
-        let config = TopicConfig::of(&broker.topic_defaults(), expiration_ms);
+        let config = TopicConfig::from_topic(&broker.topic_defaults(), expiration_ms);
         assert_eq!(config, TopicConfig::default());
     }
 
@@ -140,7 +141,7 @@ mod tests {
         let broker = broker();
         let own = [("cleanup.policy", ""), ("retention.bytes", "5")];
         let own = TopicSettings::new(own, &broker).expect("an empty policy is allowed");
-        let config = TopicConfig::of(&config::TopicConfig::new(&own, &broker), 1);
+        let config = TopicConfig::from_topic(&config::TopicConfig::new(&own, &broker), 1);
         assert_eq!((config.retention_ms, config.retention_bytes), (None, None));
     }
 }

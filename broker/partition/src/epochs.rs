@@ -1,19 +1,19 @@
-//! Where each leader epoch begins (KIP-101, KIP-279, KIP-320): a consumer that asks for the end of the epoch it last read
-//! learns whether the log was truncated under it.
+//! The start offset of each leader epoch (KIP-101, KIP-279, KIP-320). A consumer detects log
+//! truncation by requesting the end offset of the last epoch it read.
 
-use super::codec::{DecodeError, Reader, count_of};
-use millrace_common::ports::FOUNDING_TERM;
-use millrace_common::ids::Offset;
+use super::codec::{DecodeError, Reader, encoded_count};
 use bytes::{BufMut, BytesMut};
+use millrace_common::ids::Offset;
+use millrace_common::ports::BOOTSTRAP_TERM;
 
-/// Of the first leader that a group can have.
-const FIRST_LEADER_TERM: u64 = FOUNDING_TERM + 1;
+/// The term of a raft group's first possible leader.
+const FIRST_LEADER_TERM: u64 = BOOTSTRAP_TERM + 1;
 
-/// The leader epoch of whoever leads in `term`: the one place where raft's terms become what clients see. Kafka's first leader
-/// has epoch 0, and so has ours; an election that nobody won leaves a gap, as is allowed. Epochs rise with every leadership
-/// because terms do.
+/// Converts a raft term to the leader epoch that clients see. This is the only place that does so.
+/// As in Kafka, the first leader has epoch 0. An election without a winner leaves a gap, which the
+/// protocol allows. Epochs increase with each new leader because terms do.
 ///
-/// `None` where there is no such epoch: before the first leader, and beyond what an epoch can hold.
+/// Returns `None` for terms before the first leader and for terms too large for an epoch.
 pub fn leader_epoch_of(term: u64) -> Option<i32> {
     let epoch = term.checked_sub(FIRST_LEADER_TERM)?;
     i32::try_from(epoch).ok()
@@ -28,23 +28,24 @@ pub struct EpochStart {
     pub start: Offset,
 }
 
-/// Strictly ascending by epoch and by start.
+/// The leader epoch history of a partition, strictly ascending by epoch and by start offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Epochs {
+pub struct LeaderEpochs {
     entries: Vec<EpochStart>,
 }
 
-impl Epochs {
+impl LeaderEpochs {
     pub fn entries(&self) -> &[EpochStart] {
         &self.entries
     }
 
-    /// The latest epoch that began.
+    /// Returns the most recent epoch.
     pub fn latest(&self) -> Option<EpochStart> {
         self.entries.last().copied()
     }
 
-    /// `epoch` begins at `start`; true if that was news. Of an epoch without any record, only the newest is kept.
+    /// Records that `epoch` starts at `start`, and returns true if the history changed. An epoch
+    /// without records is replaced by its successor.
     pub fn assign(&mut self, epoch: i32, start: Offset) -> bool {
         if let Some(latest) = self.latest()
             && latest.epoch == epoch
@@ -61,9 +62,10 @@ impl Epochs {
         true
     }
 
-    /// The largest epoch not above `requested`, and where it ends: at the start of the next one, or at `log_end`.
-    /// Below the first known epoch it is `requested` itself, ending where the first known one starts. `None` when the epoch
-    /// is unknown (-1, or above all).
+    /// Returns the largest epoch not above `requested` and its end offset, which is the start of
+    /// the next epoch or `log_end`. If `requested` is below the first known epoch, returns
+    /// `requested` and the start of that first epoch. Returns `None` if `requested` is -1 or above
+    /// all known epochs.
     pub fn end_offset_for(&self, requested: i32, log_end: Offset) -> Option<(i32, Offset)> {
         if requested < 0 {
             return None;
@@ -79,13 +81,14 @@ impl Epochs {
         Some((found, next.start))
     }
 
-    /// The epoch of the record at `offset`.
+    /// Returns the epoch of the record at `offset`.
     pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
         let above = self.entries.partition_point(|e| e.start <= offset);
         above.checked_sub(1).map(|at| self.entries[at].epoch)
     }
 
-    /// Forgets what lies wholly below `start`; the epoch that spans it now begins there. True if anything changed.
+    /// Removes the epochs entirely below `start` and moves the start of the epoch that spans it.
+    /// Returns true if anything changed.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let above = self.entries.partition_point(|e| e.start <= start);
         let Some(spanning) = above.checked_sub(1) else {
@@ -99,36 +102,44 @@ impl Epochs {
         true
     }
 
-    /// Forgets the epochs that begin at or above `end`.
+    /// Removes the epochs that start at or above `end`.
     pub fn truncate_from_end(&mut self, end: Offset) {
         self.entries.retain(|e| e.start < end);
     }
 
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
-        out.put_u32(count_of(self.entries.len()));
+        out.put_u32(encoded_count(self.entries.len()));
         for entry in &self.entries {
             out.put_i32(entry.epoch);
             out.put_i64(entry.start.0);
         }
     }
 
-    pub(super) fn decode(from: &mut Reader<'_>) -> Result<Epochs, DecodeError> {
-        from.version("leader epochs", VERSION)?;
-        let count = from.count("number of leader epochs", ENTRY_LEN)?;
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<LeaderEpochs, DecodeError> {
+        reader.version("leader epochs", VERSION)?;
+        let count = reader.count("number of leader epochs", ENTRY_LEN)?;
         let mut entries: Vec<EpochStart> = Vec::with_capacity(count);
         for _ in 0..count {
-            let epoch = from.i32("leader epoch")?;
-            let start = Offset(from.i64("start of a leader epoch")?);
+            let epoch = reader.i32("leader epoch")?;
+            let start = Offset(reader.i64("start of a leader epoch")?);
             if epoch < 0 || entries.last().is_some_and(|e| e.epoch >= epoch) {
-                return Err(from.invalid("leader epoch", epoch.into(), "epochs must ascend"));
+                return Err(reader.invalid(
+                    "leader epoch",
+                    epoch.into(),
+                    "epochs must be in ascending order",
+                ));
             }
             if start.0 < 0 || entries.last().is_some_and(|e| e.start >= start) {
-                return Err(from.invalid("start of a leader epoch", start.0, "must ascend"));
+                return Err(reader.invalid(
+                    "start of a leader epoch",
+                    start.0,
+                    "start offsets must be in ascending order",
+                ));
             }
             entries.push(EpochStart { epoch, start });
         }
-        Ok(Epochs { entries })
+        Ok(LeaderEpochs { entries })
     }
 }
 
@@ -138,8 +149,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn epochs(starts: &[(i32, i64)]) -> Epochs {
-        let mut epochs = Epochs::default();
+    fn epochs(starts: &[(i32, i64)]) -> LeaderEpochs {
+        let mut epochs = LeaderEpochs::default();
         for (epoch, start) in starts {
             epochs.assign(*epoch, Offset(*start));
         }
@@ -174,17 +185,17 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_that_never_was_answers_with_the_one_before_it() {
+    fn skipped_epoch_resolves_to_the_previous_epoch() {
         check(&[(2, 0), (5, 30)], 4, Some((2, 30)));
     }
 
     #[test]
-    fn an_epoch_below_the_first_known_ends_where_that_one_starts() {
+    fn epoch_below_the_first_known_ends_at_its_start() {
         check(&[(2, 10), (5, 30)], 1, Some((1, 10)));
     }
 
     #[test]
-    fn an_epoch_above_all_and_the_undefined_one_are_unknown() {
+    fn future_and_undefined_epochs_are_unknown() {
         check(&[(2, 10), (5, 30)], 6, None);
         check(&[(2, 10), (5, 30)], -1, None);
         check(&[], 0, None);
@@ -209,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_that_begin_at_the_new_end_are_forgotten() {
+    fn epochs_at_or_above_the_new_end_are_removed() {
         let mut cut = epochs(&[(1, 0), (2, 10), (3, 20)]);
         cut.truncate_from_end(Offset(10));
         assert_eq!(cut, epochs(&[(1, 0)]));
@@ -217,20 +228,20 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_encoded_is_decoded(starts in prop::collection::vec((0..50, 0i64..500), 0..20)) {
+        fn encoding_round_trips(starts in prop::collection::vec((0..50, 0i64..500), 0..20)) {
             let before = epochs(&starts);
             let mut bytes = BytesMut::new();
             before.encode(&mut bytes);
             let mut reader = Reader::new(&bytes);
-            prop_assert_eq!(Epochs::decode(&mut reader).unwrap(), before);
-            reader.end().unwrap();
+            prop_assert_eq!(LeaderEpochs::decode(&mut reader).unwrap(), before);
+            reader.expect_end().unwrap();
         }
 
         #[test]
-        fn damaged_bytes_are_refused_or_decode_to_ascending_epochs(
+        fn corrupt_bytes_are_rejected_or_decode_to_ascending_epochs(
             bytes in prop::collection::vec(any::<u8>(), 0..80)
         ) {
-            if let Ok(decoded) = Epochs::decode(&mut Reader::new(&bytes)) {
+            if let Ok(decoded) = LeaderEpochs::decode(&mut Reader::new(&bytes)) {
                 prop_assert!(decoded.entries.windows(2).all(|w| w[0].epoch < w[1].epoch && w[0].start < w[1].start));
             }
         }

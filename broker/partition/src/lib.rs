@@ -1,15 +1,20 @@
-//! One replicated topic-partition, as a pure state machine: no socket, no clock, no disk.
+//! One replicated topic partition, implemented as a pure state machine with no socket, clock or
+//! disk.
 //!
-//! [`command`] is what can be asked, [`state`] decides and applies it, [`shared`] is the cheap handle that others hold.
-//! Below them: [`append`] checks and patches a client's batches; [`producer`] and [`producers`] make appends idempotent and
-//! transactional; [`epochs`] and [`aborted`] are the history that consumers ask for; [`timestamps`] finds offsets by time.
-//! [`config`] is what a partition must know of its topic.
+//! [`command`] defines the operations, [`state`] validates and applies them, and [`view`] is the
+//! cheap read-only handle that other threads hold. [`append`] validates a client's batches and
+//! assigns their offsets. [`producer`] and [`producers`] implement idempotent and transactional
+//! appends. [`epochs`] and [`aborted`] keep the leader epoch history and the aborted transaction
+//! index for consumers. [`timestamps`] finds offsets by time, and [`config`] holds the topic
+//! settings that a partition needs.
 //!
-//! **Invariant:** `log_start <= last_stable <= high_watermark <= log_end`. Clocks, configuration and clients matter to
-//! [`command::Append::new`] and a leader's `prepare` only; `apply` follows from the entries alone.
+//! **Invariant:** `log_start <= last_stable <= high_watermark <= log_end`. Clocks, configuration
+//! and clients affect only [`command::Append::new`] and the leader's `prepare`. The result of
+//! `apply` depends only on the raft entries.
 
 pub mod aborted;
 pub mod append;
+mod batch_effect;
 pub mod cleaner;
 mod codec;
 pub mod command;
@@ -18,19 +23,20 @@ pub mod config;
 pub mod epochs;
 pub mod producer;
 pub mod producers;
-pub mod shared;
 pub mod state;
 mod tail;
 #[cfg(test)]
 mod tests;
 pub mod timestamps;
-mod tracked;
+pub mod view;
 
+pub use batch_effect::ControlBatchError;
 pub use codec::DecodeError;
-pub use command::{Append, Appended, Command, Origin, Output, Refusal, SetLogStart};
-pub use committed::Fault;
+pub use command::{
+    Append, AppendInfo, AppendOrigin, Command, Output, PartitionRejection, SetLogStart,
+};
+pub use committed::PartitionFault;
 pub use config::TopicConfig;
-pub use producer::ProducerRefusal;
-pub use shared::{Mark, PartitionView, Positions, Role, Turnovers, WaitEnded};
+pub use producer::ProducerRejection;
 pub use state::Partition;
-pub use tracked::TrackError;
+pub use view::{FetchIsolation, PartitionView, Positions, Role, RoleChanges, WaitError};

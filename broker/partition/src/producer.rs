@@ -1,7 +1,9 @@
-//! What one idempotent or transactional producer has written to this partition, and what it may write next (KIP-98).
+//! The state of one idempotent or transactional producer in a partition, and the checks on its next
+//! write (KIP-98).
 //!
-//! The checks run on the leader only. What was written is *recorded* by [`Producer::record`] and [`Producer::end`], which
-//! never refuse: a replica that has forgotten a producer must reach a sound state from the same entry as one that has not.
+//! Only the leader runs the checks. [`Producer::record`] and [`Producer::end_transaction`] update
+//! the state and never fail, because an entry must lead to a valid state whether or not the replica
+//! has expired the producer.
 
 use millrace_common::ids::Offset;
 use std::cmp::Ordering;
@@ -11,19 +13,20 @@ use std::collections::VecDeque;
 pub const NO_EPOCH: i16 = -1;
 /// `baseSequence` of a batch without sequence numbers.
 pub const NO_SEQUENCE: i32 = -1;
-/// How many of a producer's last batches are recognised when they come again: what a client may have in flight.
-pub const RECENT_BATCHES: usize = 5;
+/// The number of recent batches kept for duplicate detection. It equals the number of requests that
+/// a client may have in flight.
+pub const MAX_RECENT_BATCHES: usize = 5;
 
-/// The sequence number `by` after `sequence`; 0 follows `i32::MAX`.
+/// Adds `by` to `sequence`, wrapping from `i32::MAX` to 0.
 pub fn sequence_after(sequence: i32, by: i32) -> i32 {
     let sum = i64::from(sequence) + i64::from(by);
     i32::try_from(sum)
         .unwrap_or_else(|_| i32::try_from(sum - (1i64 << 31)).expect("both are at most i32::MAX"))
 }
 
-/// Whether `found` lies behind `first`, and no further than a client has records on their way.
+/// Returns true if `found` comes after `first` by no more records than a client can have in flight.
 pub fn is_ahead(found: i32, first: i32) -> bool {
-    // Numbers begin anew at the end.
+    // Sequence numbers wrap around.
     let ahead = (i64::from(found) - i64::from(first)).rem_euclid(1 << 31);
     (1..1 << 20).contains(&ahead)
 }
@@ -32,7 +35,7 @@ fn follows(last: i32, next: i32) -> bool {
     i64::from(next) == i64::from(last) + 1 || (next == 0 && last == i32::MAX)
 }
 
-/// The header of a batch of records, as far as its producer is concerned.
+/// The producer-related fields of a batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerBatch {
     pub producer_id: i64,
@@ -40,7 +43,7 @@ pub struct ProducerBatch {
     pub first_sequence: i32,
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// The largest timestamp in it.
+    /// The largest timestamp in the batch.
     pub timestamp_ms: i64,
     pub is_transactional: bool,
 }
@@ -67,7 +70,7 @@ pub struct EndMarker {
     pub timestamp_ms: i64,
 }
 
-/// A batch that would be recognised as a duplicate.
+/// A recently appended batch, kept for duplicate detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecentBatch {
     pub first_sequence: i32,
@@ -77,24 +80,26 @@ pub struct RecentBatch {
     pub timestamp_ms: i64,
 }
 
+/// The state of one producer in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub(super) epoch: i16,
-    /// Of the last marker; -1 before the first.
+    /// The coordinator epoch of the last marker, or -1 if there was none.
     pub(super) coordinator_epoch: i32,
-    /// The largest timestamp of its last batch, or its last marker's.
+    /// The largest timestamp of the last batch or marker.
     pub(super) last_timestamp_ms: i64,
-    /// Where its open transaction begins.
+    /// The first offset of the open transaction.
     pub(super) transaction_start: Option<Offset>,
-    /// The last offset it wrote, records or marker.
+    /// The offset of the last record or marker.
     pub(super) last_offset: Offset,
-    /// Oldest first; all of `epoch`.
+    /// The recent batches of the current epoch, oldest first.
     pub(super) recent: VecDeque<RecentBatch>,
 }
 
-/// Why a batch or marker of a producer may not be appended. `offset` is where it would have gone.
+/// The reason a producer's batch or marker was rejected. `offset` is the offset it would have been
+/// assigned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProducerRefusal {
+pub enum ProducerRejection {
     #[error(
         "producer {producer_id} in epoch {epoch} sent sequence {found} for offset {offset}, expected {expected} after {last}"
     )]
@@ -104,11 +109,11 @@ pub enum ProducerRefusal {
         offset: Offset,
         found: i32,
         expected: i32,
-        /// The last sequence it wrote in this epoch, or -1.
+        /// The last sequence written in this epoch, or -1.
         last: i32,
     },
     #[error(
-        "producer {producer_id} sent epoch {found} for offset {offset}, but epoch {current} was seen"
+        "producer {producer_id} sent epoch {found} for offset {offset}, but its current epoch is {current}"
     )]
     InvalidProducerEpoch {
         producer_id: i64,
@@ -116,11 +121,11 @@ pub enum ProducerRefusal {
         found: i16,
         current: i16,
     },
-    /// Refused as one that is below any.
-    #[error("producer {producer_id} sent the epoch {found}, which is none")]
+    /// Treated like an epoch older than the current epoch.
+    #[error("producer {producer_id} sent epoch {found}, but an epoch must not be negative")]
     NegativeEpoch { producer_id: i64, found: i16 },
     #[error(
-        "producer {producer_id} sent records outside its open transaction, which began at offset {started}, for offset {offset}"
+        "producer {producer_id} sent non-transactional records for offset {offset} while its transaction from offset {started} is open"
     )]
     InvalidTransactionState {
         producer_id: i64,
@@ -128,7 +133,7 @@ pub enum ProducerRefusal {
         started: Offset,
     },
     #[error(
-        "coordinator epoch {found} ends a transaction of producer {producer_id}, but epoch {current} was seen"
+        "transaction marker for producer {producer_id} has coordinator epoch {found}, but the current coordinator epoch is {current}"
     )]
     TransactionCoordinatorFenced {
         producer_id: i64,
@@ -138,7 +143,7 @@ pub enum ProducerRefusal {
 }
 
 impl Producer {
-    /// One that has not written here, or not for so long that it was forgotten.
+    /// Returns the state of a producer that has never written to this partition or has expired.
     pub fn unknown() -> Producer {
         Producer {
             epoch: NO_EPOCH,
@@ -154,7 +159,7 @@ impl Producer {
         self.epoch
     }
 
-    /// The last sequence number written in the current epoch, or -1.
+    /// Returns the last sequence number written in the current epoch, or -1.
     pub fn last_sequence(&self) -> i32 {
         self.recent
             .back()
@@ -177,7 +182,8 @@ impl Producer {
         self.transaction_start
     }
 
-    /// The batch that `batch` repeats: same epoch, same first and last sequence.
+    /// Returns the recent batch with the same epoch and the same first and last sequence as
+    /// `batch`.
     pub fn duplicate_of(&self, batch: &ProducerBatch) -> Option<RecentBatch> {
         if batch.epoch != self.epoch || batch.first_sequence == NO_SEQUENCE {
             return None;
@@ -191,8 +197,8 @@ impl Producer {
             .copied()
     }
 
-    /// Whether something that this producer has sent before `batch` is not here.
-    pub fn lacks_before(&self, batch: &ProducerBatch) -> bool {
+    /// Returns true if a batch that this producer sent before `batch` is missing from the log.
+    pub fn has_gap_before(&self, batch: &ProducerBatch) -> bool {
         let last = match batch.epoch.cmp(&self.epoch) {
             Ordering::Less => return false,
             Ordering::Equal => self.last_sequence(),
@@ -202,8 +208,9 @@ impl Producer {
             && is_ahead(batch.first_sequence, sequence_after(last, 1))
     }
 
-    /// May records be appended? Coordinators write without sequence numbers, so only a client's are checked.
-    pub fn check(&self, batch: &ProducerBatch, is_client: bool) -> Result<(), ProducerRefusal> {
+    /// Checks whether `batch` may be appended. Sequence numbers are checked only for clients,
+    /// because coordinators write without them.
+    pub fn check(&self, batch: &ProducerBatch, is_client: bool) -> Result<(), ProducerRejection> {
         if batch.epoch < self.epoch {
             return Err(self.fenced(batch.producer_id, batch.epoch, batch.base_offset));
         }
@@ -212,7 +219,7 @@ impl Producer {
         }
         match self.transaction_start {
             Some(started) if !batch.is_transactional => {
-                Err(ProducerRefusal::InvalidTransactionState {
+                Err(ProducerRejection::InvalidTransactionState {
                     producer_id: batch.producer_id,
                     offset: batch.base_offset,
                     started,
@@ -222,12 +229,13 @@ impl Producer {
         }
     }
 
-    fn check_sequence(&self, batch: &ProducerBatch) -> Result<(), ProducerRefusal> {
-        // Whatever a forgotten producer sends first is accepted: retention may have removed all it wrote (KIP-360).
+    fn check_sequence(&self, batch: &ProducerBatch) -> Result<(), ProducerRejection> {
+        // Accept any first sequence from an unknown producer, because retention may have removed
+        // all of its records (KIP-360).
         if self.epoch == NO_EPOCH {
             return Ok(());
         }
-        // A new epoch begins at 0; the current one goes on where it was.
+        // A new epoch starts at sequence 0. The current epoch continues from its last sequence.
         let last = if batch.epoch == self.epoch {
             self.last_sequence()
         } else {
@@ -236,7 +244,7 @@ impl Producer {
         if follows(last, batch.first_sequence) {
             return Ok(());
         }
-        Err(ProducerRefusal::OutOfOrderSequence {
+        Err(ProducerRejection::OutOfOrderSequence {
             producer_id: batch.producer_id,
             epoch: batch.epoch,
             offset: batch.base_offset,
@@ -246,20 +254,21 @@ impl Producer {
         })
     }
 
-    /// May `marker` be appended? From transaction version 2 on the coordinator bumps the epoch before it writes a marker, so
-    /// one in the current epoch is late, unless it only repeats the marker that ended the transaction (KIP-890, KAFKA-19999).
-    pub fn check_end(
+    /// Checks whether `marker` may be appended. From transaction version 2 on, the coordinator
+    /// bumps the epoch before it writes a marker. A marker with the current epoch is therefore
+    /// stale, unless it is a retry of the marker that ended the transaction (KIP-890, KAFKA-19999).
+    pub fn check_marker(
         &self,
         marker: &EndMarker,
         transaction_version: u8,
-    ) -> Result<(), ProducerRefusal> {
-        let is_repeat = marker.epoch == self.epoch && self.transaction_start.is_none();
-        let is_late = marker.epoch == self.epoch && transaction_version >= 2 && !is_repeat;
-        if marker.epoch < self.epoch || is_late {
+    ) -> Result<(), ProducerRejection> {
+        let is_retry = marker.epoch == self.epoch && self.transaction_start.is_none();
+        let is_stale = marker.epoch == self.epoch && transaction_version >= 2 && !is_retry;
+        if marker.epoch < self.epoch || is_stale {
             return Err(self.fenced(marker.producer_id, marker.epoch, marker.offset));
         }
         if marker.coordinator_epoch < self.coordinator_epoch {
-            return Err(ProducerRefusal::TransactionCoordinatorFenced {
+            return Err(ProducerRejection::TransactionCoordinatorFenced {
                 producer_id: marker.producer_id,
                 found: marker.coordinator_epoch,
                 current: self.coordinator_epoch,
@@ -268,8 +277,8 @@ impl Producer {
         Ok(())
     }
 
-    fn fenced(&self, producer_id: i64, found: i16, offset: Offset) -> ProducerRefusal {
-        ProducerRefusal::InvalidProducerEpoch {
+    fn fenced(&self, producer_id: i64, found: i16, offset: Offset) -> ProducerRejection {
+        ProducerRejection::InvalidProducerEpoch {
             producer_id,
             offset,
             found,
@@ -277,10 +286,10 @@ impl Producer {
         }
     }
 
-    /// Records were appended.
+    /// Updates the state for an appended batch.
     pub fn record(&mut self, batch: &ProducerBatch) {
-        self.enter(batch.epoch);
-        if self.recent.len() == RECENT_BATCHES {
+        self.set_epoch(batch.epoch);
+        if self.recent.len() == MAX_RECENT_BATCHES {
             self.recent.pop_front();
         }
         self.recent.push_back(RecentBatch {
@@ -297,16 +306,17 @@ impl Producer {
         }
     }
 
-    /// A marker was appended. Returns where the transaction it ended began, if it had any records here.
-    pub fn end(&mut self, marker: &EndMarker) -> Option<Offset> {
-        self.enter(marker.epoch);
+    /// Updates the state for an appended marker. Returns the first offset of the transaction it
+    /// ended, if that transaction had records in this partition.
+    pub fn end_transaction(&mut self, marker: &EndMarker) -> Option<Offset> {
+        self.set_epoch(marker.epoch);
         self.coordinator_epoch = marker.coordinator_epoch;
         self.last_timestamp_ms = marker.timestamp_ms;
         self.last_offset = marker.offset;
         self.transaction_start.take()
     }
 
-    fn enter(&mut self, epoch: i16) {
+    fn set_epoch(&mut self, epoch: i16) {
         if self.epoch != epoch {
             self.recent.clear();
             self.epoch = epoch;
@@ -322,8 +332,9 @@ mod tests {
     use proptest::prelude::*;
     use std::fmt::Write;
 
-    /// Each line is `EPOCH FIRST..LAST` (append as a client, `txn` in a transaction) or `end EPOCH by COORDINATOR`
-    /// (a marker, `v2` with transaction version 2); the trace is what came of it.
+    /// Runs a script and compares the outcome of each line with `expected`. `EPOCH FIRST..LAST`
+    /// appends as a client, inside a transaction if followed by `txn`. `end EPOCH by COORDINATOR`
+    /// appends a marker, with transaction version 2 if followed by `v2`.
     fn check(script: &str, expected: Expect) {
         let mut producer = Producer::unknown();
         let mut next = Offset(0);
@@ -340,9 +351,9 @@ mod tests {
                     timestamp_ms: 0,
                 };
                 let version = if line.contains("v2") { 2 } else { 1 };
-                producer.check_end(&marker, version).map(|()| {
+                producer.check_marker(&marker, version).map(|()| {
                     next = next + 1;
-                    match producer.end(&marker) {
+                    match producer.end_transaction(&marker) {
                         Some(start) => format!("ends the transaction from {start}"),
                         None => "ends nothing".to_owned(),
                     }
@@ -370,14 +381,14 @@ mod tests {
                     }),
                 }
             };
-            let outcome = outcome.unwrap_or_else(|refusal| format!("refused: {refusal}"));
+            let outcome = outcome.unwrap_or_else(|rejection| format!("rejected: {rejection}"));
             writeln!(trace, "{line}: {outcome}").unwrap();
         }
         expected.assert_eq(&trace);
     }
 
     #[test]
-    fn sequences_go_on_duplicates_are_recognised_and_gaps_refused() {
+    fn duplicates_are_detected_and_gaps_are_rejected() {
         check(
             "0 0..4
              0 5..9
@@ -399,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sixth_last_batch_is_no_longer_recognised() {
+    fn only_the_last_five_batches_are_deduplicated() {
         check(
             "0 0..0
              0 1..1
@@ -443,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_producer_may_begin_anywhere() {
+    fn unknown_producer_may_start_at_any_sequence() {
         check(
             "2 57..59
              2 60..60
@@ -532,7 +543,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_sequence_after_another_never_is_negative(sequence in 0..=i32::MAX, by in 0..=i32::MAX) {
+        fn wrapped_sequence_is_never_negative(sequence in 0..=i32::MAX, by in 0..=i32::MAX) {
             let after = sequence_after(sequence, by);
             prop_assert!(after >= 0);
             prop_assert_eq!((i64::from(sequence) + i64::from(by)) % (1 << 31), i64::from(after));

@@ -1,13 +1,15 @@
-//! All producers that a partition remembers, the transactions they have open, and when an idle one is forgotten.
+//! The producer states of a partition, their open transactions, and the expiration of idle
+//! producers.
 
-use super::codec::{DecodeError, Reader, count_of};
-use super::producer::{EndMarker, Producer, ProducerBatch, RECENT_BATCHES, RecentBatch};
-use millrace_common::ids::Offset;
+use super::codec::{DecodeError, Reader, encoded_count};
+use super::producer::{EndMarker, MAX_RECENT_BATCHES, Producer, ProducerBatch, RecentBatch};
 use bytes::{BufMut, BytesMut};
+use millrace_common::ids::Offset;
 use std::collections::{BTreeMap, VecDeque};
 
-/// How many producers a partition remembers. One more, and the one that wrote longest ago is forgotten, as if it had
-/// expired; those with an open transaction never are, since the last stable offset depends on them.
+/// The maximum number of producers tracked per partition. Beyond it, the producer that has been
+/// idle longest is evicted as if it had expired. Producers with an open transaction are never
+/// evicted, because the last stable offset depends on them.
 pub const MAX_PRODUCERS: usize = 10_000;
 
 const VERSION: u8 = 1;
@@ -16,15 +18,15 @@ const PRODUCER_LEN: usize = 8 + 2 + 4 + 8 + 8 + 8 + 1;
 const NO_TRANSACTION: i64 = -1;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Producers {
+pub struct ProducerStates {
     by_id: BTreeMap<i64, Producer>,
-    /// By the last offset written: whom to forget first.
+    /// Producer ids by last written offset, which is the eviction order.
     by_last_offset: BTreeMap<Offset, i64>,
     /// Open transactions by their first offset.
     open: BTreeMap<Offset, i64>,
 }
 
-impl Producers {
+impl ProducerStates {
     pub fn get(&self, producer_id: i64) -> Option<&Producer> {
         self.by_id.get(&producer_id)
     }
@@ -41,34 +43,35 @@ impl Producers {
         self.by_id.iter().map(|(id, producer)| (*id, producer))
     }
 
-    /// Where the first transaction begins that has not ended.
+    /// Returns the first offset of the oldest open transaction.
     pub fn first_unstable(&self) -> Option<Offset> {
         self.open.keys().next().copied()
     }
 
-    /// The last offset that any of them wrote.
+    /// Returns the last offset written by any tracked producer.
     pub fn last_offset(&self) -> Option<Offset> {
         self.by_last_offset.keys().next_back().copied()
     }
 
-    /// Records were appended.
+    /// Updates the state for an appended batch.
     pub fn record(&mut self, batch: &ProducerBatch) {
         let mut producer = self.take(batch.producer_id);
         producer.record(batch);
         self.put(batch.producer_id, producer);
-        self.forget_beyond(MAX_PRODUCERS);
+        self.evict_beyond(MAX_PRODUCERS);
     }
 
-    /// A marker was appended. Returns where the transaction it ended began.
-    pub fn end(&mut self, marker: &EndMarker) -> Option<Offset> {
+    /// Updates the state for an appended marker. Returns the first offset of the transaction it
+    /// ended.
+    pub fn end_transaction(&mut self, marker: &EndMarker) -> Option<Offset> {
         let mut producer = self.take(marker.producer_id);
-        let started = producer.end(marker);
+        let started = producer.end_transaction(marker);
         self.put(marker.producer_id, producer);
-        self.forget_beyond(MAX_PRODUCERS);
+        self.evict_beyond(MAX_PRODUCERS);
         started
     }
 
-    pub fn forget(&mut self, producer_id: i64) {
+    pub fn remove(&mut self, producer_id: i64) {
         self.take(producer_id);
     }
 
@@ -92,7 +95,7 @@ impl Producers {
         self.by_id.insert(producer_id, producer);
     }
 
-    fn forget_beyond(&mut self, limit: usize) {
+    fn evict_beyond(&mut self, limit: usize) {
         while self.by_id.len() > limit {
             let idle = self
                 .by_last_offset
@@ -102,13 +105,13 @@ impl Producers {
             let Some(producer_id) = idle else {
                 return;
             };
-            self.forget(producer_id);
+            self.remove(producer_id);
         }
     }
 
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
-        out.put_u32(count_of(self.by_id.len()));
+        out.put_u32(encoded_count(self.by_id.len()));
         for (producer_id, producer) in &self.by_id {
             out.put_i64(*producer_id);
             out.put_i16(producer.epoch);
@@ -116,7 +119,10 @@ impl Producers {
             out.put_i64(producer.last_timestamp_ms);
             out.put_i64(producer.transaction_start.map_or(NO_TRANSACTION, |o| o.0));
             out.put_i64(producer.last_offset.0);
-            out.put_u8(u8::try_from(producer.recent.len()).expect("at most five"));
+            out.put_u8(
+                u8::try_from(producer.recent.len())
+                    .expect("a producer has at most five recent batches"),
+            );
             for recent in &producer.recent {
                 out.put_i32(recent.first_sequence);
                 out.put_i32(recent.last_sequence);
@@ -127,44 +133,48 @@ impl Producers {
         }
     }
 
-    pub(super) fn decode(from: &mut Reader<'_>) -> Result<Producers, DecodeError> {
-        from.version("producers", VERSION)?;
-        let count = from.count("number of producers", PRODUCER_LEN)?;
-        let mut producers = Producers::default();
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<ProducerStates, DecodeError> {
+        reader.version("producers", VERSION)?;
+        let count = reader.count("number of producers", PRODUCER_LEN)?;
+        let mut producers = ProducerStates::default();
         for _ in 0..count {
-            let producer_id = from.i64("producer id")?;
+            let producer_id = reader.i64("producer id")?;
             let producer = Producer {
-                epoch: from.i16("producer epoch")?,
-                coordinator_epoch: from.i32("coordinator epoch")?,
-                last_timestamp_ms: from.i64("last timestamp of a producer")?,
-                transaction_start: match from.i64("first offset of a transaction")? {
+                epoch: reader.i16("producer epoch")?,
+                coordinator_epoch: reader.i32("coordinator epoch")?,
+                last_timestamp_ms: reader.i64("last timestamp of a producer")?,
+                transaction_start: match reader.i64("first offset of a transaction")? {
                     NO_TRANSACTION => None,
                     start => Some(Offset(start)),
                 },
-                last_offset: Offset(from.i64("last offset of a producer")?),
-                recent: decode_recent(from)?,
+                last_offset: Offset(reader.i64("last offset of a producer")?),
+                recent: decode_recent(reader)?,
             };
             if producers
                 .by_id
                 .last_key_value()
                 .is_some_and(|(last, _)| *last >= producer_id)
             {
-                return Err(from.invalid("producer id", producer_id, "producers must ascend"));
+                return Err(reader.invalid(
+                    "producer id",
+                    producer_id,
+                    "producer ids must be in ascending order",
+                ));
             }
             if producers.by_last_offset.contains_key(&producer.last_offset) {
-                return Err(from.invalid(
+                return Err(reader.invalid(
                     "last offset of a producer",
                     producer.last_offset.0,
-                    "another producer wrote it",
+                    "another producer has the same last offset",
                 ));
             }
             if let Some(start) = producer.transaction_start
                 && (start.0 < 0 || producers.open.contains_key(&start))
             {
-                return Err(from.invalid(
+                return Err(reader.invalid(
                     "first offset of a transaction",
                     start.0,
-                    "must be an offset of its own",
+                    "must not be negative or shared with another transaction",
                 ));
             }
             producers.put(producer_id, producer);
@@ -173,38 +183,48 @@ impl Producers {
     }
 }
 
-fn decode_recent(from: &mut Reader<'_>) -> Result<VecDeque<RecentBatch>, DecodeError> {
-    let count = usize::from(from.u8("number of recent batches")?);
-    if count > RECENT_BATCHES {
-        return Err(from.invalid("number of recent batches", count as i64, "at most five"));
+fn decode_recent(reader: &mut Reader<'_>) -> Result<VecDeque<RecentBatch>, DecodeError> {
+    let count = usize::from(reader.u8("number of recent batches")?);
+    if count > MAX_RECENT_BATCHES {
+        return Err(reader.invalid(
+            "number of recent batches",
+            count as i64,
+            "must be at most 5",
+        ));
     }
     let mut recent = VecDeque::with_capacity(count);
     for _ in 0..count {
         recent.push_back(RecentBatch {
-            first_sequence: from.i32("first sequence")?,
-            last_sequence: from.i32("last sequence")?,
-            base_offset: Offset(from.i64("base offset of a recent batch")?),
-            last_offset: Offset(from.i64("last offset of a recent batch")?),
-            timestamp_ms: from.i64("timestamp of a recent batch")?,
+            first_sequence: reader.i32("first sequence")?,
+            last_sequence: reader.i32("last sequence")?,
+            base_offset: Offset(reader.i64("base offset of a recent batch")?),
+            last_offset: Offset(reader.i64("last offset of a recent batch")?),
+            timestamp_ms: reader.i64("timestamp of a recent batch")?,
         });
     }
     Ok(recent)
 }
 
-/// Finds producers that have been idle for `producer.id.expiration.ms` of this replica's own clock.
+/// Finds producers that have been idle for `producer.id.expiration.ms` by this replica's clock.
 ///
-/// This is not replicated, and need not be: nothing that `apply` does depends on whether a producer is remembered (see
-/// [`Producer`]), so replicas may forget it at different times. The batches' own timestamps, which Kafka goes by, would not
-/// do: a producer that copies old records would be forgotten at every look, and its duplicates let in.
+/// Expiration is not replicated. Replicas may expire a producer at different times, because `apply`
+/// does not depend on whether a producer is tracked (see [`Producer`]). Kafka uses the batch
+/// timestamps instead. With those, a producer that copies old records would expire at every check,
+/// and its duplicates would be accepted.
 #[derive(Clone, Debug, Default)]
 pub struct IdleProducers {
-    /// What each producer had written, and since when, as far as this clock has seen.
+    /// Each producer's last offset, and the local time at which that offset was first observed.
     since: BTreeMap<i64, (Offset, i64)>,
 }
 
 impl IdleProducers {
-    /// To be called every now and then; the producers to forget.
-    pub fn expired(&mut self, producers: &Producers, now_ms: i64, expiration_ms: i64) -> Vec<i64> {
+    /// Returns the producers that have expired. Must be called periodically.
+    pub fn expired(
+        &mut self,
+        producers: &ProducerStates,
+        now_ms: i64,
+        expiration_ms: i64,
+    ) -> Vec<i64> {
         let mut expired = Vec::new();
         let mut since = BTreeMap::new();
         for (id, producer) in producers.iter() {
@@ -258,37 +278,41 @@ mod tests {
 
     #[test]
     fn the_first_open_transaction_is_unstable_until_it_ends() {
-        let mut producers = Producers::default();
+        let mut producers = ProducerStates::default();
         producers.record(&batch(1, 0, false));
         assert_eq!(producers.first_unstable(), None);
         producers.record(&batch(2, 1, true));
         producers.record(&batch(3, 2, true));
         producers.record(&batch(2, 3, true));
         assert_eq!(producers.first_unstable(), Some(Offset(1)));
-        assert_eq!(producers.end(&marker(2, 4)), Some(Offset(1)));
+        assert_eq!(producers.end_transaction(&marker(2, 4)), Some(Offset(1)));
         assert_eq!(producers.first_unstable(), Some(Offset(2)));
-        assert_eq!(producers.end(&marker(3, 5)), Some(Offset(2)));
+        assert_eq!(producers.end_transaction(&marker(3, 5)), Some(Offset(2)));
         assert_eq!(producers.first_unstable(), None);
     }
 
     #[test]
-    fn beyond_the_limit_the_longest_idle_without_a_transaction_is_forgotten() {
-        let mut producers = Producers::default();
+    fn longest_idle_producer_without_a_transaction_is_evicted() {
+        let mut producers = ProducerStates::default();
         producers.record(&batch(1, 0, true));
         producers.record(&batch(2, 1, false));
         producers.record(&batch(3, 2, false));
         producers.record(&batch(2, 3, false));
-        producers.forget_beyond(2);
+        producers.evict_beyond(2);
         let left: Vec<i64> = producers.iter().map(|(id, _)| id).collect();
         assert_eq!(left, [1, 2]);
-        producers.forget_beyond(0);
+        producers.evict_beyond(0);
         let left: Vec<i64> = producers.iter().map(|(id, _)| id).collect();
-        assert_eq!(left, [1], "an open transaction is never forgotten");
+        assert_eq!(
+            left,
+            [1],
+            "a producer with an open transaction is never evicted"
+        );
     }
 
     #[test]
-    fn a_producer_expires_when_it_wrote_nothing_for_long_enough() {
-        let mut producers = Producers::default();
+    fn idle_producer_expires() {
+        let mut producers = ProducerStates::default();
         let mut idle = IdleProducers::default();
         producers.record(&batch(1, 0, false));
         producers.record(&batch(2, 1, false));
@@ -297,29 +321,29 @@ mod tests {
         producers.record(&batch(2, 3, false));
         assert!(idle.expired(&producers, 1_099, 100).is_empty());
         assert_eq!(idle.expired(&producers, 1_100, 100), [1]);
-        producers.forget(1);
+        producers.remove(1);
         assert_eq!(idle.expired(&producers, 9_000, 100), [2]);
     }
 
     proptest! {
         #[test]
-        fn what_was_encoded_is_decoded(steps in prop::collection::vec((0i64..6, any::<bool>(), any::<bool>()), 0..60)) {
-            let mut before = Producers::default();
+        fn encoding_round_trips(steps in prop::collection::vec((0i64..6, any::<bool>(), any::<bool>()), 0..60)) {
+            let mut before = ProducerStates::default();
             for (offset, (id, is_marker, is_transactional)) in steps.into_iter().enumerate() {
                 if is_marker {
-                    before.end(&marker(id, offset as i64));
+                    before.end_transaction(&marker(id, offset as i64));
                 } else {
                     before.record(&batch(id, offset as i64, is_transactional));
                 }
             }
             let mut bytes = BytesMut::new();
             before.encode(&mut bytes);
-            prop_assert_eq!(Producers::decode(&mut Reader::new(&bytes)).unwrap(), before);
+            prop_assert_eq!(ProducerStates::decode(&mut Reader::new(&bytes)).unwrap(), before);
         }
 
         #[test]
-        fn bytes_from_outside_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = Producers::decode(&mut Reader::new(&bytes));
+        fn decoding_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            let _ = ProducerStates::decode(&mut Reader::new(&bytes));
         }
     }
 }

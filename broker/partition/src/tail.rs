@@ -1,9 +1,10 @@
-//! What a leader has proposed on top of the committed state: an overlay, dropped with the leadership.
+//! The leader's uncommitted state: an overlay of proposed entries on top of the committed state. It
+//! is discarded when the leader steps down.
 
-use super::committed::{Committed, Content, Fault, leader_epoch};
-use super::epochs::Epochs;
+use super::batch_effect::BatchEffect;
+use super::committed::{CommittedState, EntryContent, PartitionFault, leader_epoch};
+use super::epochs::LeaderEpochs;
 use super::producer::Producer;
-use super::tracked::Tracked;
 use millrace_common::entry::EntryHeader;
 use millrace_common::ids::Offset;
 use raft::eraftpb::Entry;
@@ -11,50 +12,50 @@ use std::collections::{HashMap, VecDeque};
 
 /// An entry in the log that is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct InFlight {
+struct InFlightEntry {
     index: u64,
     next_offset: Offset,
     log_start: Offset,
 }
 
-/// What the last `prepare` wants to become, if raft accepts its entry.
+/// The effect of the last `prepare`, applied to the tail if raft accepts the entry.
 #[derive(Debug)]
-pub(super) enum Pending {
+pub(super) enum PendingEntry {
     Batches {
         header: EntryHeader,
-        /// The producers in it, as they are after it.
+        /// The state of each producer in the entry after it is appended.
         producers: Vec<(i64, Producer)>,
         bytes: usize,
-        /// Whether other appends may become part of the entry.
+        /// Whether further appends may be merged into the entry.
         may_grow: bool,
     },
     LogStart(Offset),
 }
 
 #[derive(Debug)]
-pub(super) struct Tail {
+pub(super) struct UncommittedTail {
     pub term: u64,
     pub leader_epoch: i32,
     pub log_end: Offset,
-    /// Once all in flight is applied.
+    /// The log start offset once all in-flight entries are applied.
     pub log_start: Offset,
-    /// With the epochs of what is in flight, and the one that this leader began.
-    pub epochs: Epochs,
-    /// Producers with batches in flight, as they are after them.
+    /// Includes the epochs of in-flight entries and this leader's own epoch.
+    pub epochs: LeaderEpochs,
+    /// The state of each producer with in-flight batches, including those batches.
     producers: HashMap<i64, Producer>,
-    /// Ascending in each field. Its bound is raft's on uncommitted entries.
-    in_flight: VecDeque<InFlight>,
+    /// Ascending in every field. Bounded by raft's limit on uncommitted entries.
+    in_flight: VecDeque<InFlightEntry>,
 }
 
-impl Tail {
-    /// The leader of `term` takes over with `unapplied` in its log.
+impl UncommittedTail {
+    /// Builds the tail for the new leader of `term` from the `unapplied` entries in its log.
     pub(super) fn new(
         term: u64,
         leader_epoch: i32,
-        committed: &Committed,
+        committed: &CommittedState,
         unapplied: &[Entry],
-    ) -> Result<Tail, Fault> {
-        let mut tail = Tail {
+    ) -> Result<UncommittedTail, PartitionFault> {
+        let mut tail = UncommittedTail {
             term,
             leader_epoch,
             log_end: committed.high_watermark,
@@ -64,29 +65,33 @@ impl Tail {
             in_flight: VecDeque::new(),
         };
         for entry in unapplied {
-            tail.take_over(committed, entry)?;
+            tail.inherit_entry(committed, entry)?;
         }
         tail.epochs.assign(leader_epoch, tail.log_end);
         Ok(tail)
     }
 
-    fn take_over(&mut self, committed: &Committed, entry: &Entry) -> Result<(), Fault> {
+    fn inherit_entry(
+        &mut self,
+        committed: &CommittedState,
+        entry: &Entry,
+    ) -> Result<(), PartitionFault> {
         self.epochs.assign(leader_epoch(entry)?, self.log_end);
-        let pending = match Content::read(entry)? {
-            Content::Nothing => return Ok(()),
-            Content::LogStart(offset) => Pending::LogStart(offset),
-            Content::Batches { header, batches } => {
+        let pending = match EntryContent::read(entry)? {
+            EntryContent::Empty => return Ok(()),
+            EntryContent::LogStart(offset) => PendingEntry::LogStart(offset),
+            EntryContent::Batches { header, batches } => {
                 if header.base_offset != self.log_end {
-                    return Err(Fault::Gap {
+                    return Err(PartitionFault::OffsetGap {
                         index: entry.index,
                         expected: self.log_end,
                         found: header.base_offset,
                     });
                 }
                 for batch in &batches {
-                    self.track(committed, batch);
+                    self.apply_effect(committed, batch);
                 }
-                Pending::Batches {
+                PendingEntry::Batches {
                     header,
                     producers: Vec::new(),
                     bytes: entry.data.len(),
@@ -94,70 +99,77 @@ impl Tail {
                 }
             }
         };
-        self.adopt(entry.index, pending);
+        self.push(entry.index, pending);
         Ok(())
     }
 
-    fn track(&mut self, committed: &Committed, batch: &Tracked) {
+    fn apply_effect(&mut self, committed: &CommittedState, batch: &BatchEffect) {
         let producer_id = match batch {
-            Tracked::Plain => return,
-            Tracked::Records(batch) => batch.producer_id,
-            Tracked::End(marker) => marker.producer_id,
+            BatchEffect::Plain => return,
+            BatchEffect::Records(batch) => batch.producer_id,
+            BatchEffect::Marker(marker) => marker.producer_id,
         };
         let producer = self
             .producers
             .entry(producer_id)
-            .or_insert_with(|| known(committed, producer_id));
+            .or_insert_with(|| committed_producer(committed, producer_id));
         match batch {
-            Tracked::Plain => {}
-            Tracked::Records(batch) => producer.record(batch),
-            Tracked::End(marker) => {
-                producer.end(marker);
+            BatchEffect::Plain => {}
+            BatchEffect::Records(batch) => producer.record(batch),
+            BatchEffect::Marker(marker) => {
+                producer.end_transaction(marker);
             }
         }
     }
 
-    /// The producer with all that is in flight.
-    pub(super) fn producer(&self, committed: &Committed, producer_id: i64) -> Producer {
+    /// Returns the producer's state, including its in-flight batches.
+    pub(super) fn producer(&self, committed: &CommittedState, producer_id: i64) -> Producer {
         self.producers
             .get(&producer_id)
             .cloned()
-            .unwrap_or_else(|| known(committed, producer_id))
+            .unwrap_or_else(|| committed_producer(committed, producer_id))
     }
 
-    /// Raft accepted the entry at `index`.
-    pub(super) fn adopt(&mut self, index: u64, pending: Pending) {
+    /// Adds the entry that raft accepted at `index`.
+    pub(super) fn push(&mut self, index: u64, pending: PendingEntry) {
         match pending {
-            Pending::Batches {
+            PendingEntry::Batches {
                 header, producers, ..
             } => {
                 self.log_end = header.next_offset();
                 self.producers.extend(producers);
             }
-            Pending::LogStart(offset) => self.log_start = self.log_start.max(offset),
+            PendingEntry::LogStart(offset) => self.log_start = self.log_start.max(offset),
         }
-        self.in_flight.push_back(InFlight {
+        self.in_flight.push_back(InFlightEntry {
             index,
             next_offset: self.log_end,
             log_start: self.log_start,
         });
     }
 
-    /// The entry in flight that holds the record at `offset`.
+    /// Returns the index of the in-flight entry that contains `offset`.
     pub(super) fn index_of(&self, offset: Offset) -> Option<u64> {
         let at = self.in_flight.partition_point(|e| e.next_offset <= offset);
         self.in_flight.get(at).map(|entry| entry.index)
     }
 
-    /// The first entry in flight that moves the log start to `offset` or beyond, and where it moves it to.
+    /// Returns the index and new log start of the first in-flight entry that advances the log start
+    /// to at least `offset`.
     pub(super) fn in_flight_log_start(&self, offset: Offset) -> Option<(u64, Offset)> {
         let at = self.in_flight.partition_point(|e| e.log_start < offset);
         let entry = self.in_flight.get(at)?;
         Some((entry.index, entry.log_start))
     }
 
-    /// `committed` now holds the entry at `index`, in which `producer_ids` wrote.
-    pub(super) fn applied(&mut self, index: u64, producer_ids: &[i64], committed: &Committed) {
+    /// Drops the state that `committed` covers now that the entry at `index` is applied.
+    /// `producer_ids` are the producers with batches in that entry.
+    pub(super) fn on_applied(
+        &mut self,
+        index: u64,
+        producer_ids: &[i64],
+        committed: &CommittedState,
+    ) {
         while self.in_flight.front().is_some_and(|e| e.index <= index) {
             self.in_flight.pop_front();
         }
@@ -170,12 +182,13 @@ impl Tail {
                 self.producers.remove(producer_id);
             }
         }
-        // Only entries of its own, and of earlier terms before it led, can be committed while it leads.
+        // While this replica is the leader, only its own entries and entries it inherited from
+        // earlier terms can be committed.
         self.log_end = self.log_end.max(committed.high_watermark);
     }
 }
 
-fn known(committed: &Committed, producer_id: i64) -> Producer {
+fn committed_producer(committed: &CommittedState, producer_id: i64) -> Producer {
     committed
         .producers
         .get(producer_id)

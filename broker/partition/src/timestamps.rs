@@ -1,35 +1,41 @@
-//! Offsets by timestamp (ListOffsets): first which batch, by headers alone, then which record in it. Timestamps need not
-//! ascend: an offset is found by the first record that is late enough, not by the earliest such time.
+//! Offset lookup by timestamp (ListOffsets). The search finds a batch using only headers, then a
+//! record in that batch. Timestamps need not be ascending, so the result is the first record by
+//! offset whose timestamp is large enough.
 
 use millrace_common::ids::Offset;
 use millrace_wire::Batch;
 use millrace_wire::batch::{NO_TIMESTAMP, RecordsError};
 
-/// A batch, or an entry of several, by its header.
+/// The header fields of a batch, or of an entry with several batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct BatchSpan {
     pub base_offset: Offset,
-    /// The largest of its records', or -1.
+    /// The largest record timestamp, or -1.
     pub max_timestamp_ms: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct TimestampAndOffset {
     pub offset: Offset,
     pub timestamp_ms: i64,
     pub leader_epoch: i32,
 }
 
-/// The first of `spans`, which ascend by offset, that has a record at or after `timestamp_ms`. If none of its records is also
-/// at or above the log start, go on behind it.
-pub fn first_reaching(spans: impl IntoIterator<Item = Span>, timestamp_ms: i64) -> Option<Span> {
+/// Returns the first span with a record at or after `timestamp_ms`. `spans` must be in offset
+/// order. If all such records in the span are below the log start, the caller must continue the
+/// search after it.
+pub fn first_span_at_or_after(
+    spans: impl IntoIterator<Item = BatchSpan>,
+    timestamp_ms: i64,
+) -> Option<BatchSpan> {
     spans
         .into_iter()
         .find(|span| span.max_timestamp_ms >= timestamp_ms)
 }
 
-/// The first of those `spans` with the largest timestamp (ListOffsets -3); `None` if no record has one.
-pub fn latest(spans: impl IntoIterator<Item = Span>) -> Option<Span> {
+/// Returns the first span with the largest timestamp (ListOffsets -3), or `None` if no record has a
+/// timestamp.
+pub fn latest(spans: impl IntoIterator<Item = BatchSpan>) -> Option<BatchSpan> {
     spans
         .into_iter()
         .filter(|span| span.max_timestamp_ms > NO_TIMESTAMP)
@@ -42,21 +48,21 @@ pub fn latest(spans: impl IntoIterator<Item = Span>) -> Option<Span> {
         })
 }
 
-/// The first record of `batch` at or after `timestamp_ms` and at or above `from`. Its records are decompressed into at most
-/// `limit_bytes`.
-pub fn first_record_reaching(
+/// Returns the first record in `batch` with a timestamp of at least `timestamp_ms` and an offset of
+/// at least `from`. Decompresses at most `limit_bytes`.
+pub fn first_record_at_or_after(
     batch: &Batch,
     timestamp_ms: i64,
     from: Offset,
     limit_bytes: usize,
-) -> Result<Option<Found>, RecordsError> {
+) -> Result<Option<TimestampAndOffset>, RecordsError> {
     let header = batch.header();
     if header.max_timestamp_ms < timestamp_ms {
         return Ok(None);
     }
     for record in batch.records(limit_bytes)? {
         let record = record?;
-        let found = Found {
+        let found = TimestampAndOffset {
             offset: Offset(header.base_offset) + i64::from(record.offset_delta),
             timestamp_ms: header.timestamp_ms(&record),
             leader_epoch: header.leader_epoch,
@@ -68,9 +74,12 @@ pub fn first_record_reaching(
     Ok(None)
 }
 
-/// The first record of `batch` that has its largest timestamp.
-pub fn latest_record(batch: &Batch, limit_bytes: usize) -> Result<Option<Found>, RecordsError> {
-    first_record_reaching(
+/// Returns the first record in `batch` that has the batch's largest timestamp.
+pub fn latest_record(
+    batch: &Batch,
+    limit_bytes: usize,
+) -> Result<Option<TimestampAndOffset>, RecordsError> {
+    first_record_at_or_after(
         batch,
         batch.header().max_timestamp_ms,
         Offset(0),
@@ -84,10 +93,10 @@ mod tests {
     use super::*;
     use millrace_wire::{BatchBuilder, BatchSettings, Compression};
 
-    fn spans(timestamps: &[i64]) -> Vec<Span> {
+    fn spans(timestamps: &[i64]) -> Vec<BatchSpan> {
         (0..)
             .zip(timestamps)
-            .map(|(offset, timestamp)| Span {
+            .map(|(offset, timestamp)| BatchSpan {
                 base_offset: Offset(offset * 10),
                 max_timestamp_ms: *timestamp,
             })
@@ -103,23 +112,24 @@ mod tests {
     }
 
     #[test]
-    fn the_first_batch_that_is_late_enough_is_found_even_when_times_descend() {
+    fn first_matching_batch_is_found_with_unordered_timestamps() {
         let spans = spans(&[5, 3, 9, 7, 9]);
-        let base = |timestamp| first_reaching(spans.clone(), timestamp).map(|s| s.base_offset.0);
+        let base =
+            |timestamp| first_span_at_or_after(spans.clone(), timestamp).map(|s| s.base_offset.0);
         assert_eq!(base(0), Some(0));
         assert_eq!(base(6), Some(20));
         assert_eq!(base(10), None);
     }
 
     #[test]
-    fn of_equally_late_batches_the_first_is_the_latest() {
+    fn max_timestamp_tie_selects_the_first_batch() {
         assert_eq!(latest(spans(&[5, 9, 9, 7])), Some(spans(&[5, 9])[1]));
         assert_eq!(latest(spans(&[-1, -1])), None);
         assert_eq!(latest(Vec::new()), None);
     }
 
     #[test]
-    fn the_first_record_that_is_late_enough_and_in_the_log_is_found() {
+    fn first_matching_record_at_or_above_the_log_start_is_found() {
         let batch = batch(
             &[100, 90, 120, 120],
             BatchSettings {
@@ -130,7 +140,7 @@ mod tests {
             },
         );
         let offset = |timestamp, from| {
-            first_record_reaching(&batch, timestamp, Offset(from), 1 << 20)
+            first_record_at_or_after(&batch, timestamp, Offset(from), 1 << 20)
                 .unwrap()
                 .map(|found| found.offset.0)
         };
@@ -142,7 +152,7 @@ mod tests {
         assert_eq!(offset(121, 0), None);
         assert_eq!(
             latest_record(&batch, 1 << 20).unwrap(),
-            Some(Found {
+            Some(TimestampAndOffset {
                 offset: Offset(42),
                 timestamp_ms: 120,
                 leader_epoch: 3
@@ -151,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn with_log_append_time_every_record_has_the_batchs() {
+    fn log_append_time_applies_to_every_record() {
         let batch = batch(
             &[100, 90],
             BatchSettings {

@@ -1,68 +1,68 @@
-//! What there are quotas of.
+//! The kinds of quotas.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
-    /// Bytes of Produce requests a second.
+pub enum QuotaKind {
+    /// Bytes of Produce requests per second.
     Produce,
-    /// Bytes of answers to Fetch a second.
+    /// Bytes of Fetch responses per second.
     Fetch,
-    /// Time of the broker's threads: 100 is one of them, all the time.
+    /// Broker thread time in percent, where 100 is one fully used thread.
     Request,
-    /// Partitions made and deleted a second.
+    /// Partitions created or deleted per second.
     ControllerMutation,
-    /// Connections accepted a second, of an address.
+    /// Connections accepted per second from one IP address.
     ConnectionCreation,
 }
 
-/// What a quota may be.
+/// The numeric type of a quota's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Number {
+pub(super) enum ValueType {
     Int,
     Long,
     Double,
 }
 
-impl Kind {
-    pub const ALL: [Kind; 5] = [
-        Kind::Produce,
-        Kind::Fetch,
-        Kind::Request,
-        Kind::ControllerMutation,
-        Kind::ConnectionCreation,
+impl QuotaKind {
+    pub const ALL: [QuotaKind; 5] = [
+        QuotaKind::Produce,
+        QuotaKind::Fetch,
+        QuotaKind::Request,
+        QuotaKind::ControllerMutation,
+        QuotaKind::ConnectionCreation,
     ];
 
-    /// As it is set by.
+    /// Returns the config key that sets this quota.
     pub fn key(self) -> &'static str {
         match self {
-            Kind::Produce => "producer_byte_rate",
-            Kind::Fetch => "consumer_byte_rate",
-            Kind::Request => "request_percentage",
-            Kind::ControllerMutation => "controller_mutation_rate",
-            Kind::ConnectionCreation => "connection_creation_rate",
+            QuotaKind::Produce => "producer_byte_rate",
+            QuotaKind::Fetch => "consumer_byte_rate",
+            QuotaKind::Request => "request_percentage",
+            QuotaKind::ControllerMutation => "controller_mutation_rate",
+            QuotaKind::ConnectionCreation => "connection_creation_rate",
         }
     }
 
-    /// As metrics and the log name it.
+    /// Returns the name used in metrics and logs.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Produce => "produce",
-            Kind::Fetch => "fetch",
-            Kind::Request => "request",
-            Kind::ControllerMutation => "controller_mutation",
-            Kind::ConnectionCreation => "connection_creation",
+            QuotaKind::Produce => "produce",
+            QuotaKind::Fetch => "fetch",
+            QuotaKind::Request => "request",
+            QuotaKind::ControllerMutation => "controller_mutation",
+            QuotaKind::ConnectionCreation => "connection_creation",
         }
     }
 
-    pub(super) fn number(self) -> Number {
+    pub(super) fn value_type(self) -> ValueType {
         match self {
-            Kind::Produce | Kind::Fetch => Number::Long,
-            Kind::Request | Kind::ControllerMutation => Number::Double,
-            Kind::ConnectionCreation => Number::Int,
+            QuotaKind::Produce | QuotaKind::Fetch => ValueType::Long,
+            QuotaKind::Request | QuotaKind::ControllerMutation => ValueType::Double,
+            QuotaKind::ConnectionCreation => ValueType::Int,
         }
     }
 
-    /// Whether it is of addresses, and not of users and client ids.
-    pub(super) fn is_of_addresses(self) -> bool {
-        self == Kind::ConnectionCreation
+    /// Returns whether the quota applies to IP addresses rather than users and client IDs.
+    pub(super) fn is_per_ip(self) -> bool {
+        self == QuotaKind::ConnectionCreation
     }
 }

@@ -1,22 +1,25 @@
-//! Quotas: what may be set, whom it holds for, and how much somebody has taken of it.
+//! Client quotas: validation, lookup and usage tracking.
 //!
-//! [`rules`] is Kafka's for what may be set; [`Table`] finds the quota of a user and a client id; [`Rate`] and [`Tokens`] measure, and
-//! [`meters`] keeps them for those who were here lately. Time is a parameter of all of it, in milliseconds of any one clock that
-//! does not go back. [`Limiter`] is what those hold who serve requests: a cheap question where nothing is set.
+//! - [`rules`] validates quota entities and values, following Kafka.
+//! - [`QuotaTable`] finds the quota for a user and client ID.
+//! - [`Rate`] and [`TokenBucket`] measure usage, and [`meters`] keeps one per recently active
+//!   client.
+//! - [`QuotaLimiter`] is the entry point for request handlers. It is cheap when no quotas are set.
 //!
-//! It mutes no connection: how long that is to be is its answer.
+//! Time is always passed in, as milliseconds of any monotonic clock. This module only computes
+//! throttle times. The caller mutes the connection.
 
-pub mod telemetry;
 mod kind;
 mod limiter;
 pub mod meters;
 mod rate;
 pub mod rules;
 mod table;
-mod tokens;
+pub mod telemetry;
+mod token_bucket;
 
-pub use kind::Kind;
-pub use limiter::Limiter;
-pub use rate::{Rate, Windows};
-pub use table::{Limit, Sharing, Table, Who};
-pub use tokens::Tokens;
+pub use kind::QuotaKind;
+pub use limiter::QuotaLimiter;
+pub use rate::{QuotaWindows, Rate};
+pub use table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
+pub use token_bucket::TokenBucket;

@@ -1,47 +1,48 @@
-//! What those hold who serve requests and accept connections.
+//! The quota entry point for request handlers and listeners.
 
-use super::kind::Kind;
+use super::kind::QuotaKind;
 use super::meters::Meters;
-use super::rate::{Rate, Windows};
-use super::table::{Limit, Sharing, Table, Who};
-use super::tokens::Tokens;
+use super::rate::{QuotaWindows, Rate};
+use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
+use super::token_bucket::TokenBucket;
 use millrace_metadata::Quotas;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-/// What is set, and what has been taken. Every number of milliseconds that it answers is for how long its client is not to be heard.
+/// Holds the configured quotas and tracks usage against them. Methods that charge usage return the
+/// throttle time in milliseconds.
 #[derive(Debug)]
-pub struct Limiter {
-    windows: Windows,
-    controller_windows: Windows,
-    /// By the order of [`Kind::ALL`]: whether anything is set.
-    has: [AtomicBool; Kind::ALL.len()],
-    followed: RwLock<Followed>,
-    /// Of names a hash is kept: they may be long.
-    names: RandomState,
+pub struct QuotaLimiter {
+    windows: QuotaWindows,
+    controller_windows: QuotaWindows,
+    /// Whether any quota of each kind is set, in the order of [`QuotaKind::ALL`].
+    enabled: [AtomicBool; QuotaKind::ALL.len()],
+    current: RwLock<CurrentQuotas>,
+    /// Meters are keyed by a hash of the names, since names can be long.
+    hasher: RandomState,
     produce: Mutex<Meters<u64, Rate>>,
     fetch: Mutex<Meters<u64, Rate>>,
     request: Mutex<Meters<u64, Rate>>,
-    mutations: Mutex<Meters<u64, Tokens>>,
+    mutations: Mutex<Meters<u64, TokenBucket>>,
     addresses: Mutex<Meters<IpAddr, Rate>>,
 }
 
 #[derive(Debug, Default)]
-struct Followed {
+struct CurrentQuotas {
     quotas: Quotas,
-    table: Arc<Table>,
+    table: Arc<QuotaTable>,
 }
 
-impl Limiter {
-    pub fn new(windows: Windows, controller_windows: Windows) -> Limiter {
-        Limiter {
+impl QuotaLimiter {
+    pub fn new(windows: QuotaWindows, controller_windows: QuotaWindows) -> QuotaLimiter {
+        QuotaLimiter {
             windows,
             controller_windows,
-            has: Default::default(),
-            followed: RwLock::default(),
-            names: RandomState::new(),
+            enabled: Default::default(),
+            current: RwLock::default(),
+            hasher: RandomState::new(),
             produce: Mutex::new(Meters::new(windows)),
             fetch: Mutex::new(Meters::new(windows)),
             request: Mutex::new(Meters::new(windows)),
@@ -50,73 +51,76 @@ impl Limiter {
         }
     }
 
-    /// From now on these hold.
-    pub fn follow(&self, quotas: &Quotas) {
-        let mut followed = self
-            .followed
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        if Arc::ptr_eq(&followed.quotas, quotas) {
+    /// Replaces the configured quotas.
+    pub fn update(&self, quotas: &Quotas) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        if Arc::ptr_eq(&current.quotas, quotas) {
             return;
         }
-        let table = Table::new(quotas);
-        for (kind, has) in Kind::ALL.into_iter().zip(&self.has) {
-            has.store(table.has(kind), Ordering::Release);
+        let table = QuotaTable::new(quotas);
+        for (kind, enabled) in QuotaKind::ALL.into_iter().zip(&self.enabled) {
+            enabled.store(table.has(kind), Ordering::Release);
             if !table.has(kind) {
-                self.forget(kind);
+                self.clear_meters(kind);
             }
         }
-        *followed = Followed {
+        *current = CurrentQuotas {
             quotas: quotas.clone(),
             table: Arc::new(table),
         };
     }
 
-    fn forget(&self, kind: Kind) {
+    fn clear_meters(&self, kind: QuotaKind) {
         match kind {
-            Kind::Produce => lock(&self.produce).clear(),
-            Kind::Fetch => lock(&self.fetch).clear(),
-            Kind::Request => lock(&self.request).clear(),
-            Kind::ControllerMutation => lock(&self.mutations).clear(),
-            Kind::ConnectionCreation => lock(&self.addresses).clear(),
+            QuotaKind::Produce => lock(&self.produce).clear(),
+            QuotaKind::Fetch => lock(&self.fetch).clear(),
+            QuotaKind::Request => lock(&self.request).clear(),
+            QuotaKind::ControllerMutation => lock(&self.mutations).clear(),
+            QuotaKind::ConnectionCreation => lock(&self.addresses).clear(),
         }
     }
 
-    /// Whether anybody has such a quota. Where nobody has, nothing else needs to be asked.
-    pub fn has(&self, kind: Kind) -> bool {
-        self.has[kind as usize].load(Ordering::Acquire)
+    /// Returns whether any quota of this kind is set. If not, callers can skip all accounting.
+    pub fn is_enabled(&self, kind: QuotaKind) -> bool {
+        self.enabled[kind as usize].load(Ordering::Acquire)
     }
 
-    fn table(&self) -> Arc<Table> {
-        let followed = self.followed.read().unwrap_or_else(PoisonError::into_inner);
-        followed.table.clone()
+    fn table(&self) -> Arc<QuotaTable> {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        current.table.clone()
     }
 
-    fn limit(&self, kind: Kind, who: Who<'_>) -> Option<(Limit, u64)> {
-        if !self.has(kind) {
+    fn limit(&self, kind: QuotaKind, client: ClientIdentity<'_>) -> Option<(QuotaLimit, u64)> {
+        if !self.is_enabled(kind) {
             return None;
         }
-        let limit = self.table().limit(kind, who)?;
-        let key = match limit.sharing {
-            Sharing::UserAndClientId => (Some(who.user), Some(who.client_id)),
-            Sharing::User => (Some(who.user), None),
-            Sharing::ClientId => (None, Some(who.client_id)),
+        let limit = self.table().limit(kind, client)?;
+        let key = match limit.scope {
+            QuotaScope::UserAndClientId => (Some(client.user), Some(client.client_id)),
+            QuotaScope::User => (Some(client.user), None),
+            QuotaScope::ClientId => (None, Some(client.client_id)),
         };
-        Some((limit, self.names.hash_one(key)))
+        Some((limit, self.hasher.hash_one(key)))
     }
 
-    fn rates(&self, kind: Kind) -> Option<&Mutex<Meters<u64, Rate>>> {
+    fn rates(&self, kind: QuotaKind) -> Option<&Mutex<Meters<u64, Rate>>> {
         match kind {
-            Kind::Produce => Some(&self.produce),
-            Kind::Fetch => Some(&self.fetch),
-            Kind::Request => Some(&self.request),
-            Kind::ControllerMutation | Kind::ConnectionCreation => None,
+            QuotaKind::Produce => Some(&self.produce),
+            QuotaKind::Fetch => Some(&self.fetch),
+            QuotaKind::Request => Some(&self.request),
+            QuotaKind::ControllerMutation | QuotaKind::ConnectionCreation => None,
         }
     }
 
-    /// So much was taken: bytes, or percent of a second.
-    pub fn take(&self, kind: Kind, who: Who<'_>, amount: f64, now_ms: u64) -> u64 {
-        let Some((limit, key)) = self.limit(kind, who) else {
+    /// Charges `amount`, in bytes or in percent of a second, and returns the throttle time.
+    pub fn charge(
+        &self,
+        kind: QuotaKind,
+        client: ClientIdentity<'_>,
+        amount: f64,
+        now_ms: u64,
+    ) -> u64 {
+        let Some((limit, key)) = self.limit(kind, client) else {
             return 0;
         };
         let Some(rates) = self.rates(kind) else {
@@ -127,15 +131,15 @@ impl Limiter {
         rate.record(self.windows, amount, now_ms);
         let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
         match kind {
-            // Who has used much time is kept away for one window at a time.
-            Kind::Request => excess_ms.min(self.windows.length_ms),
+            // Request time throttling is capped at one window.
+            QuotaKind::Request => excess_ms.min(self.windows.length_ms),
             _ => excess_ms,
         }
     }
 
-    /// It was not taken after all.
-    pub fn give_back(&self, kind: Kind, who: Who<'_>, amount: f64, now_ms: u64) {
-        if let Some((_, key)) = self.limit(kind, who)
+    /// Reverses an earlier charge.
+    pub fn refund(&self, kind: QuotaKind, client: ClientIdentity<'_>, amount: f64, now_ms: u64) {
+        if let Some((_, key)) = self.limit(kind, client)
             && let Some(rates) = self.rates(kind)
         {
             let mut rates = lock(rates);
@@ -144,22 +148,28 @@ impl Limiter {
         }
     }
 
-    /// More at once would be too much even of who has taken nothing.
-    pub fn most(&self, kind: Kind, who: Who<'_>) -> Option<f64> {
-        let (limit, _) = self.limit(kind, who)?;
-        // With a single window Kafka would let nothing through.
+    /// Returns the largest single charge that does not throttle a client with no prior usage.
+    pub fn max_charge(&self, kind: QuotaKind, client: ClientIdentity<'_>) -> Option<f64> {
+        let (limit, _) = self.limit(kind, client)?;
+        // With a single window, Kafka's formula would allow nothing.
         let windows = self.windows.count.saturating_sub(1).max(1);
         Some(limit.bound * f64::from(windows) * self.windows.length_s())
     }
 
-    /// So many partitions are made or deleted. Those of a client that learns of it are refused while too much is owed.
-    pub fn mutate(&self, who: Who<'_>, partitions: f64, now_ms: u64) -> Result<(), u64> {
-        let Some((limit, key)) = self.limit(Kind::ControllerMutation, who) else {
+    /// Charges created or deleted partitions in strict mode. While the client is in debt, charges
+    /// nothing and returns the throttle time as an error.
+    pub fn charge_mutations_strict(
+        &self,
+        client: ClientIdentity<'_>,
+        partitions: f64,
+        now_ms: u64,
+    ) -> Result<(), u64> {
+        let Some((limit, key)) = self.limit(QuotaKind::ControllerMutation, client) else {
             return Ok(());
         };
         let windows = self.controller_windows;
         let mut mutations = lock(&self.mutations);
-        let new = || Tokens::new(windows, limit.bound, now_ms);
+        let new = || TokenBucket::new(windows, limit.bound, now_ms);
         let tokens = mutations.get(key, now_ms, new);
         match tokens.debt_ms(windows, limit.bound, now_ms) {
             0 => {
@@ -170,25 +180,32 @@ impl Limiter {
         }
     }
 
-    /// The same, of clients that cannot be refused.
-    pub fn mutate_anyway(&self, who: Who<'_>, partitions: f64, now_ms: u64) -> u64 {
-        let Some((limit, key)) = self.limit(Kind::ControllerMutation, who) else {
+    /// Charges created or deleted partitions for older clients, whose requests cannot be rejected.
+    /// Returns the throttle time.
+    pub fn charge_mutations_permissive(
+        &self,
+        client: ClientIdentity<'_>,
+        partitions: f64,
+        now_ms: u64,
+    ) -> u64 {
+        let Some((limit, key)) = self.limit(QuotaKind::ControllerMutation, client) else {
             return 0;
         };
         let windows = self.controller_windows;
         let mut mutations = lock(&self.mutations);
-        let new = || Tokens::new(windows, limit.bound, now_ms);
+        let new = || TokenBucket::new(windows, limit.bound, now_ms);
         let tokens = mutations.get(key, now_ms, new);
         tokens.take(windows, limit.bound, partitions, now_ms);
         tokens.debt_ms(windows, limit.bound, now_ms)
     }
 
-    /// A connection of `ip` was made. One that is too much does not count.
-    pub fn connect(&self, ip: IpAddr, now_ms: u64) -> u64 {
-        if !self.has(Kind::ConnectionCreation) {
+    /// Records a connection from `ip` and returns the throttle time. A throttled connection is not
+    /// counted.
+    pub fn record_connection(&self, ip: IpAddr, now_ms: u64) -> u64 {
+        if !self.is_enabled(QuotaKind::ConnectionCreation) {
             return 0;
         }
-        let Some(bound) = self.table().of_address(ip) else {
+        let Some(bound) = self.table().ip_limit(ip) else {
             return 0;
         };
         let mut addresses = lock(&self.addresses);
@@ -212,11 +229,11 @@ mod tests {
     use millrace_metadata::{QuotaEntity, QuotaName};
     use std::collections::BTreeMap;
 
-    fn limiter() -> Limiter {
-        Limiter::new(Windows::new(11, 1), Windows::new(11, 1))
+    fn limiter() -> QuotaLimiter {
+        QuotaLimiter::new(QuotaWindows::new(11, 1), QuotaWindows::new(11, 1))
     }
 
-    fn of_clients(name: QuotaName, kind: Kind, bound: f64) -> Quotas {
+    fn client_quota(name: QuotaName, kind: QuotaKind, bound: f64) -> Quotas {
         let entity = QuotaEntity {
             client_id: Some(name),
             ..Default::default()
@@ -225,85 +242,114 @@ mod tests {
         Quotas::new(BTreeMap::from([(entity, values)]))
     }
 
-    fn who(client_id: &str) -> Who<'_> {
-        Who {
+    fn client(client_id: &str) -> ClientIdentity<'_> {
+        ClientIdentity {
             user: "ANONYMOUS",
             client_id,
         }
     }
 
     #[test]
-    fn kinds_are_in_the_order_of_their_list() {
-        for (place, kind) in Kind::ALL.into_iter().enumerate() {
-            assert_eq!(kind as usize, place);
+    fn kind_discriminants_match_list_order() {
+        for (index, kind) in QuotaKind::ALL.into_iter().enumerate() {
+            assert_eq!(kind as usize, index);
         }
     }
 
     #[test]
-    fn a_default_is_each_clients_own() {
+    fn default_quota_applies_per_client() {
         let limiter = limiter();
-        assert!(!limiter.has(Kind::Produce));
-        assert_eq!(limiter.take(Kind::Produce, who("a"), 1e9, 0), 0);
-        limiter.follow(&of_clients(QuotaName::Default, Kind::Produce, 100.0));
-        assert!(limiter.has(Kind::Produce));
-        assert_eq!(limiter.take(Kind::Produce, who("a"), 2_000.0, 0), 10_000);
-        assert_eq!(limiter.take(Kind::Produce, who("b"), 500.0, 0), 0);
-        limiter.give_back(Kind::Produce, who("a"), 2_000.0, 0);
-        assert_eq!(limiter.take(Kind::Produce, who("a"), 500.0, 0), 0);
+        assert!(!limiter.is_enabled(QuotaKind::Produce));
+        assert_eq!(limiter.charge(QuotaKind::Produce, client("a"), 1e9, 0), 0);
+        limiter.update(&client_quota(QuotaName::Default, QuotaKind::Produce, 100.0));
+        assert!(limiter.is_enabled(QuotaKind::Produce));
+        assert_eq!(
+            limiter.charge(QuotaKind::Produce, client("a"), 2_000.0, 0),
+            10_000
+        );
+        assert_eq!(limiter.charge(QuotaKind::Produce, client("b"), 500.0, 0), 0);
+        limiter.refund(QuotaKind::Produce, client("a"), 2_000.0, 0);
+        assert_eq!(limiter.charge(QuotaKind::Produce, client("a"), 500.0, 0), 0);
     }
 
     #[test]
-    fn a_quota_that_is_taken_away_is_forgotten() {
+    fn removing_a_quota_clears_its_usage() {
         let limiter = limiter();
-        let quotas = of_clients(QuotaName::Default, Kind::Produce, 100.0);
-        limiter.follow(&quotas);
-        assert!(limiter.take(Kind::Produce, who("a"), 1e6, 0) > 0);
-        limiter.follow(&Quotas::default());
-        assert_eq!(limiter.take(Kind::Produce, who("a"), 1e6, 0), 0);
-        limiter.follow(&quotas);
-        assert_eq!(limiter.take(Kind::Produce, who("a"), 500.0, 0), 0);
+        let quotas = client_quota(QuotaName::Default, QuotaKind::Produce, 100.0);
+        limiter.update(&quotas);
+        assert!(limiter.charge(QuotaKind::Produce, client("a"), 1e6, 0) > 0);
+        limiter.update(&Quotas::default());
+        assert_eq!(limiter.charge(QuotaKind::Produce, client("a"), 1e6, 0), 0);
+        limiter.update(&quotas);
+        assert_eq!(limiter.charge(QuotaKind::Produce, client("a"), 500.0, 0), 0);
     }
 
     #[test]
-    fn time_keeps_a_client_away_for_one_window_at_most() {
+    fn request_time_throttle_is_at_most_one_window() {
         let limiter = limiter();
-        limiter.follow(&of_clients(QuotaName::Default, Kind::Request, 1.0));
-        assert_eq!(limiter.take(Kind::Request, who("a"), 100_000.0, 0), 1_000);
+        limiter.update(&client_quota(QuotaName::Default, QuotaKind::Request, 1.0));
+        assert_eq!(
+            limiter.charge(QuotaKind::Request, client("a"), 100_000.0, 0),
+            1_000
+        );
     }
 
     #[test]
-    fn who_can_be_refused_owes_once_and_who_cannot_owes_more() {
+    fn strict_mutations_stop_at_debt_and_permissive_ones_add_to_it() {
         let limiter = limiter();
-        let quotas = of_clients(QuotaName::Of("a".to_owned()), Kind::ControllerMutation, 1.0);
-        limiter.follow(&quotas);
-        assert_eq!(limiter.mutate(who("b"), 1e9, 0), Ok(()));
-        assert_eq!(limiter.mutate(who("a"), 13.0, 0), Ok(()));
-        assert_eq!(limiter.mutate(who("a"), 1.0, 0), Err(2_000));
-        assert_eq!(limiter.mutate(who("a"), 1.0, 1_500), Err(500));
-        assert_eq!(limiter.mutate_anyway(who("a"), 1.0, 1_500), 1_500);
-        assert_eq!(limiter.mutate(who("a"), 1.0, 3_000), Ok(()));
+        let quotas = client_quota(
+            QuotaName::Named("a".to_owned()),
+            QuotaKind::ControllerMutation,
+            1.0,
+        );
+        limiter.update(&quotas);
+        assert_eq!(limiter.charge_mutations_strict(client("b"), 1e9, 0), Ok(()));
+        assert_eq!(
+            limiter.charge_mutations_strict(client("a"), 13.0, 0),
+            Ok(())
+        );
+        assert_eq!(
+            limiter.charge_mutations_strict(client("a"), 1.0, 0),
+            Err(2_000)
+        );
+        assert_eq!(
+            limiter.charge_mutations_strict(client("a"), 1.0, 1_500),
+            Err(500)
+        );
+        assert_eq!(
+            limiter.charge_mutations_permissive(client("a"), 1.0, 1_500),
+            1_500
+        );
+        assert_eq!(
+            limiter.charge_mutations_strict(client("a"), 1.0, 3_000),
+            Ok(())
+        );
     }
 
     #[test]
-    fn a_connection_that_is_too_much_does_not_count() {
+    fn throttled_connection_is_not_counted() {
         let limiter = limiter();
         let ip = IpAddr::from([10, 0, 0, 1]);
-        assert_eq!(limiter.connect(ip, 0), 0);
+        assert_eq!(limiter.record_connection(ip, 0), 0);
         let entity = QuotaEntity {
             ip: Some(QuotaName::Default),
             ..Default::default()
         };
-        let key = Kind::ConnectionCreation.key().to_owned();
+        let key = QuotaKind::ConnectionCreation.key().to_owned();
         let values = BTreeMap::from([(key, 1.0)]);
-        limiter.follow(&Quotas::new(BTreeMap::from([(entity, values)])));
+        limiter.update(&Quotas::new(BTreeMap::from([(entity, values)])));
         for _ in 0..10 {
-            assert_eq!(limiter.connect(ip, 0), 0);
+            assert_eq!(limiter.record_connection(ip, 0), 0);
         }
         for _ in 0..100 {
-            assert_eq!(limiter.connect(ip, 0), 1_000);
+            assert_eq!(limiter.record_connection(ip, 0), 1_000);
         }
-        assert_eq!(limiter.connect(IpAddr::from([10, 0, 0, 2]), 0), 0);
-        assert_eq!(limiter.connect(ip, 1_000), 1_000, "the same 10 in 10 s");
-        assert_eq!(limiter.connect(ip, 11_000), 0);
+        assert_eq!(limiter.record_connection(IpAddr::from([10, 0, 0, 2]), 0), 0);
+        assert_eq!(
+            limiter.record_connection(ip, 1_000),
+            1_000,
+            "the rate is still 10 connections in 10 s"
+        );
+        assert_eq!(limiter.record_connection(ip, 11_000), 0);
     }
 }

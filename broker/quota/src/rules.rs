@@ -1,6 +1,6 @@
-//! What may be set, with Kafka's words for what may not.
+//! Validates quota entities and values by the same rules as Kafka.
 
-use super::kind::{Kind, Number};
+use super::kind::{QuotaKind, ValueType};
 use millrace_metadata::{QuotaEntity, QuotaName};
 use std::net::IpAddr;
 
@@ -8,70 +8,74 @@ pub const USER: &str = "user";
 pub const CLIENT_ID: &str = "client-id";
 pub const IP: &str = "ip";
 
-/// As far from a whole number as Kafka lets one be.
-const FRACTION: f64 = 1e-6;
+/// The tolerance for treating a value as an integer, as in Kafka.
+const INTEGER_TOLERANCE: f64 = 1e-6;
 
-/// Whom a client means; a name of `None` is the default.
-pub fn entity<'a>(
+/// Parses an entity from its types and names. A name of `None` is the default entity.
+pub fn parse_entity<'a>(
     parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Result<QuotaEntity, String> {
     let mut entity = QuotaEntity::default();
     for (kind, name) in parts {
-        let place = match kind {
+        let slot = match kind {
             USER => &mut entity.user,
             CLIENT_ID => &mut entity.client_id,
             IP => &mut entity.ip,
-            other => return Err(format!("Unhandled client quota entity type: {other}")),
+            other => {
+                return Err(format!(
+                    "Quota entity type '{other}' is not supported; use user, client-id or ip."
+                ));
+            }
         };
-        *place = Some(match name {
-            Some("") => return Err(format!("Empty {kind} not supported")),
-            Some(name) => QuotaName::Of(name.to_owned()),
+        *slot = Some(match name {
+            Some("") => {
+                return Err(format!(
+                    "The {kind} name is empty; give a name, or null for the default."
+                ));
+            }
+            Some(name) => QuotaName::Named(name.to_owned()),
             None => QuotaName::Default,
         });
     }
     match &entity.ip {
         None if entity == QuotaEntity::default() => {
-            return Err("Invalid empty client quota entity".to_owned());
+            return Err("The quota entity is empty; name a user, client-id or ip.".to_owned());
         }
         None => {}
         Some(_) if entity.user.is_some() || entity.client_id.is_some() => {
-            // Kafka lacks the space, too.
-            return Err(
-                "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
-                    .to_owned(),
-            );
+            return Err("A quota entity cannot combine ip with user or client-id.".to_owned());
         }
         Some(name) => {
             if let Some(name) = name.name()
                 && name.parse::<IpAddr>().is_err()
             {
-                return Err(format!("{name} is not a valid IP or resolvable host."));
+                return Err(format!("'{name}' is not an IPv4 or IPv6 address."));
             }
         }
     }
     Ok(entity)
 }
 
-/// Whether `entity` may have a quota of `value` under `key`.
-pub fn value(entity: &QuotaEntity, key: &str, value: f64) -> Result<(), String> {
-    let of_addresses = entity.ip.is_some();
-    let kind = Kind::ALL
+/// Checks that `key` is a valid quota for `entity`, and that `value` is valid for `key`.
+pub fn validate_value(entity: &QuotaEntity, key: &str, validate_value: f64) -> Result<(), String> {
+    let is_ip = entity.ip.is_some();
+    let kind = QuotaKind::ALL
         .into_iter()
-        .find(|kind| kind.key() == key && kind.is_of_addresses() == of_addresses)
-        .ok_or_else(|| format!("Invalid configuration key {key}"))?;
-    // Kafka lets what is no number pass, and then compares with it.
-    if value.is_nan() || value <= 0.0 {
-        return Err(format!("Quota {key} must be greater than 0"));
+        .find(|kind| kind.key() == key && kind.is_per_ip() == is_ip)
+        .ok_or_else(|| format!("'{key}' is not a quota key for this entity type."))?;
+    // Kafka accepts NaN, which makes later comparisons meaningless.
+    if validate_value.is_nan() || validate_value <= 0.0 {
+        return Err(format!("The value of {key} must be a positive number."));
     }
-    let (most, name) = match kind.number() {
-        Number::Double => return Ok(()),
-        Number::Int => (f64::from(i32::MAX), "an INT"),
-        Number::Long => (i64::MAX as f64, "a LONG"),
+    let (max, name) = match kind.value_type() {
+        ValueType::Double => return Ok(()),
+        ValueType::Int => (f64::from(i32::MAX), "a 32-bit integer"),
+        ValueType::Long => (i64::MAX as f64, "a 64-bit integer"),
     };
-    if value > most {
-        return Err(format!("Proposed value for {key} is too large for {name}."));
+    if validate_value > max {
+        return Err(format!("The value of {key} does not fit in {name}."));
     }
-    if (value % 1.0).abs() > FRACTION {
+    if (validate_value % 1.0).abs() > INTEGER_TOLERANCE {
         return Err(format!("{key} cannot be a fractional value."));
     }
     Ok(())
@@ -83,53 +87,58 @@ mod tests {
     use expect_test::{Expect, expect};
 
     fn entity_of(parts: &[(&str, Option<&str>)]) -> Result<QuotaEntity, String> {
-        entity(parts.iter().copied())
+        parse_entity(parts.iter().copied())
     }
 
-    fn refused(parts: &[(&str, Option<&str>)], words: Expect) {
-        words.assert_eq(&entity_of(parts).expect_err("it is refused"));
+    fn assert_rejected(parts: &[(&str, Option<&str>)], expected: Expect) {
+        expected.assert_eq(&entity_of(parts).expect_err("the entity should be rejected"));
     }
 
     #[test]
-    fn an_entity_is_of_users_and_client_ids_or_of_an_address() {
-        refused(&[], expect!["Invalid empty client quota entity"]);
-        refused(&[("user", Some(""))], expect!["Empty user not supported"]);
-        refused(
+    fn entity_is_user_and_client_id_or_ip() {
+        assert_rejected(&[], expect!["Invalid empty client quota entity"]);
+        assert_rejected(&[("user", Some(""))], expect!["Empty user not supported"]);
+        assert_rejected(
             &[("group", Some("g"))],
             expect!["Unhandled client quota entity type: group"],
         );
-        refused(
+        assert_rejected(
             &[("ip", None), ("user", None)],
             expect![
                 "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
             ],
         );
-        refused(
+        assert_rejected(
             &[("ip", Some("1.2.3"))],
             expect!["1.2.3 is not a valid IP or resolvable host."],
         );
-        for right in [
+        for valid in [
             &[("user", None), ("client-id", Some("c"))][..],
             &[("ip", Some("::1"))],
             &[("ip", None)],
         ] {
-            assert!(entity_of(right).is_ok(), "{right:?}");
+            assert!(entity_of(valid).is_ok(), "{valid:?}");
         }
     }
 
     #[test]
-    fn of_what_is_named_twice_the_last_counts() {
-        let twice = entity_of(&[("user", Some("a")), ("user", None)]).expect("it is right");
-        assert_eq!(twice.user, Some(QuotaName::Default));
+    fn last_name_wins_for_repeated_type() {
+        let duplicated =
+            entity_of(&[("user", Some("a")), ("user", None)]).expect("the entity is valid");
+        assert_eq!(duplicated.user, Some(QuotaName::Default));
     }
 
-    fn check(kind: &str, key: &str, number: f64, words: Expect) {
-        let entity = entity_of(&[(kind, None)]).expect("it is right");
-        words.assert_eq(&value(&entity, key, number).err().unwrap_or_default());
+    fn check(kind: &str, key: &str, number: f64, expected: Expect) {
+        let entity = entity_of(&[(kind, None)]).expect("the entity is valid");
+        expected.assert_eq(
+            &validate_value(&entity, key, number)
+                .err()
+                .unwrap_or_default(),
+        );
     }
 
     #[test]
-    fn a_value_fits_its_key_and_the_key_its_entity() {
+    fn value_must_fit_key_and_key_must_fit_entity() {
         check("user", "producer_byte_rate", 1024.0, expect![""]);
         check(
             "user",

@@ -1,64 +1,64 @@
-//! What is set, in the shape in which it is looked up.
+//! The configured quotas, indexed for lookup.
 
-use super::kind::Kind;
+use super::kind::QuotaKind;
 use millrace_metadata::{QuotaName, Quotas};
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-/// Who sends a request.
+/// The user and client ID of a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Who<'a> {
+pub struct ClientIdentity<'a> {
     pub user: &'a str,
     pub client_id: &'a str,
 }
 
-/// Who shares a quota with somebody.
+/// Which clients share a quota's allowance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Sharing {
-    /// Only those with the same user and client id.
+pub enum QuotaScope {
+    /// Clients with the same user and client ID.
     UserAndClientId,
-    /// All client ids of the user.
+    /// All client IDs of the user.
     User,
-    /// All users of the client id.
+    /// All users with the client ID.
     ClientId,
 }
 
-/// A quota that holds for somebody.
+/// The quota that applies to a client.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Limit {
+pub struct QuotaLimit {
     pub bound: f64,
-    pub sharing: Sharing,
+    pub scope: QuotaScope,
 }
 
 #[derive(Debug, Default)]
-pub struct Table {
-    kinds: HashMap<Kind, Levels>,
+pub struct QuotaTable {
+    kinds: HashMap<QuotaKind, QuotaLevels>,
     addresses: HashMap<IpAddr, f64>,
     default_address: Option<f64>,
 }
 
-/// The quotas of one kind, by level.
+/// The quotas of one kind, at each level of precedence.
 #[derive(Debug, Default)]
-struct Levels {
-    users: HashMap<String, OfUser>,
-    default_user: OfUser,
-    /// Of any user.
-    clients: Clients,
+struct QuotaLevels {
+    users: HashMap<String, UserQuotas>,
+    default_user: UserQuotas,
+    /// Client ID quotas that apply to any user.
+    clients: ClientIdQuotas,
 }
 
 #[derive(Debug, Default)]
-struct OfUser {
-    clients: Clients,
-    own: Option<f64>,
+struct UserQuotas {
+    clients: ClientIdQuotas,
+    user_bound: Option<f64>,
 }
 
 #[derive(Debug, Default)]
-struct Clients {
+struct ClientIdQuotas {
     by_id: HashMap<String, f64>,
     default: Option<f64>,
 }
 
-impl Clients {
+impl ClientIdQuotas {
     fn get(&self, client_id: &str) -> Option<f64> {
         self.by_id.get(client_id).copied().or(self.default)
     }
@@ -66,43 +66,48 @@ impl Clients {
     fn set(&mut self, client_id: &QuotaName, bound: f64) {
         match client_id {
             QuotaName::Default => self.default = Some(bound),
-            QuotaName::Of(id) => {
+            QuotaName::Named(id) => {
                 self.by_id.insert(id.clone(), bound);
             }
         }
     }
 }
 
-impl OfUser {
-    fn get(&self, client_id: &str) -> Option<Limit> {
-        let of_both = self.clients.get(client_id).map(|bound| Limit {
+impl UserQuotas {
+    fn get(&self, client_id: &str) -> Option<QuotaLimit> {
+        let client_limit = self.clients.get(client_id).map(|bound| QuotaLimit {
             bound,
-            sharing: Sharing::UserAndClientId,
+            scope: QuotaScope::UserAndClientId,
         });
-        let of_user = || {
-            Some(Limit {
-                bound: self.own?,
-                sharing: Sharing::User,
+        let user_limit = || {
+            Some(QuotaLimit {
+                bound: self.user_bound?,
+                scope: QuotaScope::User,
             })
         };
-        of_both.or_else(of_user)
+        client_limit.or_else(user_limit)
     }
 }
 
-impl Levels {
-    /// The first of Kafka's order: the user with the client id, the user with any, the user; the same of any user; the client id,
-    /// any client id.
-    fn get(&self, who: Who<'_>) -> Option<Limit> {
-        let user = self.users.get(who.user);
-        let of_user = user.and_then(|user| user.get(who.client_id));
-        let of_default = || self.default_user.get(who.client_id);
-        let of_client = || {
-            Some(Limit {
-                bound: self.clients.get(who.client_id)?,
-                sharing: Sharing::ClientId,
+impl QuotaLevels {
+    /// Returns the first match in Kafka's order of precedence:
+    ///
+    /// 1. The user with the client ID, with the default client ID, and alone.
+    /// 2. The same three for the default user.
+    /// 3. The client ID alone, then the default client ID.
+    fn get(&self, client: ClientIdentity<'_>) -> Option<QuotaLimit> {
+        let user = self.users.get(client.user);
+        let user_limit = user.and_then(|user| user.get(client.client_id));
+        let default_user_limit = || self.default_user.get(client.client_id);
+        let client_id_limit = || {
+            Some(QuotaLimit {
+                bound: self.clients.get(client.client_id)?,
+                scope: QuotaScope::ClientId,
             })
         };
-        of_user.or_else(of_default).or_else(of_client)
+        user_limit
+            .or_else(default_user_limit)
+            .or_else(client_id_limit)
     }
 
     fn set(&mut self, user: Option<&QuotaName>, client_id: Option<&QuotaName>, bound: f64) {
@@ -114,27 +119,27 @@ impl Levels {
                 return;
             }
             Some(QuotaName::Default) => &mut self.default_user,
-            Some(QuotaName::Of(name)) => self.users.entry(name.clone()).or_default(),
+            Some(QuotaName::Named(name)) => self.users.entry(name.clone()).or_default(),
         };
         match client_id {
             Some(client_id) => user.clients.set(client_id, bound),
-            None => user.own = Some(bound),
+            None => user.user_bound = Some(bound),
         }
     }
 }
 
-impl Table {
-    /// Of what the metadata holds; what this release does not know of it does nothing.
-    pub fn new(quotas: &Quotas) -> Table {
-        let mut table = Table::default();
+impl QuotaTable {
+    /// Builds the table from the metadata. Quota keys that this release does not know are ignored.
+    pub fn new(quotas: &Quotas) -> QuotaTable {
+        let mut table = QuotaTable::default();
         for (entity, values) in quotas.iter() {
-            for kind in Kind::ALL {
+            for kind in QuotaKind::ALL {
                 let Some(bound) = values.get(kind.key()).copied() else {
                     continue;
                 };
                 match &entity.ip {
-                    Some(ip) if kind.is_of_addresses() => table.set_address(ip, bound),
-                    None if !kind.is_of_addresses() => {
+                    Some(ip) if kind.is_per_ip() => table.set_address(ip, bound),
+                    None if !kind.is_per_ip() => {
                         let levels = table.kinds.entry(kind).or_default();
                         levels.set(entity.user.as_ref(), entity.client_id.as_ref(), bound);
                     }
@@ -148,7 +153,7 @@ impl Table {
     fn set_address(&mut self, ip: &QuotaName, bound: f64) {
         match ip {
             QuotaName::Default => self.default_address = Some(bound),
-            QuotaName::Of(name) => {
+            QuotaName::Named(name) => {
                 if let Ok(ip) = name.parse::<IpAddr>() {
                     self.addresses.insert(ip.to_canonical(), bound);
                 }
@@ -156,21 +161,21 @@ impl Table {
         }
     }
 
-    pub fn has(&self, kind: Kind) -> bool {
-        match kind.is_of_addresses() {
+    pub fn has(&self, kind: QuotaKind) -> bool {
+        match kind.is_per_ip() {
             true => self.default_address.is_some() || !self.addresses.is_empty(),
             false => self.kinds.contains_key(&kind),
         }
     }
 
-    pub fn limit(&self, kind: Kind, who: Who<'_>) -> Option<Limit> {
-        self.kinds.get(&kind)?.get(who)
+    pub fn limit(&self, kind: QuotaKind, client: ClientIdentity<'_>) -> Option<QuotaLimit> {
+        self.kinds.get(&kind)?.get(client)
     }
 
-    /// Connections a second.
-    pub fn of_address(&self, ip: IpAddr) -> Option<f64> {
-        let own = self.addresses.get(&ip).copied();
-        own.or(self.default_address)
+    /// Returns the limit on connections per second from `ip`.
+    pub fn ip_limit(&self, ip: IpAddr) -> Option<f64> {
+        let specific = self.addresses.get(&ip).copied();
+        specific.or(self.default_address)
     }
 }
 
@@ -184,11 +189,11 @@ mod tests {
         match name {
             "" => None,
             "*" => Some(QuotaName::Default),
-            name => Some(QuotaName::Of(name.to_owned())),
+            name => Some(QuotaName::Named(name.to_owned())),
         }
     }
 
-    fn table(kind: Kind, set: &[(&str, &str, f64)]) -> Table {
+    fn table(kind: QuotaKind, set: &[(&str, &str, f64)]) -> QuotaTable {
         let quotas = set.iter().map(|(user, client_id, bound)| {
             let entity = QuotaEntity {
                 user: name(user),
@@ -197,75 +202,75 @@ mod tests {
             };
             (entity, BTreeMap::from([(kind.key().to_owned(), *bound)]))
         });
-        Table::new(&Quotas::new(quotas.collect()))
+        QuotaTable::new(&Quotas::new(quotas.collect()))
     }
 
     #[test]
-    fn the_first_of_kafkas_order_holds() {
+    fn lookup_follows_kafka_precedence() {
         let order = [
-            ("u", "c", Sharing::UserAndClientId),
-            ("u", "*", Sharing::UserAndClientId),
-            ("u", "", Sharing::User),
-            ("*", "c", Sharing::UserAndClientId),
-            ("*", "*", Sharing::UserAndClientId),
-            ("*", "", Sharing::User),
-            ("", "c", Sharing::ClientId),
-            ("", "*", Sharing::ClientId),
+            ("u", "c", QuotaScope::UserAndClientId),
+            ("u", "*", QuotaScope::UserAndClientId),
+            ("u", "", QuotaScope::User),
+            ("*", "c", QuotaScope::UserAndClientId),
+            ("*", "*", QuotaScope::UserAndClientId),
+            ("*", "", QuotaScope::User),
+            ("", "c", QuotaScope::ClientId),
+            ("", "*", QuotaScope::ClientId),
         ];
-        let who = Who {
+        let client = ClientIdentity {
             user: "u",
             client_id: "c",
         };
-        for (first, (_, _, sharing)) in order.iter().enumerate() {
+        for (first, (_, _, scope)) in order.iter().enumerate() {
             let set = order[first..].iter().zip(first..);
             let set: Vec<_> = set
-                .map(|((user, client_id, _), place)| (*user, *client_id, 1.0 + place as f64))
+                .map(|((user, client_id, _), index)| (*user, *client_id, 1.0 + index as f64))
                 .collect();
-            let limit = Limit {
+            let limit = QuotaLimit {
                 bound: 1.0 + first as f64,
-                sharing: *sharing,
+                scope: *scope,
             };
-            let table = table(Kind::Produce, &set);
-            assert_eq!(table.limit(Kind::Produce, who), Some(limit));
-            assert_eq!(table.limit(Kind::Fetch, who), None);
+            let table = table(QuotaKind::Produce, &set);
+            assert_eq!(table.limit(QuotaKind::Produce, client), Some(limit));
+            assert_eq!(table.limit(QuotaKind::Fetch, client), None);
         }
     }
 
     #[test]
-    fn quotas_of_others_do_not_hold() {
+    fn quotas_of_other_clients_do_not_apply() {
         let table = table(
-            Kind::Fetch,
+            QuotaKind::Fetch,
             &[("v", "", 1.0), ("u", "d", 2.0), ("", "d", 3.0)],
         );
-        let who = Who {
+        let client = ClientIdentity {
             user: "u",
             client_id: "c",
         };
-        assert_eq!(table.limit(Kind::Fetch, who), None);
-        assert!(table.has(Kind::Fetch) && !table.has(Kind::Produce));
+        assert_eq!(table.limit(QuotaKind::Fetch, client), None);
+        assert!(table.has(QuotaKind::Fetch) && !table.has(QuotaKind::Produce));
     }
 
     #[test]
-    fn addresses_have_their_own_or_the_default() {
-        let of = |ip: &str, bound| {
+    fn ip_quota_falls_back_to_default() {
+        let ip_quota = |ip: &str, bound| {
             let entity = QuotaEntity {
                 ip: name(ip),
                 ..Default::default()
             };
-            let key = Kind::ConnectionCreation.key().to_owned();
+            let key = QuotaKind::ConnectionCreation.key().to_owned();
             (entity, BTreeMap::from([(key, bound)]))
         };
-        let quotas = BTreeMap::from([of("10.0.0.1", 1.0), of("::ffff:10.0.0.2", 2.0)]);
+        let quotas = BTreeMap::from([ip_quota("10.0.0.1", 1.0), ip_quota("::ffff:10.0.0.2", 2.0)]);
         let ip = |last: u8| IpAddr::from([10, 0, 0, last]);
-        let table = Table::new(&Quotas::new(quotas.clone()));
+        let table = QuotaTable::new(&Quotas::new(quotas.clone()));
         assert_eq!(
-            [1, 2, 3].map(|last| table.of_address(ip(last))),
+            [1, 2, 3].map(|last| table.ip_limit(ip(last))),
             [Some(1.0), Some(2.0), None]
         );
         let mut quotas = quotas;
-        quotas.extend([of("*", 3.0)]);
-        let table = Table::new(&Quotas::new(quotas));
-        assert_eq!(table.of_address(ip(3)), Some(3.0));
-        assert!(table.has(Kind::ConnectionCreation));
+        quotas.extend([ip_quota("*", 3.0)]);
+        let table = QuotaTable::new(&Quotas::new(quotas));
+        assert_eq!(table.ip_limit(ip(3)), Some(3.0));
+        assert!(table.has(QuotaKind::ConnectionCreation));
     }
 }

@@ -1,17 +1,18 @@
-//! What many groups want on disk, gathered into one write.
+//! Group commit: combines the writes of many raft groups into one log write.
 
-use millrace_common::ports::{GroupId, Write};
+use millrace_common::ports::{GroupId, GroupWrite};
 
-/// The batch that is submitted next. Its token is known from the start, so that a group can say which one it waits for.
-pub(super) struct Batch {
+/// The next batch to be submitted. Its token is assigned up front, so that a group can record which
+/// batch it is waiting for.
+pub(super) struct LogBatch {
     pub(super) token: u64,
-    writes: Vec<(GroupId, Write)>,
+    writes: Vec<(GroupId, GroupWrite)>,
     pub(super) bytes: usize,
 }
 
-impl Batch {
+impl LogBatch {
     pub(super) fn new(token: u64) -> Self {
-        Batch {
+        LogBatch {
             token,
             writes: Vec::new(),
             bytes: 0,
@@ -22,49 +23,56 @@ impl Batch {
         self.writes.is_empty()
     }
 
-    /// `place` is where the group's last write went; a write of this batch is added to.
-    pub(super) fn add(&mut self, group: GroupId, place: &mut Option<(u64, usize)>, write: Write) {
-        self.bytes += bytes(&write);
-        let at = match *place {
+    /// Adds a group's write. `position` holds the batch token and index of the group's previous
+    /// write. If that write is in this batch, the two are merged.
+    pub(super) fn add(
+        &mut self,
+        group: GroupId,
+        position: &mut Option<(u64, usize)>,
+        write: GroupWrite,
+    ) {
+        self.bytes += entry_bytes(&write);
+        let at = match *position {
             Some((token, at)) if token == self.token => at,
             _ => {
-                *place = Some((self.token, self.writes.len()));
+                *position = Some((self.token, self.writes.len()));
                 return self.writes.push((group, write));
             }
         };
-        let (_, mine) = &mut self.writes[at];
+        let (_, merged) = &mut self.writes[at];
         if write.snapshot.is_some() {
-            mine.entries.clear();
-            mine.snapshot = write.snapshot;
+            merged.entries.clear();
+            merged.snapshot = write.snapshot;
         }
         if let Some(first) = write.entries.first().map(|entry| entry.index) {
-            // What the new entries replace need not be written at all.
-            let keep = mine.entries.partition_point(|entry| entry.index < first);
-            mine.entries.truncate(keep);
-            mine.entries.extend(write.entries);
+            // Entries that the new ones overwrite do not need to be written.
+            let keep = merged.entries.partition_point(|entry| entry.index < first);
+            merged.entries.truncate(keep);
+            merged.entries.extend(write.entries);
         }
         if write.hard_state.is_some() {
-            mine.hard_state = write.hard_state;
+            merged.hard_state = write.hard_state;
         }
     }
 
-    /// What a group that is gone wanted must not become another's of the same name.
-    pub(super) fn forget(&mut self, place: Option<(u64, usize)>) {
-        if let Some((token, at)) = place
+    /// Discards the write of a removed group, so that it is not attributed to a later group with
+    /// the same ID.
+    pub(super) fn discard(&mut self, position: Option<(u64, usize)>) {
+        if let Some((token, at)) = position
             && token == self.token
         {
             let (_, write) = &mut self.writes[at];
-            self.bytes -= bytes(write);
-            *write = Write::default();
+            self.bytes -= entry_bytes(write);
+            *write = GroupWrite::default();
         }
     }
 
-    pub(super) fn into_writes(self) -> Vec<(GroupId, Write)> {
+    pub(super) fn into_writes(self) -> Vec<(GroupId, GroupWrite)> {
         self.writes
     }
 }
 
-fn bytes(write: &Write) -> usize {
+fn entry_bytes(write: &GroupWrite) -> usize {
     write
         .entries
         .iter()

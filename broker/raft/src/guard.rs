@@ -1,48 +1,57 @@
-//! Between crate `raft` and a group's log: what would make `raft` panic becomes a fault of this one group.
+//! Adapter between the `raft` crate and a group's log that turns storage errors into a fault of
+//! that one group instead of a panic.
 //!
-//! `raft` 0.7 panics on every storage error but these: `Compacted` and `LogTemporarilyUnavailable` from `entries` while an
-//! append is built, `Compacted` and `Unavailable` from `term` where it can live without one, and
-//! `SnapshotTemporarilyUnavailable` from `snapshot`. Any other error is remembered here, and `raft` is given an answer that it
-//! survives: no entries, term 0, the index it saw last, no snapshot yet. **Invariant:** the group looks for a fault after each
-//! call into `raft` and before anything leaves it, so nobody ever acts on such an answer.
+//! `raft` 0.7 panics on every storage error except these:
+//!
+//! - `Compacted` and `LogTemporarilyUnavailable` from `entries`, while it builds an append.
+//! - `Compacted` and `Unavailable` from `term`, where it can do without the term.
+//! - `SnapshotTemporarilyUnavailable` from `snapshot`.
+//!
+//! Any other error is recorded here, and `raft` receives a harmless placeholder: no entries, term
+//! 0, the last known index, or no snapshot yet.
+//!
+//! **Invariant:** the group checks for a fault after every call into `raft` and before sending
+//! anything, so a placeholder is never acted on.
 
 use std::cell::{Cell, RefCell};
 
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupLog, named};
+use millrace_common::ports::{GroupLog, all_members};
 
-/// Why a group's log and its state machine cannot be opened together.
+/// An error opening a replica from its log and state machine.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error("the log cannot be read: {0}")]
+    #[error("cannot read the raft log: {0}")]
     Read(#[from] raft::Error),
-    #[error("the state is as of index {applied}, but the log starts at {first} and ends at {last}")]
+    #[error("applied index {applied} is outside the log, which spans indexes {first} to {last}")]
     Gap { applied: u64, first: u64, last: u64 },
-    #[error("index {commit} is committed, but the log ends at {last}")]
+    #[error("commit index {commit} is beyond the last log index {last}")]
     CommitMissing { commit: u64, last: u64 },
-    #[error("the last entry has term {last_term}, but the hard state has term {term}")]
+    #[error(
+        "the last entry has term {last_term}, which is newer than the hard state's term {term}"
+    )]
     TermMissing { term: u64, last_term: u64 },
-    #[error("group {0} is already here")]
+    #[error("raft group {0} already exists on this worker")]
     Exists(millrace_common::ports::GroupId),
-    #[error("peer id 0 is not a peer")]
-    NoPeer,
+    #[error("peer ID must not be 0")]
+    InvalidPeerId,
     #[error("the worker is offline: {0}")]
     Offline(std::sync::Arc<str>),
 }
 
-pub(super) struct Guarded<L> {
+pub(super) struct GuardedLog<L> {
     pub(super) log: L,
     start: RaftState,
     first: Cell<u64>,
     last: Cell<u64>,
     fault: RefCell<Option<String>>,
-    wanted_snapshot: Cell<Option<u64>>,
+    requested_snapshot: Cell<Option<u64>>,
 }
 
-impl<L: GroupLog> Guarded<L> {
-    /// Checks all that `raft` would otherwise assert while it starts.
+impl<L: GroupLog> GuardedLog<L> {
+    /// Opens the log, checking everything that `raft` would otherwise assert at startup.
     pub(super) fn open(log: L, applied: u64, membership: u64) -> Result<Self, OpenError> {
         let mut start = log.initial_state()?;
         let (first, last) = (log.first_index()?, log.last_index()?);
@@ -56,12 +65,13 @@ impl<L: GroupLog> Guarded<L> {
         let last_term = log.term(last)?;
         let hard_state = &mut start.hard_state;
         if *hard_state == HardState::default() {
-            // A log that was just bootstrapped behind an index above 0: nobody ever voted in its term.
+            // The log was just bootstrapped at an index above 0, so no vote was cast in its term.
             hard_state.term = last_term;
         }
-        // A commit index alone costs no sync, so the state machine or the membership may know of a later one: what was applied
-        // was committed. Without it, a replica that was demoted by a change that it no longer knows to be committed neither
-        // stands for election nor tells the others how far they may go.
+        // A change of only the commit index is not synced, so the state machine or the membership
+        // may be ahead of it. Anything applied was committed. Without this, a replica demoted by a
+        // change that it no longer knows to be committed would neither campaign nor tell the others
+        // the commit index.
         hard_state.commit = hard_state.commit.max(applied).max(membership);
         if hard_state.commit > last {
             return Err(OpenError::CommitMissing {
@@ -75,40 +85,40 @@ impl<L: GroupLog> Guarded<L> {
                 last_term,
             });
         }
-        Ok(Guarded {
+        Ok(GuardedLog {
             log,
             start,
             first: Cell::new(first),
             last: Cell::new(last),
             fault: RefCell::new(None),
-            wanted_snapshot: Cell::new(None),
+            requested_snapshot: Cell::new(None),
         })
     }
 
-    /// The index that a snapshot must have at least, if one is to be made.
+    /// Returns the minimum index of the snapshot to create, if one was requested.
     pub(super) fn take_snapshot_request(&mut self) -> Option<u64> {
-        let wanted = self.wanted_snapshot.take();
-        self.log.take_snapshot_request().or(wanted)
+        let requested = self.requested_snapshot.take();
+        self.log.take_snapshot_request().or(requested)
     }
 
-    /// What the log failed at since the group was opened.
+    /// Returns the first log error since the group was opened.
     pub(super) fn fault(&self) -> Option<String> {
         self.fault.borrow().clone()
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         self.fault.borrow().is_none()
     }
 
-    fn remember(&self, doing: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) {
+    fn record_fault(&self, operation: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) {
         let mut fault = self.fault.borrow_mut();
         if fault.is_none() {
-            *fault = Some(format!("{doing}: {error}"));
+            *fault = Some(format!("{operation}: {error}"));
         }
     }
 }
 
-impl<L: GroupLog> Storage for Guarded<L> {
+impl<L: GroupLog> Storage for GuardedLog<L> {
     fn initial_state(&self) -> raft::Result<RaftState> {
         Ok(self.start.clone())
     }
@@ -120,16 +130,17 @@ impl<L: GroupLog> Storage for Guarded<L> {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        // Only while an append is built: there `raft` sends a snapshot instead, or tries again.
+        // This is only true while raft builds an append, where it can send a snapshot instead or
+        // retry.
         let may_be_missing = context.can_async();
         match self.log.entries(low, high, max_size, context) {
             Ok(entries) if entries.first().map(|entry| entry.index) == Some(low) => Ok(entries),
             Ok(_) if low >= high => Ok(Vec::new()),
-            // `raft` would ask for them for ever.
+            // `raft` would request these entries forever.
             Ok(_) => {
-                self.remember(
-                    format_args!("read entries {low} to {high}"),
-                    &"the first is missing",
+                self.record_fault(
+                    format_args!("cannot read entries {low} to {high}"),
+                    &"the first entry is missing",
                 );
                 Ok(Vec::new())
             }
@@ -139,7 +150,7 @@ impl<L: GroupLog> Storage for Guarded<L> {
                 ),
             ) if may_be_missing => Err(error),
             Err(error) => {
-                self.remember(format_args!("read entries {low} to {high}"), &error);
+                self.record_fault(format_args!("cannot read entries {low} to {high}"), &error);
                 Ok(Vec::new())
             }
         }
@@ -152,7 +163,10 @@ impl<L: GroupLog> Storage for Guarded<L> {
                 error @ raft::Error::Store(StorageError::Compacted | StorageError::Unavailable),
             ) if index + 1 < self.first_index()? || index > self.last_index()? => Err(error),
             Err(error) => {
-                self.remember(format_args!("read the term of entry {index}"), &error);
+                self.record_fault(
+                    format_args!("cannot read the term of entry {index}"),
+                    &error,
+                );
                 Ok(0)
             }
         }
@@ -161,7 +175,7 @@ impl<L: GroupLog> Storage for Guarded<L> {
     fn first_index(&self) -> raft::Result<u64> {
         match self.log.first_index() {
             Ok(first) => self.first.set(first),
-            Err(error) => self.remember(format_args!("read the first index"), &error),
+            Err(error) => self.record_fault(format_args!("cannot read the first index"), &error),
         }
         Ok(self.first.get())
     }
@@ -169,36 +183,40 @@ impl<L: GroupLog> Storage for Guarded<L> {
     fn last_index(&self) -> raft::Result<u64> {
         match self.log.last_index() {
             Ok(last) => self.last.set(last),
-            Err(error) => self.remember(format_args!("read the last index"), &error),
+            Err(error) => self.record_fault(format_args!("cannot read the last index"), &error),
         }
         Ok(self.last.get())
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        let not_yet = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
+        let unavailable = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         match self.log.snapshot(request_index, to) {
             Ok(snapshot) if snapshot.is_empty() => {
-                self.remember(format_args!("read a snapshot"), &"it is empty");
-                Err(not_yet)
+                self.record_fault(
+                    format_args!("cannot read a snapshot"),
+                    &"the snapshot is empty",
+                );
+                Err(unavailable)
             }
-            // A replica ignores a snapshot of a time when it was no member, and one that ends before the log starts would have
-            // to be followed by another: `raft` sends either again and again.
+            // A replica ignores a snapshot taken before it became a member, and a snapshot that
+            // ends before the log starts would have to be followed by another. `raft` would resend
+            // either one forever, so request a new snapshot.
             Ok(snapshot) if !is_useful(&snapshot, request_index, self.first_index()?, to) => {
-                self.wanted_snapshot.set(Some(request_index));
-                Err(not_yet)
+                self.requested_snapshot.set(Some(request_index));
+                Err(unavailable)
             }
             Ok(snapshot) => Ok(snapshot),
-            Err(error) if error == not_yet => Err(error),
+            Err(error) if error == unavailable => Err(error),
             Err(error) => {
-                self.remember(format_args!("read a snapshot"), &error);
-                Err(not_yet)
+                self.record_fault(format_args!("cannot read a snapshot"), &error);
+                Err(unavailable)
             }
         }
     }
 }
 
-fn is_useful(snapshot: &Snapshot, wanted: u64, first: u64, to: u64) -> bool {
+fn is_useful(snapshot: &Snapshot, min_index: u64, first: u64, to: u64) -> bool {
     let metadata = snapshot.get_metadata();
-    let is_member = named(metadata.get_conf_state()).any(|peer| peer == to);
-    is_member && metadata.index >= wanted && metadata.index + 1 >= first
+    let is_member = all_members(metadata.get_conf_state()).any(|peer| peer == to);
+    is_member && metadata.index >= min_index && metadata.index + 1 >= first
 }

@@ -1,25 +1,35 @@
-//! Many raft groups on few threads.
+//! Multi-raft runtime: runs many raft groups on a few threads, on top of the `raft` crate.
 //!
-//! [`ports`] says what it needs of the world; [`worker`] is the deterministic core that owns groups and never waits;
-//! [`runtime`] is its thread. A group's life is in `group` (proposals, ticks, leadership), `message` (what peers say), `ready` (what
-//! raft wants done), `answers` (what of it goes earlier), `rest` (what it is spared while nothing happens) and `membership`; `guard` keeps a failing log from panicking inside crate `raft`.
+//! [`ports`] defines the log, state machine and transport interfaces. [`worker`] is the
+//! deterministic core, which owns the groups and never blocks. [`runtime`] runs a worker on a
+//! thread. The logic of a single replica is split across these modules:
 //!
-//! **Invariant:** no message that promises something and no answer that acknowledges something leaves before the write it
-//! rests on is durable.
+//! - `group`: ticks, elections and leadership changes.
+//! - `proposal`: turning commands into log entries.
+//! - `message`: validating and stepping messages from peers.
+//! - `ready`: processing raft's `Ready` (send, persist, apply).
+//! - `heartbeat_responses`: responding to heartbeats while a write is pending.
+//! - `read_index`: confirming leadership before a read.
+//! - `quiescence`: slowing down the ticks of idle groups.
+//! - `membership`: membership changes.
+//! - `guard`: keeping log errors from causing panics inside the `raft` crate.
+//!
+//! **Invariant:** a vote, an append response or a client acknowledgement is sent only after the
+//! write it depends on is durable.
 
-mod answers;
 mod batch;
-mod confirm;
 mod group;
 mod guard;
+mod heartbeat_responses;
 mod logger;
 mod membership;
 mod message;
 mod proposal;
 mod queue;
+mod quiescence;
+mod read_index;
 mod ready;
 pub mod reply;
-mod rest;
 pub mod runtime;
 pub mod settings;
 mod slots;
@@ -31,8 +41,8 @@ pub mod worker;
 mod tests;
 
 pub use guard::OpenError;
-pub use membership::ChangeRefusal;
-pub use reply::{Failure, Reply};
-pub use settings::Settings;
-pub use status::{Progress, Role, Status};
+pub use membership::MembershipChangeError;
+pub use reply::{RaftError, Reply};
+pub use settings::RaftSettings;
+pub use status::{PeerProgress, RaftRole, RaftStatus};
 pub use worker::{Delivery, GroupConfig, Worker};

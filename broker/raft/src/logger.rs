@@ -1,4 +1,5 @@
-//! Crate `raft` logs through slog; its warnings go on to tracing, the rest is never formatted.
+//! Forwards the `raft` crate's slog warnings and errors to `tracing`. Lower levels are never
+//! formatted.
 
 use std::fmt::{Arguments, Write};
 
@@ -6,7 +7,7 @@ use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer
 
 use millrace_common::ports::GroupId;
 
-struct Warnings;
+struct WarningDrain;
 
 struct Fields(String);
 
@@ -17,7 +18,7 @@ impl Serializer for Fields {
     }
 }
 
-impl Drain for Warnings {
+impl Drain for WarningDrain {
     type Ok = ();
     type Err = Never;
 
@@ -26,7 +27,7 @@ impl Drain for Warnings {
             return Ok(());
         }
         let mut fields = Fields(String::new());
-        // A field that cannot be written costs that field, not the warning.
+        // A field that fails to serialize is skipped, and the warning is still logged.
         let _ = values.serialize(record, &mut fields);
         let _ = record.kv().serialize(record, &mut fields);
         tracing::warn!(target: "raft", "{}{}", record.msg(), fields.0);
@@ -38,6 +39,6 @@ impl Drain for Warnings {
     }
 }
 
-pub(super) fn of_group(group: GroupId) -> Logger {
-    Logger::root(Warnings, o!("group" => group.0))
+pub(super) fn for_group(group: GroupId) -> Logger {
+    Logger::root(WarningDrain, o!("group" => group.0))
 }

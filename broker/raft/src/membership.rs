@@ -1,44 +1,49 @@
-//! Who belongs to a group, and how that changes: one change at a time, through joint consensus where it is more than one step.
+//! Raft membership changes. One change is in progress at a time, and a change of more than one step
+//! uses joint consensus.
 
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeTransition, ConfChangeV2, ConfState, Entry, EntryType};
 use raft::{Changer, Storage};
 
-use super::group::{Fault, Group};
+use super::group::{RaftGroup, ReplicaFault};
+use super::reply::{RaftError, Reply};
 use millrace_common::ports::{GroupLog, StateMachine};
-use super::reply::{Failure, Reply};
 
-/// Stands for an entry that is not proposed yet.
-const OWED: u64 = u64::MAX;
+/// Placeholder index for a confirmation entry that has not been proposed yet.
+const NOT_YET_PROPOSED: u64 = u64::MAX;
 
-/// Why the membership was not changed.
+/// The reason a membership change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeRefusal {
-    /// Another change is under way, or this leader has not yet applied what it found in its log.
-    #[error("another membership change is not applied yet")]
+pub enum MembershipChangeError {
+    /// Another change is in progress, or this leader has not yet applied the entries it inherited.
+    #[error("another membership change has not been applied yet")]
     Pending,
-    #[error("not a membership change that can be made: {0}")]
+    #[error("invalid membership change: {0}")]
     Invalid(String),
 }
 
-/// Answered with the membership once the change is applied and, if joint, left again.
+/// A proposed membership change. The reply carries the new membership once the change is applied
+/// and any joint configuration has been left.
 pub(super) struct PendingChange {
     pub(super) index: u64,
-    pub(super) reply: Reply<ConfState, ChangeRefusal>,
+    pub(super) reply: Reply<ConfState, MembershipChangeError>,
 }
 
 fn is_joint(conf_state: &ConfState) -> bool {
     !conf_state.voters_outgoing.is_empty()
 }
 
-impl<L: GroupLog, S: StateMachine> Group<L, S> {
+impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     pub(super) fn change_membership(
         &mut self,
         change: &ConfChangeV2,
-        reply: Reply<ConfState, ChangeRefusal>,
-    ) -> Result<(), Fault> {
-        if let Err(failure) = self.may_propose().and_then(|()| self.may_change(change)) {
-            reply.answer(Err(failure));
+        reply: Reply<ConfState, MembershipChangeError>,
+    ) -> Result<(), ReplicaFault> {
+        if let Err(failure) = self
+            .may_propose()
+            .and_then(|()| self.validate_change(change))
+        {
+            reply.send(Err(failure));
             return Ok(());
         }
         let mut entry = Entry::default();
@@ -46,60 +51,66 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         entry.data = match change.write_to_bytes() {
             Ok(bytes) => bytes.into(),
             Err(error) => {
-                let refusal = ChangeRefusal::Invalid(error.to_string());
-                reply.answer(Err(Failure::Refused(refusal)));
+                let rejection = MembershipChangeError::Invalid(error.to_string());
+                reply.send(Err(RaftError::Rejected(rejection)));
                 return Ok(());
             }
         };
         match self.propose(entry) {
             Ok(Some(index)) => self.pending_change = Some(PendingChange { index, reply }),
-            Ok(None) => reply.answer(Err(Failure::Overloaded)),
+            Ok(None) => reply.send(Err(RaftError::Overloaded)),
             Err(fault) => {
-                reply.answer(Err(Failure::Faulty(fault.0.clone())));
+                reply.send(Err(RaftError::Faulty(fault.0.clone())));
                 return Err(fault);
             }
         }
         Ok(())
     }
 
-    /// Raft silently proposes an empty entry instead of a change that it will not make now, and a change that cannot be made
-    /// fails only when it is applied: so all is checked here first.
-    fn may_change(&self, change: &ConfChangeV2) -> Result<(), Failure<ChangeRefusal>> {
+    /// Validates a change before it is proposed. Raft silently replaces a change that it cannot
+    /// accept yet with an empty entry, and an invalid change would only fail when it is applied.
+    fn validate_change(
+        &self,
+        change: &ConfChangeV2,
+    ) -> Result<(), RaftError<MembershipChangeError>> {
         let raft = &self.node.raft;
-        let refuse = |refusal| Err(Failure::Refused(refusal));
-        let invalid = |why: &str| refuse(ChangeRefusal::Invalid(why.to_owned()));
+        let reject = |rejection| Err(RaftError::Rejected(rejection));
+        let invalid = |reason: &str| reject(MembershipChangeError::Invalid(reason.to_owned()));
         if raft.has_pending_conf() || is_joint(&raft.prs().conf().to_conf_state()) {
-            return refuse(ChangeRefusal::Pending);
+            return reject(MembershipChangeError::Pending);
         }
         if change.changes.is_empty() {
-            return invalid("it names no replica");
+            return invalid("the change is empty");
         }
         if change.get_transition() == ConfChangeTransition::Explicit {
-            return invalid("nobody would leave the joint membership");
+            return invalid(
+                "explicit transitions are not supported, because the joint configuration would never be left",
+            );
         }
         if change.changes.iter().any(|single| single.node_id == 0) {
-            return invalid("peer id 0 is not a peer");
+            return invalid("peer ID must not be 0");
         }
         let adds = |id: u64| raft.prs().get(id).is_none();
         let starts_at_one = raft.store().first_index().is_ok_and(|first| first <= 1);
         if starts_at_one && change.changes.iter().any(|single| adds(single.node_id)) {
             return invalid(
-                "the log starts at index 1, so a new replica would never learn of the first voters",
+                "the log starts at index 1, so a new replica would never learn the initial voters",
             );
         }
         let mut changer = Changer::new(raft.prs());
-        let tried = match change.enter_joint() {
+        let result = match change.enter_joint() {
             Some(auto_leave) => changer.enter_joint(auto_leave, &change.changes),
             None => changer.simple(&change.changes),
         };
-        match tried {
+        match result {
             Ok(_) => Ok(()),
             Err(error) => invalid(&error.to_string()),
         }
     }
 
-    /// A committed change. One that cannot be made is skipped, by every replica alike: they all apply it to the same membership.
-    pub(super) fn apply_change(&mut self, entry: &Entry) -> Result<(), Fault> {
+    /// Applies a committed change. An invalid change is skipped. All replicas skip it alike,
+    /// because they all apply it to the same membership.
+    pub(super) fn apply_change(&mut self, entry: &Entry) -> Result<(), ReplicaFault> {
         if entry.index <= self.membership_index {
             return Ok(());
         }
@@ -118,41 +129,48 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
                     .log
                     .set_conf_state(entry.index, &conf_state);
                 tracing::info!(group = %self.id, index = entry.index, membership = ?conf_state, "membership changed");
-                self.keep_change(&conf_state)?;
+                self.schedule_confirmation(&conf_state)?;
                 if !is_joint(&conf_state)
                     && let Some(change) = self.take_change(entry.index)
                 {
-                    change.reply.answer(Ok(conf_state));
+                    change.reply.send(Ok(conf_state));
                 }
             }
             Err(error) => {
                 tracing::warn!(group = %self.id, index = entry.index, %error, "membership change skipped");
                 if let Some(change) = self.take_change(entry.index) {
-                    let refusal = ChangeRefusal::Invalid(error.to_string());
-                    change.reply.answer(Err(Failure::Refused(refusal)));
+                    let rejection = MembershipChangeError::Invalid(error.to_string());
+                    change.reply.send(Err(RaftError::Rejected(rejection)));
                 }
             }
         }
         Ok(())
     }
 
-    /// A change counts after a restart only if it is known to be committed, and who is out now may be gone by then. Whoever writes the next
-    /// entry writes that, too (`send_and_stage`): so there has to be one.
-    fn keep_change(&mut self, membership: &ConfState) -> Result<(), Fault> {
-        if !self.leads() || !self.is_voter() || is_joint(membership) {
+    /// Schedules an empty entry after a committed change. A change only takes effect after a
+    /// restart if it is known to be committed, and the removed replicas may have been deleted by
+    /// then. A replica persists the commit index together with the next entry (see
+    /// `send_and_stage`), so there must be a next entry.
+    fn schedule_confirmation(&mut self, membership: &ConfState) -> Result<(), ReplicaFault> {
+        if !self.is_leader() || !self.is_voter() || is_joint(membership) {
             return Ok(());
         }
-        self.kept_with = OWED;
-        self.confirm_change()
+        self.membership_confirm_index = NOT_YET_PROPOSED;
+        self.propose_confirmation()
     }
 
-    /// Not while somebody else is to lead, who could not without that entry, and has one of its own if it does.
-    pub(super) fn confirm_change(&mut self) -> Result<(), Fault> {
+    /// Proposes the scheduled confirmation entry. This waits during a leadership transfer: the
+    /// target could not take over without that entry, and it appends an entry of its own once it
+    /// leads.
+    pub(super) fn propose_confirmation(&mut self) -> Result<(), ReplicaFault> {
         let raft = &self.node.raft;
-        if self.kept_with != OWED || !self.leads() || raft.lead_transferee.is_some() {
+        if self.membership_confirm_index != NOT_YET_PROPOSED
+            || !self.is_leader()
+            || raft.lead_transferee.is_some()
+        {
             return Ok(());
         }
-        self.kept_with = raft.raft_log.last_index() + 1;
+        self.membership_confirm_index = raft.raft_log.last_index() + 1;
         self.propose(Entry::default()).map(|_| ())
     }
 
@@ -161,32 +179,33 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
             .take_if(|change| change.index <= applied)
     }
 
-    /// Raft lets a leader that is no voter any more go on leading, and panics when such a leader persists or commits something.
-    /// The voter that knows most is asked to take over at once.
+    /// Steps down if this leader is no longer a voter, and tells the most up-to-date voter to
+    /// campaign immediately. Raft would let it keep leading, and then panic when it persists or
+    /// commits an entry.
     pub(super) fn step_down_if_removed(&mut self) {
-        if !self.leads() || self.is_voter() {
+        if !self.is_leader() || self.is_voter() {
             return;
         }
         let raft = &mut self.node.raft;
         let voters = raft.prs().conf().to_conf_state().voters;
         let matched = |peer: &u64| raft.prs().get(*peer).map(|progress| progress.matched);
-        if let Some(heir) = voters
+        if let Some(successor) = voters
             .iter()
             .copied()
             .max_by_key(|peer| (matched(peer), *peer))
         {
-            raft.send_timeout_now(heir);
+            raft.send_timeout_now(successor);
         }
         let term = raft.term;
         raft.become_follower(term, raft::INVALID_ID);
     }
 }
 
-fn parse<M: protobuf::Message>(entry: &Entry) -> Result<M, Fault> {
+fn parse<M: protobuf::Message>(entry: &Entry) -> Result<M, ReplicaFault> {
     let mut change = M::new();
     change.merge_from_bytes(&entry.data).map_err(|error| {
-        Fault::new(format!(
-            "membership change at index {}: {error}",
+        ReplicaFault::new(format!(
+            "cannot decode the membership change at index {}: {error}",
             entry.index
         ))
     })?;

@@ -1,24 +1,24 @@
-//! What peers say, and what of it raft may hear.
+//! Validates raft messages from peers and steps them into raft.
 
 use raft::eraftpb::{Message, MessageType};
 
-use super::group::{Fault, Group};
+use super::group::{RaftGroup, ReplicaFault};
+use super::quiescence;
 use millrace_common::ports::{GroupLog, StateMachine, Transport};
-use super::rest;
 
-impl<L: GroupLog, S: StateMachine> Group<L, S> {
-    /// Whether the message was one for this replica to take.
+impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
+    /// Handles a message from a peer. Returns whether it was accepted.
     pub(super) fn message(
         &mut self,
         mut message: Message,
         transport: &impl Transport,
-    ) -> Result<bool, Fault> {
+    ) -> Result<bool, ReplicaFault> {
         if !self.is_acceptable(&message) {
             return Ok(false);
         }
-        let is_invitation = rest::take_mark(&mut message);
-        if !is_invitation && !self.is_restful(&message) {
-            self.rouse();
+        let is_quiesce_request = quiescence::take_marker(&mut message);
+        if !is_quiesce_request && !self.is_idle_response(&message) {
+            self.wake();
         }
         let leader = message.from;
         let log = &self.node.raft.raft_log;
@@ -27,20 +27,22 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
                 self.held_snapshot = Some(message);
                 return Ok(true);
             }
-            // A leader tells no more than what this replica acknowledged as persisted. Raft would panic.
+            // A heartbeat's commit index never exceeds what this replica has acknowledged as
+            // persisted. If it does, writes were lost, and raft would panic.
             MessageType::MsgHeartbeat
                 if message.term >= self.node.raft.term && message.commit > log.last_index() =>
             {
-                return Err(Fault::new(format!(
-                    "its directories are an old copy, or have lost writes: this replica acknowledged index {}, but its log ends at {}; \
-                     docs/cluster.md says what to do about an old copy",
+                return Err(ReplicaFault::new(format!(
+                    "the log directories are stale (rolled back) or have lost writes: this replica acknowledged index {}, but its log ends at {}; see docs/cluster.md for how to recover from a stale disk",
                     message.commit,
                     log.last_index()
                 )));
             }
-            // Raft ignores it for its earlier term, and with it the commit index it carries. But that may be all that still
-            // gets this replica elected: of two voters the leader was demoted, knows so, has the longer log, and is the one
-            // whose vote the other still asks for. What is committed is so in every term.
+            // Raft would ignore this rejection because of its older term, and with it the commit
+            // index that it carries. That index may be the only way for this replica to get
+            // elected: with two voters, the old leader may know that it was demoted and have the
+            // longer log, while this replica still thinks it needs that vote. A committed index is
+            // valid in every term.
             MessageType::MsgRequestPreVoteResponse
                 if message.reject && message.commit > log.committed =>
             {
@@ -48,18 +50,19 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
             }
             _ => {}
         }
-        // The only errors are a response from a peer that is not a member, and those of proposals.
+        // `step` only fails for proposals and for responses from non-members.
         let _ = self.node.step(message);
-        self.settle()?;
-        self.answer_waiters();
-        if is_invitation {
-            self.rest_with(leader, transport);
+        self.check_state_change()?;
+        self.complete_waiters();
+        if is_quiesce_request {
+            self.quiesce_follower(leader, transport);
         }
         Ok(true)
     }
 
-    /// Raft trusts what it is given: it forwards proposals and transfers, treats term 0 as "from this node", does not look at
-    /// whom a message is for, and panics on a read index request without entries or on entries with gaps.
+    /// Filters out messages that raft must not see. Raft trusts its input: it forwards proposals
+    /// and leadership transfers, treats term 0 as a local message, does not check the recipient,
+    /// and panics on a read index request without entries or on entries with gaps.
     fn is_acceptable(&self, message: &Message) -> bool {
         let peer = self.peer();
         if message.to != peer || message.from == peer || message.from == 0 || message.term == 0 {
@@ -78,7 +81,8 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
             MessageType::MsgTimeoutNow => self.may_campaign(),
             MessageType::MsgSnapshot => !message.get_snapshot().is_empty(),
             MessageType::MsgAppend => {
-                // Without a membership it needs a snapshot: the entries alone do not name the first voters.
+                // A replica without a membership needs a snapshot, because the entries do not
+                // include the initial voters.
                 let has_members = self.node.raft.prs().iter().len() > 0;
                 (has_members || message.index > 0)
                     && message

@@ -1,17 +1,18 @@
-//! From a command to an entry: what one caller asks for becomes an entry of its own, or joins the one that is being made.
+//! Turns commands into log entries. A command either gets its own entry or is merged into the entry
+//! that is being prepared.
 
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::Entry;
 
-use super::group::{Fault, Group};
-use millrace_common::ports::{Ack, GroupLog, Joined, Prepared, StateMachine};
-use super::reply::{Failure, Reply};
+use super::group::{RaftGroup, ReplicaFault};
+use super::reply::{RaftError, Reply};
+use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
-/// An entry that is prepared and not yet proposed, and who waits for it.
+/// An entry that is prepared but not yet proposed, with the callers waiting for it.
 pub(super) struct Proposal<O, R> {
     context: Bytes,
     data: Bytes,
-    joined: Vec<Bytes>,
+    merged: Vec<Bytes>,
     callers: Vec<(Ack, O, Reply<O, R>)>,
 }
 
@@ -20,14 +21,14 @@ impl<O, R> Proposal<O, R> {
         self.callers.len()
     }
 
-    pub(super) fn fail(self, failure: impl Fn() -> Failure<R>) {
+    pub(super) fn fail(self, failure: impl Fn() -> RaftError<R>) {
         for (_, _, reply) in self.callers {
-            reply.answer(Err(failure()));
+            reply.send(Err(failure()));
         }
     }
 }
 
-/// One after the other, in one piece.
+/// Concatenates the parts into one buffer, without copying if there is only one.
 fn concatenated(first: Bytes, rest: &[Bytes]) -> Bytes {
     if rest.is_empty() {
         return first;
@@ -41,65 +42,65 @@ fn concatenated(first: Bytes, rest: &[Bytes]) -> Bytes {
     all.freeze()
 }
 
-impl<L: GroupLog, S: StateMachine> Group<L, S> {
+impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     pub(super) fn command(
         &mut self,
         command: S::Command,
         ack: Ack,
-        reply: Reply<S::Output, S::Refusal>,
-    ) -> Result<(), Fault> {
+        reply: Reply<S::Output, S::Rejection>,
+    ) -> Result<(), ReplicaFault> {
         if let Err(failure) = self.may_propose() {
-            reply.answer(Err(failure));
+            reply.send(Err(failure));
             return Ok(());
         }
         let waiting = self.waiters.len() + self.proposal.as_ref().map_or(0, Proposal::callers);
         if waiting >= self.max_waiters {
-            reply.answer(Err(Failure::Overloaded));
+            reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
         let term = self.node.raft.term;
         let command = match &mut self.proposal {
             None => command,
-            Some(proposal) => match self.machine.join(term, command) {
-                Joined::Part {
+            Some(proposal) => match self.machine.merge(term, command) {
+                MergeResult::Merged {
                     context,
                     data,
                     output,
                 } => {
                     proposal.context = context;
-                    proposal.joined.push(data);
+                    proposal.merged.push(data);
                     proposal.callers.push((ack, output, reply));
                     return Ok(());
                 }
-                Joined::Refused(refusal) => {
-                    reply.answer(Err(Failure::Refused(refusal)));
+                MergeResult::Rejected(rejection) => {
+                    reply.send(Err(RaftError::Rejected(rejection)));
                     return Ok(());
                 }
-                Joined::Apart(command) => command,
+                MergeResult::Separate(command) => command,
             },
         };
         if let Err(fault) = self.propose_prepared() {
-            reply.answer(Err(Failure::Faulty(fault.0.clone())));
+            reply.send(Err(RaftError::Faulty(fault.0.clone())));
             return Err(fault);
         }
         match self.machine.prepare(term, command) {
-            Err(refusal) => {
-                // What it rests on may not be committed yet, and may yet be lost.
-                match self.machine.refusal_rests_on() {
-                    0 => reply.answer(Err(Failure::Refused(refusal))),
+            Err(rejection) => {
+                // The rejection may depend on an uncommitted entry, which could still be lost.
+                match self.machine.rejection_depends_on() {
+                    0 => reply.send(Err(RaftError::Rejected(rejection))),
                     index => {
                         let ack = Ack::Committed { voters: 1 };
-                        self.waiters.wait(index, ack, Err(refusal), reply);
-                        self.answer_waiters();
+                        self.waiters.wait(index, ack, Err(rejection), reply);
+                        self.complete_waiters();
                     }
                 }
             }
-            Ok(Prepared::Done(output)) => reply.answer(Ok(output)),
-            Ok(Prepared::After { index, output }) => {
+            Ok(PreparedCommand::Done(output)) => reply.send(Ok(output)),
+            Ok(PreparedCommand::After { index, output }) => {
                 self.waiters.wait(index, ack, Ok(output), reply);
-                self.answer_waiters();
+                self.complete_waiters();
             }
-            Ok(Prepared::Entry {
+            Ok(PreparedCommand::Entry {
                 context,
                 data,
                 output,
@@ -107,10 +108,10 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
                 self.proposal = Some(Proposal {
                     context,
                     data,
-                    joined: Vec::new(),
+                    merged: Vec::new(),
                     callers: vec![(ack, output, reply)],
                 });
-                if !self.machine.may_grow() {
+                if !self.machine.can_merge() {
                     return self.propose_prepared();
                 }
             }
@@ -118,15 +119,16 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         Ok(())
     }
 
-    /// Before anything else happens to the group: what was prepared holds for the state as it was then.
-    pub(super) fn propose_prepared(&mut self) -> Result<(), Fault> {
+    /// Proposes the prepared entry, if any. Must be called before any other event is handled,
+    /// because the entry was validated against the current state.
+    pub(super) fn propose_prepared(&mut self) -> Result<(), ReplicaFault> {
         let Some(mut proposal) = self.proposal.take() else {
             return Ok(());
         };
         let term = self.node.raft.term;
         let entry = Entry {
             context: std::mem::take(&mut proposal.context),
-            data: concatenated(std::mem::take(&mut proposal.data), &proposal.joined),
+            data: concatenated(std::mem::take(&mut proposal.data), &proposal.merged),
             ..Entry::default()
         };
         match self.propose(entry) {
@@ -138,11 +140,11 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
                 Ok(())
             }
             Ok(None) => {
-                proposal.fail(|| Failure::Overloaded);
+                proposal.fail(|| RaftError::Overloaded);
                 Ok(())
             }
             Err(fault) => {
-                proposal.fail(|| Failure::Faulty(fault.0.clone()));
+                proposal.fail(|| RaftError::Faulty(fault.0.clone()));
                 Err(fault)
             }
         }

@@ -1,43 +1,44 @@
-//! Where events wait for a worker's thread: a bounded queue that wakes its reader no more often than is good for anybody.
+//! The bounded event queue of a worker thread, designed to minimize wakeups.
 //!
-//! A reader that has nothing to do sleeps. While the log is busy it sleeps through single commands, too: what they want
-//! written has to wait anyway, and waking a thread for each costs more than the commands themselves.
+//! The reader sleeps when the queue is empty. While the log is busy it also sleeps through
+//! individual commands: their writes have to wait anyway, and waking the thread for each one costs
+//! more than the command itself.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the worker's queue is full")]
 pub struct QueueFull;
 
-/// Whether an event is worth waking a reader that would rather see several.
+/// Whether an event wakes the reader immediately or can wait for a batch to accumulate.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Urgency {
-    AtOnce,
-    InCompany,
+    Immediate,
+    Batched,
 }
 
 struct State<E> {
     events: VecDeque<E>,
-    /// The reader sleeps until there are so many events, or an urgent one; 0 when it is awake.
+    /// The reader sleeps until this many events are queued or an urgent one arrives. 0 while it is
+    /// awake.
     wake_at: usize,
     is_closed: bool,
 }
 
-pub(super) struct Queue<E> {
+pub(super) struct EventQueue<E> {
     state: Mutex<State<E>>,
     arrived: Condvar,
     max_events: usize,
 }
 
-/// The only reader. When it goes, what is queued and what is yet to come is dropped.
-pub(super) struct Reader<E>(pub(super) Arc<Queue<E>>);
+/// The queue's only reader. Once it is dropped, all queued and future events are dropped.
+pub(super) struct QueueReader<E>(pub(super) Arc<EventQueue<E>>);
 
-impl<E> Queue<E> {
+impl<E> EventQueue<E> {
     pub(super) fn new(max_events: usize) -> Self {
-        Queue {
+        EventQueue {
             state: Mutex::new(State {
                 events: VecDeque::new(),
                 wake_at: 0,
@@ -49,7 +50,7 @@ impl<E> Queue<E> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State<E>> {
-        // Nothing in this file panics while it holds the lock.
+        // No code in this file panics while holding the lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -57,19 +58,20 @@ impl<E> Queue<E> {
         self.lock().events.len()
     }
 
-    /// The event comes back when the queue is full. One that nobody will read is dropped.
+    /// Queues an event, or returns it if the queue is full. The event is dropped if the reader is
+    /// gone.
     pub(super) fn push(&self, event: E, urgency: Urgency) -> Result<(), E> {
         self.add(event, urgency, self.max_events)
     }
 
-    pub(super) fn push_regardless(&self, event: E, urgency: Urgency) {
+    pub(super) fn force_push(&self, event: E, urgency: Urgency) {
         let _ = self.add(event, urgency, usize::MAX);
     }
 
     fn add(&self, event: E, urgency: Urgency, max_events: usize) -> Result<(), E> {
         let mut state = self.lock();
         if state.is_closed {
-            // Whoever waits for an answer gets it when the event is dropped, and that must not happen under the lock.
+            // Dropping an event runs its reply callback, which must not happen under the lock.
             drop(state);
             drop(event);
             return Ok(());
@@ -80,7 +82,7 @@ impl<E> Queue<E> {
         state.events.push_back(event);
         let is_asleep = state.wake_at > 0;
         let wakes =
-            is_asleep && (urgency == Urgency::AtOnce || state.events.len() >= state.wake_at);
+            is_asleep && (urgency == Urgency::Immediate || state.events.len() >= state.wake_at);
         if wakes {
             state.wake_at = 0;
         }
@@ -92,22 +94,22 @@ impl<E> Queue<E> {
     }
 }
 
-impl<E> Reader<E> {
-    /// Moves at most `max` events to `into`, which is empty. When there are none it sleeps until an urgent one comes, or
-    /// there are `company` of them, or `patience` has passed.
+impl<E> QueueReader<E> {
+    /// Moves at most `max` events to `into`, which must be empty. If the queue is empty, sleeps
+    /// until an urgent event arrives, `min_batch` events are queued, or `timeout` elapses.
     pub(super) fn take(
         &self,
         into: &mut VecDeque<E>,
         max: usize,
-        company: usize,
-        patience: Duration,
+        min_batch: usize,
+        timeout: Duration,
     ) {
         let mut state = self.0.lock();
-        if state.events.is_empty() && !patience.is_zero() {
-            let until = Instant::now() + patience;
-            state.wake_at = company.max(1);
+        if state.events.is_empty() && !timeout.is_zero() {
+            let deadline = Instant::now() + timeout;
+            state.wake_at = min_batch.max(1);
             while state.wake_at > 0 {
-                let left = until.saturating_duration_since(Instant::now());
+                let left = deadline.saturating_duration_since(Instant::now());
                 if left.is_zero() {
                     break;
                 }
@@ -124,7 +126,7 @@ impl<E> Reader<E> {
     }
 }
 
-impl<E> Drop for Reader<E> {
+impl<E> Drop for QueueReader<E> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.is_closed = true;
@@ -142,37 +144,37 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(60);
 
-    fn queue(max_events: usize) -> (Arc<Queue<u32>>, Reader<u32>) {
-        let queue = Arc::new(Queue::new(max_events));
-        (queue.clone(), Reader(queue))
+    fn queue(max_events: usize) -> (Arc<EventQueue<u32>>, QueueReader<u32>) {
+        let queue = Arc::new(EventQueue::new(max_events));
+        (queue.clone(), QueueReader(queue))
     }
 
-    fn take(reader: &Reader<u32>, max: usize) -> Vec<u32> {
+    fn take(reader: &QueueReader<u32>, max: usize) -> Vec<u32> {
         let mut into = VecDeque::new();
         reader.take(&mut into, max, 1, Duration::ZERO);
         into.into()
     }
 
     #[test]
-    fn events_come_in_order_and_no_more_than_asked_for() {
+    fn take_returns_at_most_max_events_in_order() {
         let (queue, reader) = queue(10);
-        (0..5).for_each(|n| queue.push(n, Urgency::InCompany).unwrap());
+        (0..5).for_each(|n| queue.push(n, Urgency::Batched).unwrap());
         assert_eq!(take(&reader, 3), [0, 1, 2]);
         assert_eq!(take(&reader, 3), [3, 4]);
         assert_eq!(take(&reader, 3), [0; 0]);
     }
 
     #[test]
-    fn a_full_queue_gives_the_event_back_but_takes_what_must_not_be_lost() {
+    fn full_queue_rejects_push_but_accepts_force_push() {
         let (queue, reader) = queue(1);
-        queue.push(1, Urgency::AtOnce).unwrap();
-        assert_eq!(queue.push(2, Urgency::AtOnce), Err(2));
-        queue.push_regardless(3, Urgency::AtOnce);
+        queue.push(1, Urgency::Immediate).unwrap();
+        assert_eq!(queue.push(2, Urgency::Immediate), Err(2));
+        queue.force_push(3, Urgency::Immediate);
         assert_eq!(take(&reader, 9), [1, 3]);
     }
 
     #[test]
-    fn a_sleeping_reader_is_woken_by_company_or_by_urgency() {
+    fn reader_is_woken_by_full_batch_or_urgent_event() {
         let (queue, reader) = queue(10);
         let (sender, woken) = mpsc::channel();
         let thread = std::thread::spawn(move || {
@@ -184,21 +186,24 @@ mod tests {
         });
         let asleep = || while queue.lock().wake_at == 0 {};
         asleep();
-        queue.push(1, Urgency::InCompany).unwrap();
-        queue.push(2, Urgency::InCompany).unwrap();
-        assert!(queue.lock().wake_at > 0, "two are not company enough");
-        queue.push(3, Urgency::InCompany).unwrap();
+        queue.push(1, Urgency::Batched).unwrap();
+        queue.push(2, Urgency::Batched).unwrap();
+        assert!(
+            queue.lock().wake_at > 0,
+            "two events must not wake the reader"
+        );
+        queue.push(3, Urgency::Batched).unwrap();
         assert_eq!(woken.recv_timeout(LONG).unwrap(), [1, 2, 3]);
         asleep();
-        queue.push(4, Urgency::AtOnce).unwrap();
+        queue.push(4, Urgency::Immediate).unwrap();
         assert_eq!(woken.recv_timeout(LONG).unwrap(), [4]);
         thread.join().unwrap();
     }
 
     #[test]
-    fn patience_ends() {
+    fn take_times_out() {
         let (queue, reader) = queue(10);
-        queue.push(1, Urgency::InCompany).unwrap();
+        queue.push(1, Urgency::Batched).unwrap();
         assert_eq!(take(&reader, 1), [1]);
         let mut into = VecDeque::new();
         reader.take(&mut into, 1, 3, Duration::from_millis(1));
@@ -206,14 +211,14 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_will_read_is_dropped() {
-        let queue = Arc::new(Queue::new(10));
-        let reader = Reader(queue.clone());
+    fn events_are_dropped_once_reader_is_gone() {
+        let queue = Arc::new(EventQueue::new(10));
+        let reader = QueueReader(queue.clone());
         let event = Arc::new(());
-        queue.push(event.clone(), Urgency::AtOnce).unwrap();
+        queue.push(event.clone(), Urgency::Immediate).unwrap();
         drop(reader);
-        queue.push(event.clone(), Urgency::AtOnce).unwrap();
-        queue.push_regardless(event.clone(), Urgency::AtOnce);
+        queue.push(event.clone(), Urgency::Immediate).unwrap();
+        queue.force_push(event.clone(), Urgency::Immediate);
         assert_eq!(Arc::strong_count(&event), 1);
     }
 }

@@ -1,18 +1,18 @@
-//! What raft wants done, in the order that keeps its promises: send what may go at once, stage, write, then send and answer
-//! what rests on the write.
+//! Processes raft's `Ready` in a safe order: send the messages that need no write, stage and submit
+//! the write, and once it is durable send the messages and replies that depend on it.
 
 use raft::Ready;
 use raft::eraftpb::{EntryType, Message, Snapshot, SnapshotMetadata};
 
-use super::answers::{Slow, hold};
-use super::batch::Batch;
-use super::group::{Fault, Group};
-use millrace_common::ports::{GroupLog, StateMachine, Transport, Write};
+use super::batch::LogBatch;
+use super::group::{RaftGroup, ReplicaFault};
+use super::heartbeat_responses::{SlowWriteState, hold_messages};
+use millrace_common::ports::{GroupLog, GroupWrite, StateMachine, Transport};
 
-/// One or more of raft's readies, whose writes are all in one batch or in earlier ones.
-pub(super) struct Unsynced {
+/// One or more readies whose writes are all in one batch or in earlier batches.
+pub(super) struct UnsyncedReady {
     batch: u64,
-    /// Of the last of them: raft takes it as "all up to here".
+    /// The number of the last of these readies. Raft treats it as covering all earlier ones.
     number: u64,
     /// To be sent when the batch is durable.
     pub(super) messages: Vec<Message>,
@@ -21,74 +21,77 @@ pub(super) struct Unsynced {
     hard_state_term: u64,
 }
 
-impl<L: GroupLog, S: StateMachine> Group<L, S> {
+impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// Handles one ready, if there is one.
     pub(super) fn advance(
         &mut self,
         transport: &mut impl Transport,
-        batch: &mut Batch,
-    ) -> Result<(), Fault> {
+        batch: &mut LogBatch,
+    ) -> Result<(), ReplicaFault> {
         self.propose_prepared()?;
-        self.hold_answers(transport);
+        self.hold_heartbeat_responses(transport);
         if !self.node.has_ready() {
-            return self.lead_if_alone();
+            return self.campaign_if_sole_voter();
         }
         let mut ready = self.node.ready();
         self.check_log()?;
         let committed = ready.take_committed_entries();
-        self.confirmed(ready.read_states());
+        self.on_read_states(ready.read_states());
         self.send_and_stage(ready, transport, batch);
         self.check_log()?;
 
         for entry in &committed {
             match entry.get_entry_type() {
-                EntryType::EntryNormal => self
-                    .machine
-                    .apply(entry)
-                    .map_err(|fault| Fault::new(format!("apply entry {}: {fault}", entry.index)))?,
+                EntryType::EntryNormal => self.machine.apply(entry).map_err(|fault| {
+                    ReplicaFault::new(format!("cannot apply entry {}: {fault}", entry.index))
+                })?,
                 EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
                     self.apply_change(entry)?;
                 }
             }
         }
         if let Some(last) = committed.last() {
-            // Never `advance_apply`: it would claim a snapshot that is not restored yet.
+            // Do not use `advance_apply`: it would mark a snapshot as applied before it is
+            // restored.
             self.node.advance_apply_to(last.index);
-            self.answer_waiters();
+            self.complete_waiters();
             self.step_down_if_removed();
         }
-        self.settle()?;
-        self.ask_majority()?;
+        self.check_state_change()?;
+        self.start_read_index()?;
         self.offer_snapshot()?;
-        self.lead_if_alone()
+        self.campaign_if_sole_voter()
     }
 
-    /// Whether the next write has to carry the hard state. A commit index alone need not be durable, unless it tells who is a member.
-    fn is_hard_state_newer(&self) -> bool {
+    /// Returns whether the next write must include the hard state. A change of only the commit
+    /// index need not be durable, unless it may commit a membership change.
+    fn must_write_hard_state(&self) -> bool {
         let (now, written) = (&self.hard_state, &self.written_hard_state);
-        let tells_members = written.commit < self.last_change && now.commit > written.commit;
-        (now.term, now.vote) != (written.term, written.vote) || tells_members
+        let commits_membership =
+            written.commit < self.last_change_index && now.commit > written.commit;
+        (now.term, now.vote) != (written.term, written.vote) || commits_membership
     }
 
     fn send_and_stage(
         &mut self,
         mut ready: Ready,
         transport: &mut impl Transport,
-        batch: &mut Batch,
+        batch: &mut LogBatch,
     ) {
-        let mut at_once = ready.take_messages();
+        let mut immediate = ready.take_messages();
         let mut when_durable = ready.take_persisted_messages();
         if let Some(hard_state) = ready.hs() {
             self.hard_state = hard_state.clone();
         }
-        // A leader may send before its own write (raft thesis, 10.2.1) because its vote and term were durable before it was
-        // elected. Not so a sole voter's: after a crash it would lead in the same term again, with other entries.
+        // A leader may send before its own write is durable (raft thesis, section 10.2.1), because
+        // its term and vote were durable before it was elected. That does not hold for a sole
+        // voter, which after a crash could lead the same term again with different entries.
         if self.durable_term < self.hard_state.term {
-            when_durable.append(&mut at_once);
+            when_durable.append(&mut immediate);
         }
-        if !at_once.is_empty() {
-            self.mark(&mut at_once);
-            transport.send(self.id, at_once);
+        if !immediate.is_empty() {
+            self.mark_heartbeats(&mut immediate);
+            transport.send(self.id, immediate);
         }
 
         let number = ready.number();
@@ -100,10 +103,10 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
             if let Some(last) =
                 changes.find(|entry| entry.get_entry_type() != EntryType::EntryNormal)
             {
-                self.last_change = last.index;
+                self.last_change_index = last.index;
             }
-            let is_newer = self.is_hard_state_newer();
-            let write = Write {
+            let is_newer = self.must_write_hard_state();
+            let write = GroupWrite {
                 entries,
                 hard_state: is_newer.then(|| self.hard_state.clone()),
                 snapshot: snapshot.clone(),
@@ -113,24 +116,25 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
             }
             self.node.mut_store().log.stage(&write);
             self.node.mut_store().log.note_commit(&self.hard_state);
-            batch.add(self.id, &mut self.place_in_batch, write);
+            batch.add(self.id, &mut self.batch_position, write);
         } else if let Some(hard_state) = ready.hs() {
             self.node.mut_store().log.note_commit(hard_state);
         }
         self.node.advance_append_async(ready);
 
-        self.answer_askers(&mut when_durable, transport);
+        self.send_read_index_responses(&mut when_durable, transport);
         match self.unsynced.back_mut() {
-            // Readies count as persisted in order, so one without a write of its own waits for those before it.
+            // Readies are persisted in order, so a ready without a write waits for the earlier
+            // ones.
             Some(last) if !must_write || last.batch == batch.token => {
                 last.number = number;
-                hold(&mut last.messages, when_durable);
+                hold_messages(&mut last.messages, when_durable);
                 last.snapshot = snapshot.or(last.snapshot.take());
                 if must_write {
                     last.hard_state_term = self.hard_state.term;
                 }
             }
-            _ if must_write => self.unsynced.push_back(Unsynced {
+            _ if must_write => self.unsynced.push_back(UnsyncedReady {
                 batch: batch.token,
                 number,
                 messages: when_durable,
@@ -146,15 +150,15 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         }
     }
 
-    /// The batch `token`, and all before it, are durable.
+    /// Handles the completion of batch `token` and all earlier batches.
     pub(super) fn persisted(
         &mut self,
         token: u64,
         transport: &mut impl Transport,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ReplicaFault> {
         let before = self.node.raft.raft_log.persisted;
         while let Some(done) = self.unsynced.pop_front_if(|ready| ready.batch <= token) {
-            self.slow = Slow::default();
+            self.slow_write = SlowWriteState::default();
             self.node.on_persist_ready(done.number);
             self.check_log()?;
             self.durable_term = self.durable_term.max(done.hard_state_term);
@@ -169,20 +173,23 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         if persisted != before {
             self.machine.persisted(persisted);
         }
-        self.settle()?;
-        self.answer_waiters();
-        self.lead_if_alone()?;
+        self.check_state_change()?;
+        self.complete_waiters();
+        self.campaign_if_sole_voter()?;
         match self.held_snapshot.take() {
             Some(message) => self.message(message, transport).map(|_| ()),
             None => Ok(()),
         }
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Fault> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), ReplicaFault> {
         let metadata = snapshot.get_metadata();
-        self.machine
-            .restore(snapshot)
-            .map_err(|fault| Fault::new(format!("restore snapshot {}: {fault}", metadata.index)))?;
+        self.machine.restore(snapshot).map_err(|fault| {
+            ReplicaFault::new(format!(
+                "cannot restore snapshot {}: {fault}",
+                metadata.index
+            ))
+        })?;
         self.membership_index = metadata.index;
         self.node
             .mut_store()
@@ -192,21 +199,21 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         Ok(())
     }
 
-    /// Raft asked the log for a snapshot that was not there; it asks again with the next heartbeat's response.
-    fn offer_snapshot(&mut self) -> Result<(), Fault> {
-        let Some(wanted) = self.node.mut_store().take_snapshot_request() else {
+    /// Creates a snapshot if raft requested one that the log did not have. Raft retries on the next
+    /// heartbeat response.
+    fn offer_snapshot(&mut self) -> Result<(), ReplicaFault> {
+        let Some(min_index) = self.node.mut_store().take_snapshot_request() else {
             return Ok(());
         };
         let raft = &self.node.raft;
         let index = raft.raft_log.applied;
-        // While a restarted replica replays, its membership is already that of a later index.
-        if index < wanted.max(1) || index < self.membership_index || self.awaits_snapshot() {
+        // While a restarted replica replays its log, its membership is ahead of the applied index.
+        if index < min_index.max(1) || index < self.membership_index || self.awaits_snapshot() {
             return Ok(());
         }
-        let term = raft
-            .raft_log
-            .term(index)
-            .map_err(|error| Fault::new(format!("read the term of entry {index}: {error}")))?;
+        let term = raft.raft_log.term(index).map_err(|error| {
+            ReplicaFault::new(format!("cannot read the term of entry {index}: {error}"))
+        })?;
         let mut metadata = SnapshotMetadata {
             index,
             term,
@@ -215,10 +222,11 @@ impl<L: GroupLog, S: StateMachine> Group<L, S> {
         metadata.set_conf_state(raft.prs().conf().to_conf_state());
         let mut snapshot = Snapshot::default();
         snapshot.set_metadata(metadata);
-        snapshot.data = self
-            .machine
-            .snapshot()
-            .map_err(|fault| Fault::new(format!("snapshot at index {index}: {fault}")))?;
+        snapshot.data = self.machine.snapshot().map_err(|fault| {
+            ReplicaFault::new(format!(
+                "cannot create a snapshot at index {index}: {fault}"
+            ))
+        })?;
         self.check_log()?;
         self.node.mut_store().log.offer_snapshot(snapshot);
         Ok(())

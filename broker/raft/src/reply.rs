@@ -1,64 +1,67 @@
-//! How a caller hears of what it asked for: exactly once, whatever happens.
+//! Reply callbacks, which deliver the result of a request exactly once.
 
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 use millrace_common::ports::PeerId;
 
-/// Why there is no answer. `R` is the state machine's own refusal.
+/// The reason a request to a raft group failed. `R` is the state machine's rejection type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum Failure<R> {
-    /// The state machine refused it; nothing was proposed.
+pub enum RaftError<R> {
+    /// The state machine rejected the command. Nothing was proposed.
     #[error("{0}")]
-    Refused(R),
-    /// This replica does not lead. When it stopped leading after it had proposed, the outcome is unknown: the entry may
-    /// yet be committed by the next leader. `leader` is 0 when nobody knows it.
-    #[error("not the leader (which is peer {leader})")]
+    #[serde(rename = "Refused")]
+    Rejected(R),
+    /// This replica is not the leader. If it lost leadership after proposing, the outcome is
+    /// unknown, because the next leader may still commit the entry. `leader` is 0 if the leader is
+    /// unknown.
+    #[error("not the leader (the leader is peer {leader})")]
     NotLeader { leader: PeerId },
-    /// A queue or an allowance is full; nothing was proposed.
+    /// A queue is full or a limit was reached. Nothing was proposed.
     #[error("overloaded")]
     Overloaded,
-    /// The leadership is on its way to another replica; nothing was proposed.
-    #[error("leadership moves to peer {to}")]
+    /// Leadership is being transferred to another replica. Nothing was proposed.
+    #[error("leadership is being transferred to peer {to}")]
     Transferring { to: PeerId },
     #[error("no such group")]
     UnknownGroup,
-    /// The replica, or the whole worker, is offline. The outcome of what it had proposed is unknown.
+    /// The replica or its whole worker is offline. The outcome of its proposals is unknown.
     #[error("offline: {0}")]
     Faulty(Arc<str>),
-    /// The worker, or the group, is gone. The outcome of what it had proposed is unknown.
+    /// The worker stopped or the group was removed. The outcome of its proposals is unknown.
     #[error("stopped")]
     Stopped,
 }
 
-type Answer<T, R> = Box<dyn FnOnce(Result<T, Failure<R>>) + Send>;
+type Callback<T, R> = Box<dyn FnOnce(Result<T, RaftError<R>>) + Send>;
 
-/// A promise to answer. Dropped unused, it answers [`Failure::Stopped`].
+/// A one-shot callback for the result of a request. If it is dropped unused, it is called with
+/// [`RaftError::Stopped`].
 ///
-/// The function runs on the worker's thread: it hands the answer over and never waits.
-pub struct Reply<T, R>(Option<Answer<T, R>>);
+/// The callback runs on the worker's thread, so it must only hand off the result and never block.
+pub struct Reply<T, R>(Option<Callback<T, R>>);
 
 impl<T, R> Reply<T, R> {
-    pub fn new(answer: impl FnOnce(Result<T, Failure<R>>) + Send + 'static) -> Self {
-        Reply(Some(Box::new(answer)))
+    pub fn new(callback: impl FnOnce(Result<T, RaftError<R>>) + Send + 'static) -> Self {
+        Reply(Some(Box::new(callback)))
     }
 
-    /// For those who do not listen (acks=0).
+    /// Returns a reply that discards the result (acks=0).
     pub fn ignored() -> Self {
         Reply(None)
     }
 
-    pub fn answer(mut self, result: Result<T, Failure<R>>) {
-        if let Some(answer) = self.0.take() {
-            answer(result);
+    pub fn send(mut self, result: Result<T, RaftError<R>>) {
+        if let Some(callback) = self.0.take() {
+            callback(result);
         }
     }
 }
 
 impl<T, R> Drop for Reply<T, R> {
     fn drop(&mut self) {
-        if let Some(answer) = self.0.take() {
-            answer(Err(Failure::Stopped));
+        if let Some(callback) = self.0.take() {
+            callback(Err(RaftError::Stopped));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The thread around a [`Worker`]: a queue of events, the passage of time, and handles that never block.
+//! Runs a [`Worker`] on its own thread, with an event queue, a tick timer and non-blocking handles.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,28 +8,28 @@ use std::time::{Duration, Instant};
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 
-use super::membership::ChangeRefusal;
-use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
+use super::membership::MembershipChangeError;
 pub use super::queue::QueueFull;
-use super::queue::{Queue, Reader, Urgency};
-use super::reply::{Failure, Reply};
+use super::queue::{EventQueue, QueueReader, Urgency};
+use super::reply::{RaftError, Reply};
 use super::worker::{Delivery, Worker};
+use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
 
-/// Events taken from the queue before raft's work is done for all of them at once. More would make batches longer and let
-/// the first event wait for the last.
+/// Maximum number of events handled before raft's readies are processed. A higher value would make
+/// batches larger and the first event wait longer.
 const MAX_EVENTS_PER_RUN: usize = 1024;
 
-/// While the log is busy the thread sleeps until so many commands wait, or for so long. Their work is then done beside the
-/// disk's, and in bulk.
-const COMPANY: usize = 128;
-const NAP: Duration = Duration::from_millis(1);
+/// While the log is busy, the thread sleeps until this many commands are queued or `BATCH_LINGER`
+/// elapses. The commands are then processed in bulk, in parallel with the disk write.
+const MIN_BATCH_EVENTS: usize = 128;
+const BATCH_LINGER: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Debug)]
 pub struct RuntimeSettings {
-    /// Of the thread.
+    /// The thread name.
     pub name: String,
-    /// Events waiting. When so many wait, commands are answered as overloaded, and messages from peers are dropped, which raft
-    /// expects of a network. Completions of the log are taken nevertheless.
+    /// Capacity of the event queue. When it is full, commands fail as overloaded and peer messages
+    /// are dropped, which raft tolerates. Log completions are always accepted.
     pub max_queued_events: usize,
     pub tick: Duration,
 }
@@ -51,11 +51,11 @@ enum Event<L: LogStore, S: StateMachine, T: Transport> {
         group: GroupId,
         command: S::Command,
         ack: Ack,
-        reply: Reply<S::Output, S::Refusal>,
+        reply: Reply<S::Output, S::Rejection>,
     },
     Message {
         group: GroupId,
-        // Beside the others it is large, and every event takes the room of the largest.
+        // Boxed because it is much larger than the other variants.
         message: Box<Message>,
     },
     Persisted {
@@ -65,46 +65,47 @@ enum Event<L: LogStore, S: StateMachine, T: Transport> {
     Change {
         group: GroupId,
         change: Box<ConfChangeV2>,
-        reply: Reply<ConfState, ChangeRefusal>,
+        reply: Reply<ConfState, MembershipChangeError>,
     },
     Call(Call<L, S, T>),
     Stop,
 }
 
-/// How others reach a worker. Cheap to clone; no method waits.
-pub struct Handle<L: LogStore, S: StateMachine, T: Transport> {
-    events: Arc<Queue<Event<L, S, T>>>,
+/// A handle for sending events to a worker. It is cheap to clone, and no method blocks.
+pub struct WorkerHandle<L: LogStore, S: StateMachine, T: Transport> {
+    events: Arc<EventQueue<Event<L, S, T>>>,
 }
 
-impl<L: LogStore, S: StateMachine, T: Transport> Clone for Handle<L, S, T> {
+impl<L: LogStore, S: StateMachine, T: Transport> Clone for WorkerHandle<L, S, T> {
     fn clone(&self) -> Self {
-        Handle {
+        WorkerHandle {
             events: self.events.clone(),
         }
     }
 }
 
-impl<L: LogStore, S: StateMachine, T: Transport> Handle<L, S, T> {
-    /// A full queue answers [`Failure::Overloaded`], a stopped worker [`Failure::Stopped`].
+impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
+    /// Submits a command. It fails with [`RaftError::Overloaded`] if the queue is full, and with
+    /// [`RaftError::Stopped`] if the worker has stopped.
     pub fn command(
         &self,
         group: GroupId,
         command: S::Command,
         ack: Ack,
-        reply: Reply<S::Output, S::Refusal>,
+        reply: Reply<S::Output, S::Rejection>,
     ) {
-        let is_owed = S::is_owed(&command);
+        let bypasses_backpressure = S::bypasses_backpressure(&command);
         let event = Event::Command {
             group,
             command,
             ack,
             reply,
         };
-        if is_owed {
-            return self.events.push_regardless(event, Urgency::InCompany);
+        if bypasses_backpressure {
+            return self.events.force_push(event, Urgency::Batched);
         }
-        if let Err(Event::Command { reply, .. }) = self.events.push(event, Urgency::InCompany) {
-            reply.answer(Err(Failure::Overloaded));
+        if let Err(Event::Command { reply, .. }) = self.events.push(event, Urgency::Batched) {
+            reply.send(Err(RaftError::Overloaded));
         }
     }
 
@@ -113,15 +114,16 @@ impl<L: LogStore, S: StateMachine, T: Transport> Handle<L, S, T> {
         self.push(Event::Message { group, message })
     }
 
-    /// From the log's threads. Never refused: a lost completion would stop all groups for good, and there are only so
-    /// many batches in flight.
+    /// Reports a completed batch from a log writer thread. This bypasses the queue limit: a lost
+    /// completion would stall all groups forever, and the number of batches in flight is bounded.
     pub fn persisted<E: std::fmt::Display>(&self, token: u64, result: Result<(), E>) {
         let result = result.map_err(|error| error.to_string());
         self.events
-            .push_regardless(Event::Persisted { token, result }, Urgency::AtOnce);
+            .force_push(Event::Persisted { token, result }, Urgency::Immediate);
     }
 
-    /// All else: `add`, `remove`, `status`... A [`Reply`] that `call` owns is answered even if the worker stops first.
+    /// Runs a closure on the worker, for operations such as `add`, `remove` and `status`. A
+    /// [`Reply`] owned by `call` is completed even if the worker stops first.
     pub fn call(
         &self,
         call: impl FnOnce(&mut Worker<L, S, T>) + Send + 'static,
@@ -133,15 +135,15 @@ impl<L: LogStore, S: StateMachine, T: Transport> Handle<L, S, T> {
         &self,
         group: GroupId,
         change: ConfChangeV2,
-        reply: Reply<ConfState, ChangeRefusal>,
+        reply: Reply<ConfState, MembershipChangeError>,
     ) {
         let event = Event::Change {
             group,
             change: Box::new(change),
             reply,
         };
-        if let Err(Event::Change { reply, .. }) = self.events.push(event, Urgency::AtOnce) {
-            reply.answer(Err(Failure::Overloaded));
+        if let Err(Event::Change { reply, .. }) = self.events.push(event, Urgency::Immediate) {
+            reply.send(Err(RaftError::Overloaded));
         }
     }
 
@@ -153,91 +155,93 @@ impl<L: LogStore, S: StateMachine, T: Transport> Handle<L, S, T> {
         self.call(move |worker| worker.report_unreachable(group, peer))
     }
 
-    /// Never refused: without it raft sends `peer` nothing any more. There is at most one for each snapshot sent.
+    /// Reports the outcome of a snapshot. This bypasses the queue limit, because raft sends nothing
+    /// to `peer` until it arrives. There is at most one report per snapshot sent.
     pub fn report_snapshot(&self, group: GroupId, peer: PeerId, status: SnapshotStatus) {
         let call = Box::new(move |worker: &mut Worker<L, S, T>| {
             worker.report_snapshot(group, peer, status);
         });
         self.events
-            .push_regardless(Event::Call(call), Urgency::AtOnce);
+            .force_push(Event::Call(call), Urgency::Immediate);
     }
 
-    /// Events that wait for the worker.
+    /// Returns the number of queued events.
     pub fn queued(&self) -> usize {
         self.events.len()
     }
 
     fn push(&self, event: Event<L, S, T>) -> Result<(), QueueFull> {
         self.events
-            .push(event, Urgency::AtOnce)
+            .push(event, Urgency::Immediate)
             .map_err(|_| QueueFull)
     }
 }
 
-/// One worker on one thread. Dropped, it stops.
-pub struct Runtime<L: LogStore, S: StateMachine, T: Transport> {
-    handle: Handle<L, S, T>,
+/// A worker running on its own thread. Dropping the runtime stops the worker.
+pub struct WorkerThread<L: LogStore, S: StateMachine, T: Transport> {
+    handle: WorkerHandle<L, S, T>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl<L, S, T> Runtime<L, S, T>
+impl<L, S, T> WorkerThread<L, S, T>
 where
     L: LogStore + 'static,
     S: StateMachine + 'static,
     T: Transport + 'static,
     S::Command: Send,
     S::Output: Send,
-    S::Refusal: Send,
+    S::Rejection: Send,
 {
-    /// `make` runs on the new thread, so that nothing of the worker needs to be sent there; the handle it is given is for the
-    /// log store to report to. `unknown` gets the messages for groups that are not here.
+    /// Starts the thread. `make` runs on the new thread, so the worker does not have to be `Send`;
+    /// the handle it receives is for the log store to report completions. `unknown` receives
+    /// messages for groups that this worker does not host.
     pub fn spawn(
         settings: &RuntimeSettings,
-        make: impl FnOnce(Handle<L, S, T>) -> Worker<L, S, T> + Send + 'static,
+        make: impl FnOnce(WorkerHandle<L, S, T>) -> Worker<L, S, T> + Send + 'static,
         unknown: impl FnMut(GroupId, Message) + Send + 'static,
     ) -> std::io::Result<Self> {
-        let queue = Arc::new(Queue::new(settings.max_queued_events));
-        let handle = Handle {
+        let queue = Arc::new(EventQueue::new(settings.max_queued_events));
+        let handle = WorkerHandle {
             events: queue.clone(),
         };
-        let (made_with, reader, tick) = (handle.clone(), Reader(queue), settings.tick);
+        let (worker_handle, reader, tick) = (handle.clone(), QueueReader(queue), settings.tick);
         let thread = std::thread::Builder::new()
             .name(settings.name.clone())
             .spawn(move || {
                 let reader = reader;
-                run(make(made_with), &reader, tick, unknown);
+                run(make(worker_handle), &reader, tick, unknown);
             })?;
-        Ok(Runtime {
+        Ok(WorkerThread {
             handle,
             thread: Some(thread),
         })
     }
 
-    pub fn handle(&self) -> Handle<L, S, T> {
+    pub fn handle(&self) -> WorkerHandle<L, S, T> {
         self.handle.clone()
     }
 
-    /// Lets the worker finish what it is at; whoever still waits for an answer hears [`Failure::Stopped`]. An error is the
-    /// worker's panic.
+    /// Stops the worker after its current work and joins the thread. Pending replies fail with
+    /// [`RaftError::Stopped`]. Returns an error if the worker panicked.
     pub fn stop(mut self) -> std::thread::Result<()> {
         self.handle
             .events
-            .push_regardless(Event::Stop, Urgency::AtOnce);
+            .force_push(Event::Stop, Urgency::Immediate);
         self.thread.take().map_or(Ok(()), JoinHandle::join)
     }
 }
 
-impl<L: LogStore, S: StateMachine, T: Transport> Drop for Runtime<L, S, T> {
+impl<L: LogStore, S: StateMachine, T: Transport> Drop for WorkerThread<L, S, T> {
     fn drop(&mut self) {
         self.handle
             .events
-            .push_regardless(Event::Stop, Urgency::AtOnce);
+            .force_push(Event::Stop, Urgency::Immediate);
     }
 }
 
 fn run<L: LogStore, S: StateMachine, T: Transport>(
     mut worker: Worker<L, S, T>,
-    reader: &Reader<Event<L, S, T>>,
+    reader: &QueueReader<Event<L, S, T>>,
     tick: Duration,
     mut unknown: impl FnMut(GroupId, Message),
 ) {
@@ -246,12 +250,12 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
     let mut events = VecDeque::new();
     loop {
         let until_tick = next_tick.saturating_duration_since(Instant::now());
-        let (company, patience) = match (has_more, worker.is_log_busy()) {
+        let (min_batch, timeout) = match (has_more, worker.is_log_busy()) {
             (true, _) => (1, Duration::ZERO),
-            (false, true) => (COMPANY, until_tick.min(NAP)),
+            (false, true) => (MIN_BATCH_EVENTS, until_tick.min(BATCH_LINGER)),
             (false, false) => (1, until_tick),
         };
-        reader.take(&mut events, MAX_EVENTS_PER_RUN, company, patience);
+        reader.take(&mut events, MAX_EVENTS_PER_RUN, min_batch, timeout);
         while let Some(event) = events.pop_front() {
             match event {
                 Event::Stop => return,
@@ -275,8 +279,9 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
                 Event::Call(call) => call(&mut worker),
             }
         }
-        // After the events: what peers sent while this thread was held up counts before the time that passed. Ticks missed
-        // meanwhile are not made up for, or a pause would end in an election.
+        // Tick after handling events, so that messages received while this thread was stalled count
+        // before the elapsed time does. Missed ticks are skipped, because catching up would turn a
+        // pause into an election.
         let now = Instant::now();
         if now >= next_tick {
             worker.tick();

@@ -1,47 +1,51 @@
-//! The bounds and periods of a worker and its groups.
+//! Limits and timeouts for a worker and its raft groups.
 
 use raft::Config;
 
 use millrace_common::ports::PeerId;
 
-/// All periods are in ticks; how long a tick is, the shell decides (100 ms is usual).
+/// Raft settings. All durations are in ticks, whose length is set by the runtime (usually 100 ms).
 #[derive(Clone, Debug)]
-pub struct Settings {
-    /// A follower that hears nothing for this long, up to twice as long, campaigns; a leader that does not hear from a
-    /// quorum for this long steps down.
+pub struct RaftSettings {
+    /// A follower campaigns after hearing from no leader for one to two times this long. A leader
+    /// steps down after not hearing from a quorum for this long.
     pub election_ticks: usize,
-    /// A leader lets its followers hear of it this often. Well below `election_ticks`, so that lost messages are survived.
+    /// The heartbeat interval. It must be well below `election_ticks` to tolerate lost messages.
     pub heartbeat_ticks: usize,
-    /// After so many ticks in which nothing happened a leader that all others have caught up with dozes, and they with it.
-    pub quiet_ticks: u32,
-    /// An append message carries at most this much, or one entry.
+    /// A leader whose followers are caught up quiesces the group after this many idle ticks.
+    pub quiesce_after_ticks: u32,
+    /// Maximum size of an append message. A larger entry is sent on its own.
     pub max_append_bytes: u64,
-    /// Append messages on their way to one follower. When so many are unanswered the leader sends no more: together with
-    /// `max_append_bytes` this bounds what a slow follower costs the leader, and what a follower has to hold.
+    /// Maximum number of unacknowledged append messages per follower. Together with
+    /// `max_append_bytes`, this bounds the memory that a slow follower uses on both the leader and
+    /// itself.
     pub max_appends_in_flight: usize,
-    /// Entry bytes proposed and not committed, per group. Beyond it proposals are refused as overloaded.
+    /// Maximum uncommitted entry bytes per group. Further proposals are rejected as overloaded.
     pub max_uncommitted_bytes: u64,
-    /// Committed entries taken at once, per group: a replica with much to apply gives others a turn in between.
+    /// Maximum committed entry bytes that a group applies at once, so that a replica with a large
+    /// backlog does not starve the others.
     pub max_apply_bytes: u64,
-    /// Callers waiting for one group. Beyond it commands are refused as overloaded.
+    /// Maximum number of callers waiting on one group. Further commands are rejected as overloaded.
     pub max_waiters: usize,
-    /// Batches handed to the log and not reported yet. While so many are out, what groups want to write gathers in the
-    /// next batch: that is group commit. Two keep the disk busy while the next one gathers.
+    /// Maximum number of batches submitted to the log and not yet completed. At the limit, new
+    /// writes accumulate in the next batch (group commit). Two are enough to keep the disk busy
+    /// meanwhile.
     pub max_batches_in_flight: usize,
-    /// So many may be out while they are small, all of them together: the log writes all that waits for it at once, and what has come by then need not
-    /// wait for the write behind it.
+    /// A higher limit that applies while the in-flight batches are small in total. The log writes
+    /// everything queued at once, so a batch that is submitted early need not wait for a later
+    /// write.
     pub max_small_batches_in_flight: usize,
-    /// Entry bytes of this worker that are not durable yet. Beyond it commands are refused as overloaded; what other
-    /// leaders send is bounded by their own `max_appends_in_flight`.
+    /// Maximum entry bytes per worker that are not yet durable. Further commands are rejected as
+    /// overloaded. Appends from other leaders are bounded by their own `max_appends_in_flight`.
     pub max_unsynced_bytes: usize,
 }
 
-impl Default for Settings {
+impl Default for RaftSettings {
     fn default() -> Self {
-        Settings {
+        RaftSettings {
             election_ticks: 10,
             heartbeat_ticks: 2,
-            quiet_ticks: 5,
+            quiesce_after_ticks: 5,
             max_append_bytes: 1 << 20,
             max_appends_in_flight: 64,
             max_uncommitted_bytes: 16 << 20,
@@ -54,8 +58,8 @@ impl Default for Settings {
     }
 }
 
-impl Settings {
-    pub(super) fn raft(&self, peer: PeerId, applied: u64) -> Config {
+impl RaftSettings {
+    pub(super) fn raft_config(&self, peer: PeerId, applied: u64) -> Config {
         Config {
             id: peer,
             applied,
@@ -65,9 +69,11 @@ impl Settings {
             max_inflight_msgs: self.max_appends_in_flight,
             max_uncommitted_size: self.max_uncommitted_bytes.max(self.max_append_bytes),
             max_committed_size_per_ready: self.max_apply_bytes,
-            // A replica that was cut off does not depose a healthy leader when it comes back.
+            // Keeps a replica that rejoins after a network partition from deposing a healthy
+            // leader.
             pre_vote: true,
-            // A leader that was cut off answers its waiters, and a vote is refused while the leader is alive.
+            // Makes a partitioned leader step down and fail its waiters, and makes followers reject
+            // votes while their leader is alive.
             check_quorum: true,
             ..Config::default()
         }

@@ -1,15 +1,17 @@
-//! The groups of a worker: found by their number once for each event, and by their place from there on.
+//! Slab storage for a worker's groups. A group is looked up by ID once per event, and by slot index
+//! after that.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use millrace_common::ports::GroupId;
 
-/// Spreads numbers that others handed out in sequence. Nobody outside chooses them.
+/// A fast multiplicative hasher for sequentially allocated IDs. Clients cannot choose them, so it
+/// need not resist collision attacks.
 #[derive(Default)]
-struct Multiply(u64);
+struct MultiplicativeHasher(u64);
 
-impl Hasher for Multiply {
+impl Hasher for MultiplicativeHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -26,64 +28,64 @@ impl Hasher for Multiply {
     }
 }
 
-/// A place is given to another group when its own is removed.
-pub(super) struct Slots<G> {
-    places: HashMap<GroupId, usize, BuildHasherDefault<Multiply>>,
+/// Maps group IDs to slots. The slot of a removed group is reused.
+pub(super) struct GroupSlots<G> {
+    slot_indexes: HashMap<GroupId, usize, BuildHasherDefault<MultiplicativeHasher>>,
     groups: Vec<Option<G>>,
     free: Vec<usize>,
 }
 
-impl<G> Slots<G> {
+impl<G> GroupSlots<G> {
     pub(super) fn new() -> Self {
-        Slots {
-            places: HashMap::default(),
+        GroupSlots {
+            slot_indexes: HashMap::default(),
             groups: Vec::new(),
             free: Vec::new(),
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.places.len()
+        self.slot_indexes.len()
     }
 
-    pub(super) fn place(&self, id: GroupId) -> Option<usize> {
-        self.places.get(&id).copied()
+    pub(super) fn slot(&self, id: GroupId) -> Option<usize> {
+        self.slot_indexes.get(&id).copied()
     }
 
-    pub(super) fn at(&self, place: usize) -> Option<&G> {
-        self.groups.get(place)?.as_ref()
+    pub(super) fn at(&self, slot: usize) -> Option<&G> {
+        self.groups.get(slot)?.as_ref()
     }
 
-    pub(super) fn at_mut(&mut self, place: usize) -> Option<&mut G> {
-        self.groups.get_mut(place)?.as_mut()
+    pub(super) fn at_mut(&mut self, slot: usize) -> Option<&mut G> {
+        self.groups.get_mut(slot)?.as_mut()
     }
 
     pub(super) fn get(&self, id: GroupId) -> Option<&G> {
-        self.at(self.place(id)?)
+        self.at(self.slot(id)?)
     }
 
     pub(super) fn get_mut(&mut self, id: GroupId) -> Option<&mut G> {
-        self.at_mut(self.place(id)?)
+        self.at_mut(self.slot(id)?)
     }
 
-    /// Of a group that is not here. Returns its place.
+    /// Inserts a group that is not present yet, and returns its slot.
     pub(super) fn insert(&mut self, id: GroupId, group: G) -> usize {
-        let place = self.free.pop().unwrap_or_else(|| {
+        let slot = self.free.pop().unwrap_or_else(|| {
             self.groups.push(None);
             self.groups.len() - 1
         });
-        self.groups[place] = Some(group);
-        self.places.insert(id, place);
-        place
+        self.groups[slot] = Some(group);
+        self.slot_indexes.insert(id, slot);
+        slot
     }
 
     pub(super) fn remove(&mut self, id: GroupId) -> Option<(usize, G)> {
-        let place = self.places.remove(&id)?;
-        self.free.push(place);
-        Some((place, self.groups[place].take()?))
+        let slot = self.slot_indexes.remove(&id)?;
+        self.free.push(slot);
+        Some((slot, self.groups[slot].take()?))
     }
 
-    /// In no order that means anything, but the same each time.
+    /// Iterates over the groups in an arbitrary but deterministic order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &G> {
         self.groups.iter().flatten()
     }
@@ -98,13 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_keeps_its_place_until_it_is_removed() {
-        let mut slots = Slots::new();
-        let places: Vec<usize> = (0..100).map(|id| slots.insert(GroupId(id), id)).collect();
-        assert_eq!(slots.remove(GroupId(7)), Some((places[7], 7)));
+    fn group_keeps_its_slot_until_removed() {
+        let mut slots = GroupSlots::new();
+        let slot_indexes: Vec<usize> = (0..100).map(|id| slots.insert(GroupId(id), id)).collect();
+        assert_eq!(slots.remove(GroupId(7)), Some((slot_indexes[7], 7)));
         assert_eq!(slots.remove(GroupId(7)), None);
-        assert_eq!(slots.at(places[7]), None);
-        assert_eq!(slots.insert(GroupId(500), 500), places[7]);
+        assert_eq!(slots.at(slot_indexes[7]), None);
+        assert_eq!(slots.insert(GroupId(500), 500), slot_indexes[7]);
         for id in (0..100).filter(|id| *id != 7).chain([500]) {
             assert_eq!(slots.get(GroupId(id)), Some(&id));
         }

@@ -1,4 +1,4 @@
-//! What others may know of a group.
+//! The externally visible status of a raft replica.
 
 use std::sync::Arc;
 
@@ -7,31 +7,31 @@ use raft::eraftpb::ConfState;
 use millrace_common::ports::PeerId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     Leader,
-    /// Also a learner: see `Status::membership`.
+    /// A follower or a learner. `RaftStatus::membership` tells them apart.
     Follower,
     Candidate,
     Offline(Arc<str>),
 }
 
-/// How far a leader knows another replica, or itself, to be.
+/// The leader's view of a replica's progress, including its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub struct PeerProgress {
     pub peer: PeerId,
     pub is_voter: bool,
-    /// Persisted on that replica.
+    /// The highest index known to be persisted on that replica.
     pub matched: u64,
-    /// Heard from since the last check of the quorum, or itself.
+    /// Whether the replica has responded since the last quorum check. Always true for the leader.
     pub is_active: bool,
-    /// A snapshot is on its way there, and nothing else.
+    /// Whether a snapshot is being sent to the replica, which pauses appends.
     pub awaits_snapshot: bool,
 }
 
 #[derive(Clone, Debug)]
-pub struct Status {
+pub struct RaftStatus {
     pub peer: PeerId,
-    pub role: Role,
+    pub role: RaftRole,
     pub term: u64,
     /// 0 when unknown.
     pub leader: PeerId,
@@ -41,8 +41,9 @@ pub struct Status {
     pub persisted: u64,
     pub last_index: u64,
     pub membership: ConfState,
-    /// Whether this replica leads, and a majority of the members has on disk that they are. Then nobody who was one before is needed any more.
-    pub is_membership_kept: bool,
-    /// By peer; empty unless this replica leads.
-    pub progress: Vec<Progress>,
+    /// Whether this replica is the leader and a majority has persisted that the current membership
+    /// is committed. From then on, former members are no longer needed.
+    pub is_membership_durable: bool,
+    /// Sorted by peer ID. Empty unless this replica is the leader.
+    pub progress: Vec<PeerProgress>,
 }

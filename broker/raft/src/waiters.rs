@@ -1,27 +1,28 @@
-//! Who waits for which entry of one group. Only a leader has waiters, and its log only grows while it leads, so an index names
-//! one entry for as long as somebody waits for it.
+//! Callers waiting for entries of one group to be persisted or committed. Only a leader has
+//! waiters, and a leader's log is append-only, so an index identifies the same entry for as long as
+//! a caller waits for it.
 
 use std::collections::VecDeque;
 
+use super::reply::{RaftError, Reply};
 use millrace_common::ports::Ack;
-use super::reply::{Failure, Reply};
 
 struct Waiter<O, R> {
     index: u64,
     /// How many voters must have persisted the entry.
     voters: usize,
-    answer: Result<O, R>,
+    result: Result<O, R>,
     reply: Reply<O, R>,
 }
 
 impl<O, R> Waiter<O, R> {
-    fn answer(self) {
-        self.reply.answer(self.answer.map_err(Failure::Refused));
+    fn complete(self) {
+        self.reply.send(self.result.map_err(RaftError::Rejected));
     }
 }
 
 pub(super) struct Waiters<O, R> {
-    /// By index, then by the order of arrival.
+    /// Both queues are sorted by index, then by arrival.
     persisted: VecDeque<Waiter<O, R>>,
     committed: VecDeque<Waiter<O, R>>,
 }
@@ -38,19 +39,19 @@ impl<O, R> Waiters<O, R> {
         self.persisted.len() + self.committed.len()
     }
 
-    pub(super) fn wait(&mut self, index: u64, ack: Ack, answer: Result<O, R>, reply: Reply<O, R>) {
+    pub(super) fn wait(&mut self, index: u64, ack: Ack, result: Result<O, R>, reply: Reply<O, R>) {
         let (queue, voters) = match ack {
-            Ack::Proposed => return reply.answer(answer.map_err(Failure::Refused)),
+            Ack::Proposed => return reply.send(result.map_err(RaftError::Rejected)),
             Ack::Persisted => (&mut self.persisted, 0),
             Ack::Committed { voters } => (&mut self.committed, voters),
         };
         let waiter = Waiter {
             index,
             voters,
-            answer,
+            result,
             reply,
         };
-        // Only who waits for an entry that is in the log already comes before others.
+        // Only a waiter for an entry that was already in the log can be out of order.
         match queue.back() {
             Some(last) if last.index > index => {
                 let at = queue.partition_point(|other| other.index <= index);
@@ -60,22 +61,23 @@ impl<O, R> Waiters<O, R> {
         }
     }
 
-    /// This replica has persisted its log up to `index`.
+    /// Completes the waiters for entries that this replica has persisted, up to `index`.
     pub(super) fn on_persisted(&mut self, index: u64) {
         while let Some(waiter) = self.persisted.pop_front_if(|first| first.index <= index) {
-            waiter.answer();
+            waiter.complete();
         }
     }
 
-    /// Whether `on_committed` could answer anybody.
+    /// Returns whether `on_committed` could complete any waiter.
     pub(super) fn any_up_to(&self, applied: u64) -> bool {
         self.committed
             .front()
             .is_some_and(|first| first.index <= applied)
     }
 
-    /// Entries up to `applied` are committed and applied. `matched` gathers what each voter has persisted, highest first; it
-    /// is asked only when somebody waits for more than the one voter that every commit takes.
+    /// Completes the waiters for entries up to `applied`, which are committed and applied.
+    /// `matched` returns each voter's persisted index, highest first. It is only called if a waiter
+    /// requires more than one voter, since every commit implies at least one.
     pub(super) fn on_committed(&mut self, applied: u64, matched: impl FnOnce() -> Vec<u64>) {
         let mut matched = Some(matched);
         let mut gathered = Vec::new();
@@ -85,24 +87,24 @@ impl<O, R> Waiters<O, R> {
                 if let Some(gather) = matched.take() {
                     gathered = gather();
                 }
-                let has = gathered.get(waiter.voters - 1).copied();
-                if has.is_none_or(|matched| matched < waiter.index) {
+                let replicated = gathered.get(waiter.voters - 1).copied();
+                if replicated.is_none_or(|matched| matched < waiter.index) {
                     unsatisfied.push(waiter);
                     continue;
                 }
             }
-            waiter.answer();
+            waiter.complete();
         }
         for waiter in unsatisfied.into_iter().rev() {
             self.committed.push_front(waiter);
         }
     }
 
-    pub(super) fn fail(&mut self, failure: impl Fn() -> Failure<R>) {
+    pub(super) fn fail(&mut self, failure: impl Fn() -> RaftError<R>) {
         let persisted = std::mem::take(&mut self.persisted);
         let committed = std::mem::take(&mut self.committed);
         for waiter in persisted.into_iter().chain(committed) {
-            waiter.reply.answer(Err(failure()));
+            waiter.reply.send(Err(failure()));
         }
     }
 }

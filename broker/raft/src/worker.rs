@@ -1,7 +1,8 @@
-//! The deterministic core: many groups, one thread, no waiting.
+//! The deterministic core of the raft runtime: drives many groups on one thread and never blocks.
 //!
-//! Events come in by calls ([`Worker::command`], [`Worker::message`], [`Worker::tick`], [`Worker::persisted`]); after a bunch
-//! of them [`Worker::run_ready`] does what raft wants done, and hands what all groups want to write to the log as one batch.
+//! Events arrive as method calls ([`Worker::command`], [`Worker::message`], [`Worker::tick`],
+//! [`Worker::persisted`]). After a series of events, [`Worker::run_ready`] processes raft's readies
+//! and submits the writes of all groups to the log as one batch.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -9,101 +10,107 @@ use std::sync::Arc;
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 
-use super::batch::Batch;
-use super::group::{Fault, Group, Wakefulness};
+use super::batch::LogBatch;
+use super::group::{RaftGroup, ReplicaFault, TickMode};
 use super::guard::OpenError;
-use super::membership::ChangeRefusal;
+use super::membership::MembershipChangeError;
+use super::quiescence::QUIESCED_TICK_DIVISOR;
+use super::reply::{RaftError, Reply};
+use super::settings::RaftSettings;
+use super::slots::GroupSlots;
+use super::status::RaftStatus;
 use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
-use super::reply::{Failure, Reply};
-use super::rest::SLOWNESS;
-use super::settings::Settings;
-use super::slots::Slots;
-use super::status::Status;
 
-/// How often `run_ready` goes over the groups before it lets new events in. What one pass applies per group is bounded by
-/// `Settings::max_apply_bytes`.
+/// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
+/// events. `RaftSettings::max_apply_bytes` bounds what a group applies in one pass.
 const MAX_PASSES: usize = 32;
 
-/// When so many groups have something to do at once it is the worker that limits them, and an entry costs the same whatever
-/// it holds: while a group's last entry is on its way to the disk, its commands gather in the next one.
-const CROWD: usize = 128;
+/// With this many groups active at once, the worker's CPU is the bottleneck, and an entry costs
+/// about the same regardless of its size. A group's commands then accumulate in its next entry
+/// while the previous one is being written.
+const BUSY_GROUPS_THRESHOLD: usize = 128;
 
-/// So much is worth a write of its own while the log has nothing to do, and so much while it takes another one.
-const EARLY_BYTES: usize = 512 << 10;
-const FULL_BYTES: usize = 1 << 20;
+/// The open batch is submitted early at this size if the log is idle, and at `BUSY_SUBMIT_BYTES` if
+/// another batch is in flight.
+const IDLE_SUBMIT_BYTES: usize = 512 << 10;
+const BUSY_SUBMIT_BYTES: usize = 1 << 20;
 
-/// Batches with fewer writes, and fewer bytes, all together, are small.
-const FEW_WRITES: usize = 16;
-const FEW_BYTES: usize = 256 << 10;
+/// The in-flight batches count as small if their total writes and bytes are below both limits.
+const SMALL_BATCH_WRITES: usize = 16;
+const SMALL_BATCH_BYTES: usize = 256 << 10;
 
-/// A replica to open. Who its voters are, its log knows.
+/// Parameters for opening a replica. The membership is read from its log.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
     pub group: GroupId,
-    /// This replica, as the other replicas call it.
+    /// This replica's peer ID.
     pub peer: PeerId,
-    /// The index as of which the state machine's state is; the entries above it are applied again.
+    /// The index of the last entry reflected in the state machine. Later entries are applied again.
     pub applied: u64,
-    /// The index that the log was last given with `set_conf_state`, or that of the snapshot it starts behind.
+    /// The index last passed to `set_conf_state`, or the index of the snapshot that the log starts
+    /// after.
     pub membership_index: u64,
-    /// Of its election time-outs. Replicas of a group may share one.
+    /// Seed for the election timeouts. Replicas of a group may use the same seed.
     pub seed: u64,
 }
 
-/// What became of a message.
+/// The outcome of delivering a raft message.
 #[derive(Debug, PartialEq)]
 pub enum Delivery {
     Accepted,
-    /// Not one that a peer may send, not for this replica, or the replica is offline.
+    /// The message is invalid or addressed to another replica, the replica is offline, or the
+    /// worker is overloaded.
     Dropped,
-    /// The group is not here; whoever creates it may deliver the message again.
+    /// This worker does not host the group. The caller may deliver the message again after creating
+    /// it.
     UnknownGroup(Message),
 }
 
-/// A batch that the log has and has not reported.
-struct InFlight {
+/// A batch that was submitted to the log and has not completed yet.
+struct InFlightBatch {
     token: u64,
     bytes: usize,
-    /// The places of its groups, and which group was there.
+    /// The slot and incarnation of each group in the batch.
     members: Vec<(usize, u64)>,
 }
 
+/// Owns a set of raft groups that share one log store and one transport.
 pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
-    settings: Settings,
+    settings: RaftSettings,
     store: L,
     transport: T,
-    groups: Slots<Group<L::Log, S>>,
+    groups: GroupSlots<RaftGroup<L::Log, S>>,
     incarnations: u64,
-    /// The groups that need ticks.
-    awake: BTreeSet<usize>,
-    /// Those that need one in some, by the tick that is theirs.
-    dozing: [BTreeSet<usize>; SLOWNESS],
+    /// Slots of the groups that get every tick.
+    active: BTreeSet<usize>,
+    /// Slots of the quiesced groups, bucketed by the tick on which they are due.
+    quiesced: [BTreeSet<usize>; QUIESCED_TICK_DIVISOR],
     ticks: usize,
-    /// The groups that may have something to do, each once. They are named by their places.
+    /// Slots of the groups that may have work to do, without duplicates.
     dirty: Vec<usize>,
-    /// Those of them that gain nothing by doing it before the log has ended a batch.
+    /// Dirty groups whose work is deferred until the log completes a batch.
     deferred: Vec<usize>,
-    open: Batch,
-    in_flight: VecDeque<InFlight>,
+    open_batch: LogBatch,
+    in_flight: VecDeque<InFlightBatch>,
     unsynced_bytes: usize,
     offline: Option<Arc<str>>,
     on_fault: Box<dyn FnMut(GroupId, &str)>,
 }
 
 impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
-    pub fn new(settings: Settings, store: L, transport: T) -> Self {
+    pub fn new(settings: RaftSettings, store: L, transport: T) -> Self {
         Worker {
             settings,
             store,
             transport,
-            groups: Slots::new(),
+            groups: GroupSlots::new(),
             incarnations: 0,
-            awake: BTreeSet::new(),
-            dozing: Default::default(),
+            active: BTreeSet::new(),
+            quiesced: Default::default(),
             ticks: 0,
             dirty: Vec::new(),
             deferred: Vec::new(),
-            open: Batch::new(1),
+            open_batch: LogBatch::new(1),
             in_flight: VecDeque::new(),
             unsynced_bytes: 0,
             offline: None,
@@ -111,42 +118,45 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         }
     }
 
-    /// `hears` is told of each replica that goes offline, and why, before anybody who waits for it is.
-    pub fn on_fault(mut self, hears: impl FnMut(GroupId, &str) + 'static) -> Self {
-        self.on_fault = Box::new(hears);
+    /// Sets a callback that receives each replica that goes offline, with the reason. It runs
+    /// before the replica's waiters are failed.
+    pub fn on_fault(mut self, callback: impl FnMut(GroupId, &str) + 'static) -> Self {
+        self.on_fault = Box::new(callback);
         self
     }
 
-    /// Opens a replica. A sole voter leads at once, or as soon as it has applied what is committed.
+    /// Opens a replica. A sole voter becomes the leader as soon as it has applied all committed
+    /// entries.
     pub fn add(&mut self, config: &GroupConfig, log: L::Log, machine: S) -> Result<(), OpenError> {
         if let Some(fault) = &self.offline {
             return Err(OpenError::Offline(fault.clone()));
         }
-        if self.groups.place(config.group).is_some() {
+        if self.groups.slot(config.group).is_some() {
             return Err(OpenError::Exists(config.group));
         }
         self.incarnations += 1;
-        let group = Group::open(config, self.incarnations, &self.settings, log, machine)?;
-        let place = self.groups.insert(config.group, group);
-        self.with(place, |group, _| {
-            group.settle()?;
-            group.lead_if_alone()
+        let group = RaftGroup::open(config, self.incarnations, &self.settings, log, machine)?;
+        let slot = self.groups.insert(config.group, group);
+        self.with_slot(slot, |group, _| {
+            group.check_state_change()?;
+            group.campaign_if_sole_voter()
         });
         Ok(())
     }
 
-    /// Closes a replica; who waits for it hears [`Failure::Stopped`]. Its log and its state machine come back.
+    /// Closes a replica and returns its log and state machine. Its waiters fail with
+    /// [`RaftError::Stopped`].
     pub fn remove(&mut self, group: GroupId) -> Option<(L::Log, S)> {
-        let (place, group) = self.groups.remove(group)?;
-        self.awake.remove(&place);
-        self.dozing[place % SLOWNESS].remove(&place);
-        self.open.forget(group.place_in_batch);
+        let (slot, group) = self.groups.remove(group)?;
+        self.active.remove(&slot);
+        self.quiesced[slot % QUIESCED_TICK_DIVISOR].remove(&slot);
+        self.open_batch.discard(group.batch_position);
         Some(group.into_parts())
     }
 
-    /// The same of a replica at which nothing is under way: all of its log is durable here, what is committed is applied, and nobody
-    /// waits for either. Nothing happens to one that is offline, or has more to do.
-    pub fn remove_idle(&mut self, group: GroupId) -> Option<(L::Log, S, Status)> {
+    /// Like `remove`, but only if the replica is idle: its whole log is durable, all committed
+    /// entries are applied, and no work is pending. Returns `None` for a busy or offline replica.
+    pub fn remove_idle(&mut self, group: GroupId) -> Option<(L::Log, S, RaftStatus)> {
         let found = self.groups.get(group).filter(|group| group.is_idle())?;
         let status = found.status();
         let (log, machine) = self.remove(group)?;
@@ -154,7 +164,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     pub fn contains(&self, group: GroupId) -> bool {
-        self.groups.place(group).is_some()
+        self.groups.slot(group).is_some()
     }
 
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
@@ -165,26 +175,26 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.groups.get(group).map(|group| &group.machine)
     }
 
-    /// For upkeep that replicas need not agree on, and that no entry records.
+    /// Returns the state machine for local maintenance that is not replicated through the log.
     pub fn machine_mut(&mut self, group: GroupId) -> Option<&mut S> {
         self.groups.get_mut(group).map(|group| &mut group.machine)
     }
 
-    pub fn status(&self, group: GroupId) -> Option<Status> {
-        self.groups.get(group).map(Group::status)
+    pub fn status(&self, group: GroupId) -> Option<RaftStatus> {
+        self.groups.get(group).map(RaftGroup::status)
     }
 
     pub fn transport(&mut self) -> &mut T {
         &mut self.transport
     }
 
-    /// How many groups doze: see `rest`.
+    /// Returns the number of quiesced groups.
     #[cfg(test)]
-    pub(super) fn dozing(&self) -> usize {
-        self.dozing.iter().map(BTreeSet::len).sum()
+    pub(super) fn quiesced(&self) -> usize {
+        self.quiesced.iter().map(BTreeSet::len).sum()
     }
 
-    /// Why the whole worker is offline, if it is.
+    /// Returns the reason if the whole worker is offline.
     pub fn fault(&self) -> Option<&Arc<str>> {
         self.offline.as_ref()
     }
@@ -194,37 +204,37 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         group: GroupId,
         command: S::Command,
         ack: Ack,
-        reply: Reply<S::Output, S::Refusal>,
+        reply: Reply<S::Output, S::Rejection>,
     ) {
-        let is_full = self.is_full() && !S::is_owed(&command);
-        let place = match self.running(group) {
-            Ok(place) => place,
-            Err(failure) => return reply.answer(Err(failure)),
+        let is_full = self.is_full() && !S::bypasses_backpressure(&command);
+        let slot = match self.online_slot(group) {
+            Ok(slot) => slot,
+            Err(failure) => return reply.send(Err(failure)),
         };
-        if let Some(group) = self.groups.at_mut(place) {
+        if let Some(group) = self.groups.at_mut(slot) {
             if is_full {
-                return reply.answer(Err(Failure::Overloaded));
+                return reply.send(Err(RaftError::Overloaded));
             }
             let result = group.command(command, ack, reply);
-            self.touched(place, result);
+            self.after_event(slot, result);
         }
     }
 
-    /// More waits for the disk than may.
+    /// Returns whether the unsynced bytes have reached their limit.
     fn is_full(&self) -> bool {
-        self.unsynced_bytes + self.open.bytes >= self.settings.max_unsynced_bytes
+        self.unsynced_bytes + self.open_batch.bytes >= self.settings.max_unsynced_bytes
     }
 
     pub fn message(&mut self, group: GroupId, message: Message) -> Delivery {
-        let Some(place) = self.groups.place(group) else {
+        let Some(slot) = self.groups.slot(group) else {
             return Delivery::UnknownGroup(message);
         };
-        // Like one that is lost on its way: the leader sends the entries again.
+        // Drop it as the network might. The leader will resend the entries.
         if !message.entries.is_empty() && self.is_full() {
             return Delivery::Dropped;
         }
         let mut delivery = Delivery::Dropped;
-        self.with(place, |group, transport| {
+        self.with_slot(slot, |group, transport| {
             if group.message(message, transport)? {
                 delivery = Delivery::Accepted;
             }
@@ -233,105 +243,113 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         delivery
     }
 
-    /// Time passes for all groups that do not sleep, and slowly for those that doze.
+    /// Ticks all active groups, and the quiesced groups that are due.
     pub fn tick(&mut self) {
         self.ticks = self.ticks.wrapping_add(1);
-        let dozing = &self.dozing[self.ticks % SLOWNESS];
-        let groups: Vec<usize> = self.awake.iter().chain(dozing).copied().collect();
+        let quiesced = &self.quiesced[self.ticks % QUIESCED_TICK_DIVISOR];
+        let groups: Vec<usize> = self.active.iter().chain(quiesced).copied().collect();
         for group in groups {
-            self.with(group, |group, transport| group.tick(transport));
+            self.with_slot(group, |group, transport| group.tick(transport));
         }
     }
 
-    /// A broker that some replicas of these groups are on has come or gone. Those that are not here are passed over.
-    pub fn rouse(&mut self, groups: impl IntoIterator<Item = GroupId>) {
+    /// Wakes the given groups, after a broker that hosts some of their replicas came up or went
+    /// down. Unknown groups are skipped.
+    pub fn wake(&mut self, groups: impl IntoIterator<Item = GroupId>) {
         for group in groups {
             self.with_id(group, |_, _| Ok(()));
         }
     }
 
-    /// What a group that leads here is up to. None when it does not, or, when `even_dozing` is not set, dozes: then nothing
-    /// has changed since it was last asked for, but for which brokers are there.
-    pub fn standing(&self, group: GroupId, even_dozing: bool) -> Option<Status> {
+    /// Returns the status of a group that this worker leads. A quiesced group returns `None` unless
+    /// `include_quiesced` is set, since apart from broker liveness nothing has changed in it.
+    pub fn leader_status(&self, group: GroupId, include_quiesced: bool) -> Option<RaftStatus> {
         let group = self.groups.get(group)?;
-        (group.leads() && (even_dozing || !group.rest.is_dozing)).then(|| group.status())
+        (group.is_leader() && (include_quiesced || !group.quiescence.is_quiesced))
+            .then(|| group.status())
     }
 
-    /// Answered with the new membership when it is in force. One change at a time.
+    /// Proposes a membership change, and replies with the new membership once it is in effect. Only
+    /// one change may be in progress.
     pub fn change_membership(
         &mut self,
         group: GroupId,
         change: &ConfChangeV2,
-        reply: Reply<ConfState, ChangeRefusal>,
+        reply: Reply<ConfState, MembershipChangeError>,
     ) {
-        match self.running(group) {
-            Err(failure) => reply.answer(Err(failure)),
-            Ok(place) => self.with(place, |group, _| group.change_membership(change, reply)),
+        match self.online_slot(group) {
+            Err(failure) => reply.send(Err(failure)),
+            Ok(slot) => self.with_slot(slot, |group, _| group.change_membership(change, reply)),
         }
     }
 
-    /// Answered when a majority has said, after this call, that it knows of no later leader than this replica.
-    pub fn confirm_lead(&mut self, group: GroupId, reply: Reply<(), S::Refusal>) {
-        match self.running(group) {
-            Err(failure) => reply.answer(Err(failure)),
-            Ok(place) => self.with(place, |group, _| {
-                group.rouse();
-                group.confirm_lead(reply)
+    /// Replies once a majority has confirmed, after this call, that this replica is still the
+    /// leader.
+    pub fn confirm_leadership(&mut self, group: GroupId, reply: Reply<(), S::Rejection>) {
+        match self.online_slot(group) {
+            Err(failure) => reply.send(Err(failure)),
+            Ok(slot) => self.with_slot(slot, |group, _| {
+                group.wake();
+                group.confirm_leadership(reply)
             }),
         }
     }
 
-    /// Asks `to` to take over; until it does, or an election time-out has passed, commands are refused. Whether it did, the
-    /// status tells. Ignored unless this replica leads and `to` is another voter.
+    /// Starts a leadership transfer to `to`. Commands are rejected until it completes or an
+    /// election timeout passes; `status` shows the outcome. Ignored unless this replica is the
+    /// leader and `to` is another voter.
     pub fn transfer_leader(&mut self, group: GroupId, to: PeerId) {
-        self.with_id(group, |group, _| match group.leads() {
-            // A follower would forward it.
+        self.with_id(group, |group, _| match group.is_leader() {
+            // A follower would forward the request to its leader.
             true => group.transfer_leader(to),
             false => Ok(()),
         });
     }
 
-    /// Stands for election now instead of after a time-out.
+    /// Starts an election without waiting for the election timeout.
     pub fn campaign(&mut self, group: GroupId) {
         self.with_id(group, |group, _| group.campaign());
     }
 
-    /// The broker that `leader` is on is gone. Who followed it waits for nobody any more, and votes for others at once; it does
-    /// not stand for election by itself before its time.
+    /// Reports that the broker hosting `leader` is down. A follower of that leader forgets it and
+    /// can vote for others immediately, but does not campaign before its own timeout.
     pub fn leader_lost(&mut self, group: GroupId, leader: PeerId) {
         self.with_id(group, |group, _| group.leader_lost(leader));
     }
 
-    /// Somebody who reads the replica's data found it damaged: it can no longer be trusted, and takes part no more.
-    pub fn take_offline(&mut self, group: GroupId, why: &str) {
-        self.with_id(group, |_, _| Err(Fault::new(why)));
+    /// Takes a replica offline, for example because a reader found its data corrupt.
+    pub fn take_offline(&mut self, group: GroupId, reason: &str) {
+        self.with_id(group, |_, _| Err(ReplicaFault::new(reason)));
     }
 
     pub fn report_unreachable(&mut self, group: GroupId, peer: PeerId) {
         self.with_id(group, |group, _| group.report_unreachable(peer));
     }
 
-    /// A snapshot sent to `peer` was delivered, or was not. Until one of both is reported, `peer` gets nothing else.
+    /// Reports whether a snapshot was delivered to `peer`. Raft sends nothing else to `peer` until
+    /// then.
     pub fn report_snapshot(&mut self, group: GroupId, peer: PeerId, status: SnapshotStatus) {
         self.with_id(group, |group, _| group.report_snapshot(peer, status));
     }
 
-    /// The log has made the batch `token` durable, or could not. Completions come in the order of submission.
+    /// Reports that batch `token` is durable or has failed. Completions must arrive in submission
+    /// order.
     ///
-    /// After one failure nothing is trusted: what the disk has of this batch, and of all after it, is unknown.
+    /// A failure takes the whole worker offline, because it is unknown how much of this batch and
+    /// later ones reached the disk.
     pub fn persisted<E: std::fmt::Display>(&mut self, token: u64, result: Result<(), E>) {
         if self.offline.is_some() {
             return;
         }
         if let Err(error) = result {
-            return self.go_offline(&format!("write to the log: {error}"));
+            return self.go_offline(&format!("log write failed: {error}"));
         }
         self.dirty.append(&mut self.deferred);
         match self.in_flight.pop_front() {
             Some(batch) if batch.token == token => {
                 self.unsynced_bytes -= batch.bytes;
-                for (place, incarnation) in batch.members {
-                    self.with(place, |group, transport| {
+                for (slot, incarnation) in batch.members {
+                    self.with_slot(slot, |group, transport| {
                         match group.incarnation == incarnation {
                             true => group.persisted(token, transport),
                             false => Ok(()),
@@ -339,25 +357,26 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
                     });
                 }
             }
-            _ => self.go_offline(&format!("batch {token} was reported out of order")),
+            _ => self.go_offline(&format!("batch {token} completed out of order")),
         }
     }
 
-    /// Does what raft wants done since the last call. True when there is more to do at once: let events in, then call again.
+    /// Processes the readies of all dirty groups. Returns true if work remains, in which case the
+    /// caller should deliver pending events and call again.
     pub fn run_ready(&mut self) -> bool {
         for _ in 0..MAX_PASSES {
             if self.dirty.is_empty() {
                 break;
             }
             let dirty = std::mem::take(&mut self.dirty);
-            let is_crowded = dirty.len() >= CROWD;
+            let is_worker_busy = dirty.len() >= BUSY_GROUPS_THRESHOLD;
             for group in dirty {
-                self.advance(group, is_crowded);
-                let is_enough = match self.in_flight.is_empty() {
-                    true => self.open.bytes >= EARLY_BYTES,
-                    false => self.open.bytes >= FULL_BYTES,
+                self.advance(group, is_worker_busy);
+                let should_submit = match self.in_flight.is_empty() {
+                    true => self.open_batch.bytes >= IDLE_SUBMIT_BYTES,
+                    false => self.open_batch.bytes >= BUSY_SUBMIT_BYTES,
                 };
-                if is_enough {
+                if should_submit {
                     self.submit();
                 }
             }
@@ -367,56 +386,59 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         !self.dirty.is_empty()
     }
 
-    /// Whether the log has as many batches as it takes: what comes now waits for it anyway.
+    /// Returns whether the maximum number of batches is in flight, so that new writes have to wait.
     pub fn is_log_busy(&self) -> bool {
         let batches = self.in_flight.len();
         let settings = &self.settings;
-        let may_be_more = || batches < settings.max_small_batches_in_flight && self.are_small();
-        batches >= settings.max_batches_in_flight.max(1) && !may_be_more()
+        let can_submit_more =
+            || batches < settings.max_small_batches_in_flight && self.in_flight_is_small();
+        batches >= settings.max_batches_in_flight.max(1) && !can_submit_more()
     }
 
-    fn are_small(&self) -> bool {
+    fn in_flight_is_small(&self) -> bool {
         let writes = self.in_flight.iter().map(|batch| batch.members.len());
-        self.unsynced_bytes < FEW_BYTES && writes.sum::<usize>() < FEW_WRITES
+        self.unsynced_bytes < SMALL_BATCH_BYTES && writes.sum::<usize>() < SMALL_BATCH_WRITES
     }
 
-    fn advance(&mut self, place: usize, is_crowded: bool) {
+    fn advance(&mut self, slot: usize, is_worker_busy: bool) {
         let is_log_busy = self.is_log_busy();
-        let Some(group) = self.groups.at_mut(place) else {
+        let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
-        // What a sole voter wants written has to wait for a place in the log anyway, and its next entries go along then.
-        let waits = is_log_busy || (is_crowded && group.gains_company());
-        if waits && group.leads_alone() {
-            self.deferred.push(place);
+        // A sole replica's write would have to wait for the log anyway. Deferring it lets later
+        // entries join the same write.
+        let should_defer = is_log_busy || (is_worker_busy && group.can_batch_more());
+        if should_defer && group.is_sole_replica_leader() {
+            self.deferred.push(slot);
             return;
         }
         group.is_dirty = false;
         if group.fault.is_some() {
             return;
         }
-        let result = group.advance(&mut self.transport, &mut self.open);
-        self.touched(place, result);
+        let result = group.advance(&mut self.transport, &mut self.open_batch);
+        self.after_event(slot, result);
     }
 
-    /// While the log has as many batches as it may, the open one grows: group commit.
+    /// Submits the open batch unless the log is busy, in which case it keeps growing (group
+    /// commit).
     fn submit(&mut self) {
-        if self.open.is_empty() || self.is_log_busy() || self.offline.is_some() {
+        if self.open_batch.is_empty() || self.is_log_busy() || self.offline.is_some() {
             return;
         }
-        let token = self.open.token;
-        let batch = std::mem::replace(&mut self.open, Batch::new(token + 1));
+        let token = self.open_batch.token;
+        let batch = std::mem::replace(&mut self.open_batch, LogBatch::new(token + 1));
         let bytes = batch.bytes;
         let writes = batch.into_writes();
         let members = writes
             .iter()
             .filter_map(|(group, _)| {
-                let place = self.groups.place(*group)?;
-                Some((place, self.groups.at(place)?.incarnation))
+                let slot = self.groups.slot(*group)?;
+                Some((slot, self.groups.at(slot)?.incarnation))
             })
             .collect();
         self.unsynced_bytes += bytes;
-        self.in_flight.push_back(InFlight {
+        self.in_flight.push_back(InFlightBatch {
             token,
             bytes,
             members,
@@ -424,14 +446,14 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.store.submit(token, writes);
     }
 
-    /// The place of a group that is here and not offline.
-    fn running<R>(&self, group: GroupId) -> Result<usize, Failure<R>> {
-        let place = self.groups.place(group);
-        match place.and_then(|place| Some((place, self.groups.at(place)?))) {
-            None => Err(Failure::UnknownGroup),
-            Some((place, group)) => match &group.fault {
-                Some(fault) => Err(Failure::Faulty(fault.clone())),
-                None => Ok(place),
+    /// Returns the slot of a group that exists and is online.
+    fn online_slot<R>(&self, group: GroupId) -> Result<usize, RaftError<R>> {
+        let slot = self.groups.slot(group);
+        match slot.and_then(|slot| Some((slot, self.groups.at(slot)?))) {
+            None => Err(RaftError::UnknownGroup),
+            Some((slot, group)) => match &group.fault {
+                Some(fault) => Err(RaftError::Faulty(fault.clone())),
+                None => Ok(slot),
             },
         }
     }
@@ -439,23 +461,23 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     fn with_id(
         &mut self,
         id: GroupId,
-        happens: impl FnOnce(&mut Group<L::Log, S>, &mut T) -> Result<(), Fault>,
+        event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
     ) {
-        if let Some(place) = self.groups.place(id) {
-            self.with(place, |group, transport| {
-                group.rouse();
-                happens(group, transport)
+        if let Some(slot) = self.groups.slot(id) {
+            self.with_slot(slot, |group, transport| {
+                group.wake();
+                event(group, transport)
             });
         }
     }
 
-    /// Something other than a command happens to a group that is here and not offline.
-    fn with(
+    /// Runs an event other than a command on a group, if the group exists and is online.
+    fn with_slot(
         &mut self,
-        place: usize,
-        happens: impl FnOnce(&mut Group<L::Log, S>, &mut T) -> Result<(), Fault>,
+        slot: usize,
+        event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
     ) {
-        let Some(group) = self.groups.at_mut(place) else {
+        let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
         if group.fault.is_some() {
@@ -463,58 +485,60 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         }
         let result = group
             .propose_prepared()
-            .and_then(|()| happens(group, &mut self.transport));
-        self.touched(place, result);
+            .and_then(|()| event(group, &mut self.transport));
+        self.after_event(slot, result);
     }
 
-    fn touched(&mut self, place: usize, result: Result<(), Fault>) {
-        let Some(group) = self.groups.at_mut(place) else {
+    /// Updates a group's scheduling after an event: takes it offline on a fault, marks it dirty if
+    /// it has work, and adjusts its tick mode.
+    fn after_event(&mut self, slot: usize, result: Result<(), ReplicaFault>) {
+        let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
         if let Err(fault) = result {
             (self.on_fault)(group.id, &fault.0);
-            self.transport.send(group.id, group.alarm());
+            self.transport.send(group.id, group.wakeup_messages());
             group.go_offline(fault);
         } else if !group.is_dirty && (group.proposal.is_some() || group.node.has_ready()) {
             group.is_dirty = true;
-            self.dirty.push(place);
+            self.dirty.push(slot);
         }
-        let needs = group.needs();
-        let before = std::mem::replace(&mut group.wakefulness, needs);
-        if before == needs {
+        let tick_mode = group.required_tick_mode();
+        let before = std::mem::replace(&mut group.tick_mode, tick_mode);
+        if before == tick_mode {
             return;
         }
-        let dozing = &mut self.dozing[place % SLOWNESS];
+        let quiesced = &mut self.quiesced[slot % QUIESCED_TICK_DIVISOR];
         match before {
-            Wakefulness::Ticks => self.awake.remove(&place),
-            Wakefulness::Dozes => dozing.remove(&place),
-            Wakefulness::Sleeps => true,
+            TickMode::Active => self.active.remove(&slot),
+            TickMode::Quiesced => quiesced.remove(&slot),
+            TickMode::Disabled => true,
         };
-        match needs {
-            Wakefulness::Ticks => self.awake.insert(place),
-            Wakefulness::Dozes => dozing.insert(place),
-            Wakefulness::Sleeps => true,
+        match tick_mode {
+            TickMode::Active => self.active.insert(slot),
+            TickMode::Quiesced => quiesced.insert(slot),
+            TickMode::Disabled => true,
         };
     }
 
-    fn go_offline(&mut self, why: &str) {
-        let fault: Arc<str> = why.into();
+    fn go_offline(&mut self, reason: &str) {
+        let fault: Arc<str> = reason.into();
         tracing::error!(
-            fault = why,
+            fault = reason,
             groups = self.groups.len(),
-            "worker goes offline"
+            "taking raft worker offline"
         );
         self.offline = Some(fault.clone());
-        self.awake.clear();
-        self.dozing = Default::default();
+        self.active.clear();
+        self.quiesced = Default::default();
         self.dirty.clear();
         self.deferred.clear();
         self.in_flight.clear();
-        let sound = |group: &&mut Group<L::Log, S>| group.fault.is_none();
-        for group in self.groups.iter_mut().filter(sound) {
-            (self.on_fault)(group.id, why);
-            self.transport.send(group.id, group.alarm());
-            group.go_offline(Fault(fault.clone()));
+        let is_online = |group: &&mut RaftGroup<L::Log, S>| group.fault.is_none();
+        for group in self.groups.iter_mut().filter(is_online) {
+            (self.on_fault)(group.id, reason);
+            self.transport.send(group.id, group.wakeup_messages());
+            group.go_offline(ReplicaFault(fault.clone()));
         }
         self.transport.flush();
     }

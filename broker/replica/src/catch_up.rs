@@ -1,170 +1,182 @@
-//! Records in bulk, out of a replica and into one: what a snapshot names must be here before the snapshot is.
+//! Bulk export and import of records for a follower that catches up. A raft snapshot only refers to
+//! records, so they must be imported before the snapshot is installed.
 //!
-//! A run is made by the housekeeper: one caller does the upkeep of a group. It takes them between its own steps.
+//! Imports are written as sealed runs by the maintenance thread, between its other steps, because
+//! only one thread may do a group's maintenance.
 
 use super::LOCK;
-use super::handle::Handle;
-use super::hosted::Hosted;
-use super::housekeeper::Request;
-use millrace_common::ports::GroupId;
-use millrace_storage as storage;
+use super::handle::PartitionHandle;
+use super::log_dir_host::LogDirHost;
+use super::maintenance::MaintenanceRequest;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_storage::import::Import;
+use millrace_common::ports::GroupId;
+use millrace_storage as storage;
+use millrace_storage::import::ImportBatch;
 use std::collections::VecDeque;
 use std::sync::mpsc::Sender;
 use std::sync::{Mutex, OnceLock};
 use tokio::sync::oneshot;
 
-/// Imports that may wait in one directory. One more is refused, and is asked for again by whoever ships it.
-const MAX_WAITING: usize = 16;
+/// The maximum number of queued imports per directory. Further imports are rejected, and the sender
+/// retries.
+const MAX_QUEUED_IMPORTS: usize = 16;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ImportError {
-    /// Taken, it would make records that are not here look as if they were.
-    #[error("records from offset {from} on are needed first, these begin at {base}")]
+    /// Accepting the import would make missing records appear to be present.
+    #[error("the import starts at offset {base}, but records from offset {from} are needed first")]
     Gap { from: Offset, base: Offset },
     #[error("the disk is nearly full")]
-    NoRoom,
-    #[error("too many runs wait to be made")]
+    DiskFull,
+    #[error("too many imports are queued")]
     Busy,
-    #[error("the directory closes")]
+    #[error("the log directory is closing")]
     Stopped,
     #[error(transparent)]
     Storage(#[from] storage::Error),
 }
 
-pub(super) struct Waiting {
+pub(super) struct QueuedImport {
     group: GroupId,
     header: SnapshotHeader,
-    import: Import,
-    answer: oneshot::Sender<Result<(), ImportError>>,
+    import: ImportBatch,
+    reply: oneshot::Sender<Result<(), ImportError>>,
 }
 
-/// What waits for the housekeeper of one directory.
+/// The imports queued for one directory's maintenance thread.
 #[derive(Default)]
-pub(super) struct Imports {
-    waiting: Mutex<VecDeque<Waiting>>,
-    wake: OnceLock<Sender<Request>>,
+pub(super) struct ImportQueue {
+    queue: Mutex<VecDeque<QueuedImport>>,
+    wake: OnceLock<Sender<MaintenanceRequest>>,
 }
 
-impl Imports {
-    /// There is somebody now who makes the runs.
-    pub fn serve(&self, wake: Sender<Request>) {
-        // One housekeeper for each directory.
+impl ImportQueue {
+    /// Registers the maintenance thread that processes the imports.
+    pub fn set_waker(&self, wake: Sender<MaintenanceRequest>) {
+        // Each directory has only one maintenance thread.
         let _ = self.wake.set(wake);
     }
 
-    fn add(&self, one: Waiting) {
-        let mut waiting = self.waiting.lock().expect(LOCK);
-        if waiting.len() >= MAX_WAITING {
-            let _ = one.answer.send(Err(ImportError::Busy));
+    fn add(&self, queued: QueuedImport) {
+        let mut queue = self.queue.lock().expect(LOCK);
+        if queue.len() >= MAX_QUEUED_IMPORTS {
+            let _ = queued.reply.send(Err(ImportError::Busy));
             return;
         }
-        waiting.push_back(one);
-        drop(waiting);
+        queue.push_back(queued);
+        drop(queue);
         let woken = self
             .wake
             .get()
-            .is_some_and(|wake| wake.send(Request::Import).is_ok());
+            .is_some_and(|wake| wake.send(MaintenanceRequest::Import).is_ok());
         if !woken {
-            // Dropped unanswered, they are answered.
-            self.waiting.lock().expect(LOCK).clear();
+            // Dropping the reply senders tells the callers that the directory is closing.
+            self.queue.lock().expect(LOCK).clear();
         }
     }
 }
 
-impl Handle {
-    /// Whole entries from the one that holds `from` on, below `upto`, for another replica: at least one, and then while they fit
-    /// in `max_bytes`. `None` when the log start has passed `from`. Everything below `upto` is to be committed.
+impl PartitionHandle {
+    /// Exports whole entries for another replica, from the entry that contains `from` up to `upto`.
+    /// Returns at least one entry, and more while they fit in `max_bytes`. Returns `None` if the
+    /// log start is past `from`. All records below `upto` must be committed.
     pub fn export(
         &self,
         from: Offset,
         upto: Offset,
         max_bytes: u64,
-    ) -> Result<Option<Import>, storage::Error> {
+    ) -> Result<Option<ImportBatch>, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .ask(|shard| shard.export(group, from, upto, max_bytes))
-            .inspect_err(|error| self.shared.heed(error))
+            .with_log_dir(|shard| shard.export(group, from, upto, max_bytes))
+            .inspect_err(|error| self.shared.check_corruption(error))
     }
 
-    /// From where on records must come before a snapshot with `header` may. `None` when all are here.
-    pub fn import_from(&self, header: &SnapshotHeader) -> Result<Option<Offset>, storage::Error> {
+    /// Returns the first offset that must be imported before a snapshot with `header` can be
+    /// installed, or `None` if no records are missing.
+    pub fn first_missing_offset(
+        &self,
+        header: &SnapshotHeader,
+    ) -> Result<Option<Offset>, storage::Error> {
         let group = self.shared.group;
-        self.shared.ask(|shard| shard.import_from(group, header))
+        self.shared
+            .with_log_dir(|shard| shard.import_start_offset(group, header))
     }
 
-    /// Makes a run of records that a snapshot with `header` names; it is durable when the answer comes. No answer is one, too:
-    /// the directory closes.
+    /// Imports records covered by the snapshot with `header` as a sealed run. The run is durable
+    /// when the reply arrives. A dropped reply means that the directory is closing.
     pub fn import(
         &self,
         header: SnapshotHeader,
-        import: Import,
+        import: ImportBatch,
     ) -> oneshot::Receiver<Result<(), ImportError>> {
-        let (answer, answered) = oneshot::channel();
-        let has_room = self.shared.place().shard.has_room();
-        match (self.shared.hosted(), has_room) {
-            (Ok(hosted), true) => hosted.imports.add(Waiting {
+        let (reply, receiver) = oneshot::channel();
+        let has_free_space = self.shared.location().log_dir.has_free_space();
+        match (self.shared.host(), has_free_space) {
+            (Ok(host), true) => host.imports.add(QueuedImport {
                 group: self.shared.group,
                 header,
                 import,
-                answer,
+                reply,
             }),
-            (Ok(_), false) => drop(answer.send(Err(ImportError::NoRoom))),
-            (Err(_), _) => drop(answer.send(Err(ImportError::Stopped))),
+            (Ok(_), false) => drop(reply.send(Err(ImportError::DiskFull))),
+            (Err(_), _) => drop(reply.send(Err(ImportError::Stopped))),
         }
-        answered
+        receiver
     }
 
-    /// What one entry may have at most.
+    /// Returns the maximum size of one log entry.
     pub fn max_entry_bytes(&self) -> usize {
         self.shared.max_entry_bytes
     }
 }
 
-/// Makes the runs that wait. For the housekeeper, between two steps.
-pub(super) fn import_waiting(host: &Hosted) {
+/// Writes all queued imports. The maintenance thread calls this between its steps.
+pub(super) fn process_imports(host: &LogDirHost) {
     loop {
-        let next = host.imports.waiting.lock().expect(LOCK).pop_front();
-        let Some(Waiting {
+        let next = host.imports.queue.lock().expect(LOCK).pop_front();
+        let Some(QueuedImport {
             group,
             header,
             import,
-            answer,
+            reply,
         }) = next
         else {
             return;
         };
-        // Who asked may have given up.
-        if answer.is_closed() {
+        // The caller may have timed out.
+        if reply.is_closed() {
             continue;
         }
-        let made = import_one(host, group, &header, import);
-        // That it is deleted, or moves, is nothing to report; and what came from another broker may make no sense, which says nothing
-        // of what is here.
-        if let Err(ImportError::Storage(error)) = &made
-            && matches!(error, storage::Error::Families(_) | storage::Error::Log(_))
+        let result = import_one(host, group, &header, import);
+        // Report only local storage failures. A deleted or moving replica is not a fault, and
+        // invalid data from another broker says nothing about local data.
+        if let Err(ImportError::Storage(error)) = &result
+            && matches!(
+                error,
+                storage::Error::ColumnFamilies(_) | storage::Error::Log(_)
+            )
         {
             host.report_fault("cannot import records", error);
-            host.heed(group, error);
+            host.check_corruption(group, error);
         }
-        let _ = answer.send(made);
+        let _ = reply.send(result);
     }
 }
 
 fn import_one(
-    host: &Hosted,
+    host: &LogDirHost,
     group: GroupId,
     header: &SnapshotHeader,
-    import: Import,
+    import: ImportBatch,
 ) -> Result<(), ImportError> {
-    let base = import.base;
-    match host.shard.import_from(group, header)? {
+    let base = import.base_offset;
+    match host.log_dir.import_start_offset(group, header)? {
         None => Ok(()),
         Some(from) if base > from => Err(ImportError::Gap { from, base }),
         Some(_) => {
-            host.shard.import_run(group, import)?;
+            host.log_dir.import_run(group, import)?;
             Ok(())
         }
     }

@@ -1,58 +1,60 @@
-//! Deleting partitions.
+//! Partition deletion.
 
-use super::hosted::Hosted;
-use super::{Engine, Error, LOCK, OnlineShard};
+use super::log_dir_host::LogDirHost;
+use super::{Engine, Error, LOCK, OnlineLogDir};
 use millrace_common::ports::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// So many are deleted with one durable step. Nothing of their directory is sealed meanwhile.
-const DELETED_TOGETHER: usize = 128;
+/// The maximum number of replicas deleted in one durable write. Sealing in their directory pauses
+/// during the write.
+const MAX_DELETE_BATCH: usize = 128;
 
 impl Engine {
-    /// Deletes a partition and gives its space back.
+    /// Deletes a partition and releases its disk space.
     pub fn delete(&self, group: GroupId) -> Result<(), Error> {
-        let _barred = self.mover.bar(group);
+        let _blocked = self.mover.block(group);
         let handle = self.handles.write().expect(LOCK).remove(&group);
         let dormant = self.dormant.write().expect(LOCK).remove(&group);
-        let hosted = match handle {
-            Some(handle) => Some(handle.shared.hosted()?),
+        let host = match handle {
+            Some(handle) => Some(handle.shared.host()?),
             None => dormant,
         };
-        match hosted {
-            Some(hosted) => hosted
-                .delete(&BTreeSet::from([group]))
-                .inspect_err(|error| {
-                    // Who wants it gone asks again, and has to find it; but not in a directory that has failed for good.
-                    if error.is_lasting() {
-                        hosted.damaged.forget(group);
-                    } else {
-                        let mut dormant = self.dormant.write().expect(LOCK);
-                        dormant.insert(group, hosted.clone());
-                    }
-                })?,
+        match host {
+            Some(host) => host.delete(&BTreeSet::from([group])).inspect_err(|error| {
+                // Keep the replica registered so that the caller can retry, unless its
+                // directory has failed permanently.
+                if error.is_permanent() {
+                    host.corrupt.remove(group);
+                } else {
+                    let mut dormant = self.dormant.write().expect(LOCK);
+                    dormant.insert(group, host.clone());
+                }
+            })?,
             None => {
-                // It was found damaged, and never ran.
-                let mut shards = self.shards.iter().map(|shard| &shard.hosted);
-                let found = shards.find(|hosted| hosted.shard.damaged().contains_key(&group));
+                // The replica may have been found corrupt at startup and never started.
+                let mut log_dirs = self.log_dirs.iter().map(|dir| &dir.host);
+                let found =
+                    log_dirs.find(|host| host.log_dir.corrupt_groups().contains_key(&group));
                 let found = found.ok_or_else(|| Error::Group {
                     group,
-                    reason: "does not exist".to_owned(),
+                    reason: "the replica does not exist on this broker".to_owned(),
                 })?;
                 found
                     .delete(&BTreeSet::from([group]))
                     .inspect_err(|error| {
-                        if error.is_lasting() {
-                            found.damaged.forget(group);
+                        if error.is_permanent() {
+                            found.corrupt.remove(group);
                         }
                     })?;
             }
         }
-        self.discard_elsewhere(group)
+        self.discard_move_leftovers(group)
     }
 
-    /// Deletes partitions that run here, many with each durable step. Returns those that it did: the others are to be deleted one by one.
-    pub fn delete_together(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
+    /// Deletes running partitions, several per durable write. Returns those that were deleted. The
+    /// caller must delete the rest individually.
+    pub fn delete_many(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
         let mut deleted = BTreeSet::new();
         let mut by_directory: BTreeMap<_, Vec<GroupId>> = BTreeMap::new();
         for group in groups {
@@ -60,22 +62,26 @@ impl Engine {
             by_directory.entry(directory).or_default().push(*group);
         }
         for groups in by_directory.values() {
-            for groups in groups.chunks(DELETED_TOGETHER) {
-                deleted.extend(self.delete_step(&groups.iter().copied().collect()));
+            for groups in groups.chunks(MAX_DELETE_BATCH) {
+                deleted.extend(self.delete_batch(&groups.iter().copied().collect()));
             }
         }
         deleted
     }
 
-    /// None when some are not where the others are.
-    fn delete_step(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
-        let _barred: Vec<_> = groups.iter().map(|group| self.mover.bar(*group)).collect();
+    /// Deletes `groups` in one durable write. Deletes nothing unless they are all in the same
+    /// directory.
+    fn delete_batch(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
+        let _blocked: Vec<_> = groups
+            .iter()
+            .map(|group| self.mover.block(*group))
+            .collect();
         let hosts = groups
             .iter()
-            .map(|group| self.partition(*group)?.shared.hosted().ok());
-        let hosts: Option<Vec<Arc<Hosted>>> = hosts.collect();
+            .map(|group| self.partition(*group)?.shared.host().ok());
+        let hosts: Option<Vec<Arc<LogDirHost>>> = hosts.collect();
         let hosts = hosts.unwrap_or_default();
-        let Some(hosted) = hosts
+        let Some(host) = hosts
             .first()
             .filter(|first| hosts.iter().all(|other| Arc::ptr_eq(first, other)))
         else {
@@ -86,28 +92,28 @@ impl Engine {
             .expect(LOCK)
             .retain(|group, _| !groups.contains(group));
         let mut deleted = groups.clone();
-        if let Err(error) = hosted.delete(groups) {
-            tracing::warn!(%error, replicas = groups.len(), "replicas could not be deleted together");
-            // Who deletes the rest one by one has to find it.
-            deleted.retain(|group| !hosted.shard.has_some_of(*group));
+        if let Err(error) = host.delete(groups) {
+            tracing::warn!(%error, replicas = groups.len(), "batch deletion of replicas failed");
+            // Keep the remaining replicas registered so that they can be deleted individually.
+            deleted.retain(|group| !host.log_dir.has_data_of(*group));
             let left = groups.difference(&deleted);
             let mut dormant = self.dormant.write().expect(LOCK);
-            dormant.extend(left.map(|group| (*group, hosted.clone())));
+            dormant.extend(left.map(|group| (*group, host.clone())));
         }
         for group in &deleted {
-            if let Err(error) = self.discard_elsewhere(*group) {
-                tracing::error!(%group, %error, "cannot delete what a move has left of a replica");
+            if let Err(error) = self.discard_move_leftovers(*group) {
+                tracing::error!(%group, %error, "cannot delete the data left by a failed replica move");
             }
         }
         deleted
     }
 
-    /// A move that ended badly has left something in another directory.
-    fn discard_elsewhere(&self, group: GroupId) -> Result<(), Error> {
-        for OnlineShard { hosted, .. } in &self.shards {
-            if hosted.shard.arrived(group).is_some() || hosted.shard.group(group).is_ok() {
-                let discarded = hosted.shard.discard(group);
-                discarded.map_err(|error| hosted.broken(error))?;
+    /// Removes data that a failed move left in another directory.
+    fn discard_move_leftovers(&self, group: GroupId) -> Result<(), Error> {
+        for OnlineLogDir { host, .. } in &self.log_dirs {
+            if host.log_dir.copy_progress(group).is_some() || host.log_dir.group(group).is_ok() {
+                let discarded = host.log_dir.discard(group);
+                discarded.map_err(|error| host.storage_error(error))?;
             }
         }
         Ok(())

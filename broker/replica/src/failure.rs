@@ -1,27 +1,30 @@
-//! The news that the metadata cannot be kept any more: who runs the broker stops it then, as Kafka's does.
+//! Signals that metadata can no longer be stored. The broker then shuts down, as Kafka does.
 
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Clones tell and hear the same. What is told first stays.
+/// A one-time failure signal shared by its clones. The first reason is kept.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MetadataFailure(watch::Sender<Option<Arc<str>>>);
 
 impl MetadataFailure {
-    pub fn tell(&self, why: &str) {
-        self.0.send_if_modified(|told| {
-            let is_new = told.is_none();
-            told.get_or_insert_with(|| why.into());
+    pub fn signal(&self, reason: &str) {
+        self.0.send_if_modified(|current| {
+            let is_new = current.is_none();
+            current.get_or_insert_with(|| reason.into());
             is_new
         });
     }
 
-    /// Returns when it was told, possibly long ago.
-    pub async fn told(&self) -> Arc<str> {
-        let mut news = self.0.subscribe();
-        let told = news.wait_for(Option::is_some).await;
-        // The sender lives as long as this does.
-        told.ok().and_then(|why| why.clone()).unwrap_or_default()
+    /// Waits for the failure and returns its reason, immediately if it has already occurred.
+    pub async fn wait(&self) -> Arc<str> {
+        let mut receiver = self.0.subscribe();
+        let result = receiver.wait_for(Option::is_some).await;
+        // Cannot fail, because `self` holds the sender.
+        result
+            .ok()
+            .and_then(|reason| reason.clone())
+            .unwrap_or_default()
     }
 }
 
@@ -30,15 +33,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_was_told_first_is_heard_before_and_after() {
+    async fn first_reason_reaches_early_and_late_waiters() {
         let failure = MetadataFailure::default();
-        let heard = failure.clone();
-        let early = tokio::spawn(async move { heard.told().await });
+        let listener = failure.clone();
+        let early = tokio::spawn(async move { listener.wait().await });
         tokio::task::yield_now().await;
         assert!(!early.is_finished());
-        failure.tell("the log");
-        failure.tell("the replica");
-        assert_eq!(&*early.await.expect("it ends"), "the log");
-        assert_eq!(&*failure.told().await, "the log");
+        failure.signal("the log");
+        failure.signal("the replica");
+        assert_eq!(&*early.await.expect("the task completes"), "the log");
+        assert_eq!(&*failure.wait().await, "the log");
     }
 }

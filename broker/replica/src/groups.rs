@@ -1,39 +1,40 @@
-//! What the raft groups here are told, and asked.
+//! The engine's raft operations on local groups: message delivery, elections, leader transfers,
+//! membership changes and status queries.
 
-use super::hosted::RaftWorker;
+use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
 use super::{Engine, Error, LOCK};
-use millrace_metadata::{self as metadata, BrokerId};
 use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine, Transport};
-use millrace_raft::{ChangeRefusal, Reply, Status, Worker};
+use millrace_metadata::{self as metadata, BrokerId};
+use millrace_raft::{MembershipChangeError, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a raft worker is told of one of its groups.
-enum Call {
+/// A leadership operation that a raft worker performs on one of its groups.
+enum LeadershipOp {
     Transfer(PeerId),
     Campaign,
     LeaderLost(PeerId),
 }
 
-impl Call {
-    fn make<L: LogStore, S: StateMachine, T: Transport>(
+impl LeadershipOp {
+    fn apply<L: LogStore, S: StateMachine, T: Transport>(
         self,
         group: GroupId,
         worker: &mut Worker<L, S, T>,
     ) {
         match self {
-            Call::Transfer(to) => worker.transfer_leader(group, to),
-            Call::Campaign => worker.campaign(group),
-            Call::LeaderLost(leader) => worker.leader_lost(group, leader),
+            LeadershipOp::Transfer(to) => worker.transfer_leader(group, to),
+            LeadershipOp::Campaign => worker.campaign(group),
+            LeadershipOp::LeaderLost(leader) => worker.leader_lost(group, leader),
         }
     }
 }
 
 impl Engine {
-    /// The replicas of a partition are these from now on.
+    /// Updates a partition's replica list, which is used to route its raft messages.
     pub fn set_members(&self, group: GroupId, members: Vec<(PeerId, BrokerId)>) {
         if let Some(handle) = self.partition(group)
             && *handle.shared.members() != *members
@@ -42,23 +43,24 @@ impl Engine {
         }
     }
 
-    /// Changes who belongs to a partition's group, if its replica here leads.
+    /// Proposes a membership change, if the local replica is the leader.
     pub fn change_members(&self, group: GroupId, change: ConfChangeV2) {
         let reply = Reply::new(move |result: Result<ConfState, _>| {
             if let Err(error) = result {
-                tracing::debug!(%group, %error, "the replicas of a partition could not be changed");
+                tracing::debug!(%group, %error, "partition membership change failed");
             }
         });
         if let Some(handle) = self.partition(group) {
             let worker = move |worker: &mut RaftWorker| {
                 worker.change_membership(group, &change, reply);
             };
-            // Tried again, when its worker has too much to do.
+            // If the worker's queue is full, the change is retried later.
             let _ = handle.shared.call(worker);
         }
     }
 
-    /// Hands a replica here what another one says. What cannot be delivered is lost, as it might be on the way.
+    /// Delivers a raft message to a local replica. Undeliverable messages are dropped, which raft
+    /// tolerates like network loss.
     pub fn deliver(&self, group: GroupId, message: Message) {
         if group == metadata::GROUP {
             if let Some((_, host)) = self.metadata_host() {
@@ -69,22 +71,23 @@ impl Engine {
         }
     }
 
-    /// Hands the leadership of a group over, if this broker has it.
-    pub fn transfer(&self, group: GroupId, to: PeerId) {
-        self.call(group, Call::Transfer(to));
+    /// Transfers leadership of a group, if the local replica is the leader.
+    pub fn transfer_leadership(&self, group: GroupId, to: PeerId) {
+        self.call(group, LeadershipOp::Transfer(to));
     }
 
-    /// Stands for election now.
+    /// Starts an election immediately.
     pub fn campaign(&self, group: GroupId) {
-        self.call(group, Call::Campaign);
+        self.call(group, LeadershipOp::Campaign);
     }
 
-    /// The broker that a group's leader was on is gone.
+    /// Notifies a group that its leader's broker is down.
     pub fn leader_lost(&self, group: GroupId, leader: PeerId) {
-        self.call(group, Call::LeaderLost(leader));
+        self.call(group, LeadershipOp::LeaderLost(leader));
     }
 
-    /// What was sent to a replica on its way to `peer` as a snapshot has arrived there, or has not. Never lost: the replica gets nothing else before.
+    /// Reports whether a snapshot reached `peer`. The report is never dropped, because raft sends
+    /// that peer nothing else until it arrives.
     pub fn snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
         let status = match delivered {
             true => SnapshotStatus::Finish,
@@ -99,112 +102,116 @@ impl Engine {
         }
     }
 
-    fn call(&self, group: GroupId, call: Call) {
+    fn call(&self, group: GroupId, call: LeadershipOp) {
         if group == metadata::GROUP {
             if let Some((_, host)) = self.metadata_host() {
-                host.call(move |worker| call.make(group, worker));
+                host.call(move |worker| call.apply(group, worker));
             }
         } else if let Some(handle) = self.partition(group) {
-            let queued = handle.shared.call(move |worker| call.make(group, worker));
+            let queued = handle.shared.call(move |worker| call.apply(group, worker));
             if queued.is_err() {
-                tracing::debug!(%group, "a raft worker has too much to do for an order");
+                tracing::debug!(%group, "raft worker queue is full; dropping leadership operation");
             }
         }
     }
 
-    /// A broker that replicas of these partitions are on has come or gone.
-    pub fn rouse(&self, groups: &[GroupId]) {
-        for shard in &self.shards {
-            shard.hosted.rouse(groups);
+    /// Wakes quiesced groups after a broker that hosts one of their replicas connects or
+    /// disconnects.
+    pub fn wake(&self, groups: &[GroupId]) {
+        for dir in &self.log_dirs {
+            dir.host.wake(groups);
         }
     }
 
-    /// Tells of those of these partitions that are led here what they are up to. One that dozes is passed over unless that is asked for
-    /// with it: nothing has changed there. A worker that has too much to do tells nothing.
-    pub fn look_at_leaders(
+    /// Calls `report` with the raft status of each listed group that is led locally. A quiesced
+    /// group has not changed, so it is skipped unless its flag is true. A worker with a full queue
+    /// reports nothing.
+    pub fn query_leaders(
         &self,
         groups: &Arc<Vec<(GroupId, bool)>>,
-        tell: impl FnMut(GroupId, Status) + Clone + Send + 'static,
+        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
     ) {
-        for shard in &self.shards {
-            shard.hosted.look_at_leaders(groups, &tell);
+        for dir in &self.log_dirs {
+            dir.host.query_leaders(groups, &report);
         }
     }
 
-    /// Makes the metadata's replica here, of a cluster of these first voters; or of one that is there already, and lets it in:
-    /// then there are none.
-    pub fn found_metadata(&self, voters: &[PeerId]) -> Result<(), Error> {
+    /// Creates the local metadata replica with the given initial voters. `voters` is empty when
+    /// joining an existing cluster.
+    pub fn bootstrap_metadata(&self, voters: &[PeerId]) -> Result<(), Error> {
         let (_, host) = self.metadata_host().ok_or(Error::NoDirectory)?;
-        host.found(voters)
+        host.bootstrap(voters)
     }
 
-    /// Whether there is a replica of the metadata here.
+    /// Returns true if this broker has a metadata replica.
     pub fn has_metadata(&self) -> bool {
         self.metadata_host()
-            .is_some_and(|(_, host)| host.is_founded())
+            .is_some_and(|(_, host)| host.is_bootstrapped())
     }
 
-    /// Where the metadata's replicas are.
+    /// Updates the routes to the metadata replicas.
     pub fn set_metadata_members(&self, members: Vec<(PeerId, BrokerId)>) {
         if let Some((_, host)) = self.metadata_host() {
             host.call(move |worker| worker.transport().set_route(metadata::GROUP, &members));
         }
     }
 
-    /// Changes who has a replica of the metadata, if this broker's leads.
+    /// Proposes a membership change of the metadata quorum, if this broker is the active
+    /// controller.
     pub fn change_metadata_members(
         &self,
         change: ConfChangeV2,
-        reply: Reply<ConfState, ChangeRefusal>,
+        reply: Reply<ConfState, MembershipChangeError>,
     ) {
         if let Some((_, host)) = self.metadata_host() {
             host.call(move |worker| worker.change_membership(metadata::GROUP, &change, reply));
         }
     }
 
-    /// The cluster's metadata, when its directory is online.
-    pub fn metadata(&self) -> Option<metadata::Handle> {
+    /// Returns the handle to the cluster metadata, if its directory is online.
+    pub fn metadata(&self) -> Option<metadata::MetadataHandle> {
         let (_, host) = self.metadata_host()?;
         Some(host.handle())
     }
 
-    /// Returns when nothing can be written to the metadata's directory any more, or its replica there cannot be trusted; the
-    /// error says where and why. Until then, and without metadata, it waits.
+    /// Waits until the metadata directory can no longer be written or the metadata replica can no
+    /// longer be trusted, and returns the path and reason. Never completes if there is no metadata
+    /// directory.
     pub async fn metadata_failed(&self) -> Error {
         let Some((path, host)) = self.metadata_host() else {
             return std::future::pending().await;
         };
         let (path, failure) = (path.to_owned(), host.failure());
-        let reason = failure.told().await;
+        let reason = failure.wait().await;
         Error::MetadataFailed { path, reason }
     }
 
-    /// Whether all directories take records, as far as their disks' space goes.
-    pub fn has_room(&self) -> bool {
-        let mut shards = self.shards.iter();
-        shards.all(|shard| shard.hosted.shard.has_room())
+    /// Returns true if all directories have enough free space to accept records.
+    pub fn has_free_space(&self) -> bool {
+        let mut log_dirs = self.log_dirs.iter();
+        log_dirs.all(|dir| dir.host.log_dir.has_free_space())
     }
 
-    /// For how long the write that is under way has been: the longest of all directories.
-    pub fn writing_for(&self) -> Duration {
-        let shards = self.shards.iter();
-        let longest = shards.map(|shard| shard.hosted.log_thread.writing_for());
+    /// Returns the age of the oldest in-progress write across all directories.
+    pub fn current_write_duration(&self) -> Duration {
+        let log_dirs = self.log_dirs.iter();
+        let longest = log_dirs.map(|dir| dir.host.log_thread.current_write_duration());
         longest.max().unwrap_or_default()
     }
 
-    /// The same of the directory of the metadata.
-    pub fn writing_metadata_for(&self) -> Duration {
-        let mut shards = self.shards.iter();
-        let shard = shards.find(|shard| shard.hosted.metadata.is_some());
-        shard.map_or(Duration::ZERO, |shard| {
-            shard.hosted.log_thread.writing_for()
+    /// Returns the age of the in-progress write in the metadata directory.
+    pub fn metadata_write_duration(&self) -> Duration {
+        let mut log_dirs = self.log_dirs.iter();
+        let dir = log_dirs.find(|dir| dir.host.metadata.is_some());
+        dir.map_or(Duration::ZERO, |dir| {
+            dir.host.log_thread.current_write_duration()
         })
     }
 
     pub(super) fn metadata_host(&self) -> Option<(&str, &MetadataHost)> {
-        let mut hosts = self.shards.iter().filter_map(|shard| {
-            let host = shard.hosted.metadata.as_ref()?;
-            Some((&*shard.hosted.path, host))
+        let mut hosts = self.log_dirs.iter().filter_map(|dir| {
+            let host = dir.host.metadata.as_ref()?;
+            Some((&*dir.host.path, host))
         });
         hosts.next()
     }

@@ -1,46 +1,53 @@
-//! What a caller holds of a partition: append, read, look up, wait. Clones share it.
+//! [`PartitionHandle`], a cloneable handle for appending to, reading from and waiting on one local
+//! replica.
 
-use super::hosted::Hosted;
-use super::shared::Shared;
+use super::log_dir_host::LogDirHost;
+use super::shared::SharedPartition;
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{Ack, GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::producer::Producer;
-use millrace_partition::timestamps::{Found, first_record_reaching};
-use millrace_partition::{Append, Appended, Command, Mark, Origin, Output, PartitionView, Positions, Refusal, SetLogStart, TopicConfig, WaitEnded};
-use millrace_raft::Failure;
-use millrace_common::ports::{Ack, GroupId, PeerId};
+use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};
+use millrace_partition::{
+    Append, AppendInfo, AppendOrigin, Command, FetchIsolation, Output, PartitionRejection,
+    PartitionView, Positions, SetLogStart, TopicConfig, WaitError,
+};
+use millrace_raft::RaftError;
 use millrace_storage as storage;
-use millrace_common::ids::Offset;
-use millrace_storage::read::Range;
-use bytes::Bytes;
+use millrace_storage::read::ReadRange;
 use millrace_wire::batch::RecordsError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// What the records of one batch may decompress to while one is looked up by timestamp.
-const LOOKUP_LIMIT_BYTES: usize = 128 << 20;
+/// The maximum decompressed size of a batch during a timestamp lookup.
+const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 #[derive(Clone)]
-pub struct Handle {
-    pub(super) shared: Arc<Shared>,
+pub struct PartitionHandle {
+    pub(super) shared: Arc<SharedPartition>,
 }
 
-/// Why records were not appended, or nobody knows whether they were.
+/// The reason an append failed or has an unknown outcome.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {
     #[error(transparent)]
-    Failed(#[from] Failure<Refusal>),
-    /// `KAFKA_STORAGE_ERROR`: refused before the disk is full, so that what must be written still can be.
+    Failed(#[from] RaftError<PartitionRejection>),
+    /// `KAFKA_STORAGE_ERROR`. Appends are rejected before the disk is completely full, so that
+    /// essential writes still succeed.
     #[error("the disk is nearly full: less than {min_free_bytes} bytes are free")]
     DiskFull { min_free_bytes: u64 },
-    /// `MESSAGE_TOO_LARGE`: more than one entry of the log can hold.
-    #[error("the request has {bytes} bytes for one partition, the log takes {limit_bytes}")]
+    /// `MESSAGE_TOO_LARGE`: the batches do not fit in one log entry.
+    #[error(
+        "the request has {bytes} bytes for one partition, but the log entry limit is {limit_bytes}"
+    )]
     TooLarge { bytes: usize, limit_bytes: usize },
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    #[error("offset {found} is outside the log, {log_start}..={upto}")]
+    #[error("offset {found} is outside the log range {log_start}..={upto}")]
     OffsetOutOfRange {
         found: Offset,
         log_start: Offset,
@@ -55,24 +62,25 @@ pub enum ReadError {
     },
 }
 
-impl Handle {
+impl PartitionHandle {
     pub fn group(&self) -> GroupId {
         self.shared.group
     }
 
-    /// Which of its group's replicas this one is.
+    /// Returns this replica's raft peer id.
     pub fn peer(&self) -> PeerId {
         self.shared.peer
     }
 
-    /// The group's replicas, and the brokers that they are on; the one that is to lead first. None where it is alone.
+    /// Returns the group's replicas and their brokers, with the preferred leader first. Empty for a
+    /// standalone group.
     pub fn members(&self) -> Arc<[(PeerId, BrokerId)]> {
         self.shared.members()
     }
 
     pub fn broker_of(&self, peer: PeerId) -> Option<BrokerId> {
         let members = self.members();
-        let found = members.iter().find(|(of, _)| *of == peer);
+        let found = members.iter().find(|(id, _)| *id == peer);
         found.map(|(_, broker)| *broker)
     }
 
@@ -80,30 +88,32 @@ impl Handle {
         self.shared.view.positions()
     }
 
-    /// Why this replica is offline, when a read found its data damaged. What is intact can still be read.
+    /// Returns the corruption that took this replica offline, if any. Intact data can still be
+    /// read.
     pub fn fault(&self) -> Option<&storage::Error> {
-        self.shared.damage.get()
+        self.shared.corruption.get()
     }
 
-    /// Whether it takes no records any more: its data is damaged, or its directory has failed.
+    /// Returns true if the replica accepts no more records because it is corrupt or its directory
+    /// has failed.
     pub fn is_offline(&self) -> bool {
         let group = self.shared.group;
-        let is_lost = |directory: Arc<Hosted>| {
-            directory.log_thread.has_failed() || directory.damaged.contains(group)
+        let is_failed = |directory: Arc<LogDirHost>| {
+            directory.log_thread.has_failed() || directory.corrupt.contains(group)
         };
-        self.fault().is_some() || self.shared.hosted().is_ok_and(is_lost)
+        self.fault().is_some() || self.shared.host().is_ok_and(is_failed)
     }
 
-    /// Whether its directory takes records, as far as the disk's space goes.
-    pub fn has_room(&self) -> bool {
-        self.shared.ask(|shard| shard.has_room())
+    /// Returns true if the replica's directory has enough free space to accept records.
+    pub fn has_free_space(&self) -> bool {
+        self.shared.with_log_dir(|log_dir| log_dir.has_free_space())
     }
 
-    /// For how long the write that is under way in its directory has been.
-    pub fn writing_for(&self) -> Duration {
-        let directory = self.shared.hosted();
+    /// Returns the age of the in-progress write in the replica's directory.
+    pub fn current_write_duration(&self) -> Duration {
+        let directory = self.shared.host();
         directory.map_or(Duration::ZERO, |directory| {
-            directory.log_thread.writing_for()
+            directory.log_thread.current_write_duration()
         })
     }
 
@@ -115,116 +125,146 @@ impl Handle {
         self.shared.config.read().expect(super::LOCK).clone()
     }
 
-    /// Appends record batches as a client sent them; the answer comes when `ack` is reached.
+    /// Appends a client's record batches and completes when `ack` is satisfied.
     pub async fn append(
         &self,
         batches: Bytes,
         now_ms: i64,
         ack: Ack,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         let (sender, receiver) = oneshot::channel();
-        self.append_then(batches, now_ms, ack, move |result| {
+        self.append_with_callback(batches, now_ms, ack, move |result| {
             let _ = sender.send(result);
         });
         receiver
             .await
-            .unwrap_or(Err(AppendError::Failed(Failure::Stopped)))
+            .unwrap_or(Err(AppendError::Failed(RaftError::Stopped)))
     }
 
-    /// The same with a callback, which is called once, on a thread of the engine, or at once: it must not wait.
-    pub fn append_then(
+    /// Like [`PartitionHandle::append`], but with a callback. The callback runs once, either
+    /// immediately or on an engine thread, and must not block.
+    pub fn append_with_callback(
         &self,
         batches: Bytes,
         now_ms: i64,
         ack: Ack,
-        answer: impl FnOnce(Result<Appended, AppendError>) + Send + 'static,
+        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
     ) {
-        self.append_from(Origin::Client, batches, now_ms, ack, answer);
+        self.append_from(AppendOrigin::Client, batches, now_ms, ack, callback);
     }
 
-    /// The same for the broker's own records in its internal topics, of which it knows what came before `term`.
+    /// Appends a coordinator's records to an internal topic. The coordinator must have loaded
+    /// everything written before `term`.
     pub fn append_as_coordinator(
         &self,
         term: u64,
         batches: Bytes,
         now_ms: i64,
         ack: Ack,
-        answer: impl FnOnce(Result<Appended, AppendError>) + Send + 'static,
+        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
     ) {
-        self.append_from(Origin::Coordinator { term }, batches, now_ms, ack, answer);
+        self.append_from(
+            AppendOrigin::Coordinator { term },
+            batches,
+            now_ms,
+            ack,
+            callback,
+        );
     }
 
     fn append_from(
         &self,
-        origin: Origin,
+        origin: AppendOrigin,
         batches: Bytes,
         now_ms: i64,
         ack: Ack,
-        answer: impl FnOnce(Result<Appended, AppendError>) + Send + 'static,
+        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
     ) {
-        if let Some(damage) = self.fault() {
-            let failure = Failure::Faulty(damage.to_string().into());
-            return answer(Err(AppendError::Failed(failure)));
+        if let Some(corruption) = self.fault() {
+            let failure = RaftError::Faulty(corruption.to_string().into());
+            return callback(Err(AppendError::Failed(failure)));
         }
         let limit_bytes = self.shared.max_entry_bytes;
         if batches.len() > limit_bytes {
-            return answer(Err(AppendError::TooLarge {
+            return callback(Err(AppendError::TooLarge {
                 bytes: batches.len(),
                 limit_bytes,
             }));
         }
-        let shard = &self.shared.place().shard;
-        if !shard.has_room() {
-            self.view().note_refused();
-            let min_free_bytes = shard.options().min_free_bytes;
-            return answer(Err(AppendError::DiskFull { min_free_bytes }));
+        let log_dir = &self.shared.location().log_dir;
+        if !log_dir.has_free_space() {
+            self.view().record_retriable_rejection();
+            let min_free_bytes = log_dir.options().min_free_bytes;
+            return callback(Err(AppendError::DiskFull { min_free_bytes }));
         }
         let append = match Append::new(batches, now_ms, origin, &self.config()) {
             Ok(append) => append,
-            Err(refusal) => return answer(Err(Failure::Refused(refusal).into())),
+            Err(rejection) => return callback(Err(RaftError::Rejected(rejection).into())),
         };
         let view = self.view().clone();
         let command = Command::Append(append);
         self.shared.command(command, ack, move |result| {
-            view.note_answer(&result);
-            answer(match result {
+            view.record_result(&result);
+            callback(match result {
                 Ok(Output::Appended(appended)) => Ok(appended),
-                Ok(Output::LogStart(_)) => unreachable!("an append is answered with where it is"),
+                Ok(Output::LogStart(_)) => unreachable!("an append returns its offsets"),
                 Err(failure) => Err(failure.into()),
             });
         });
     }
 
-    /// Moves the log start up (DeleteRecords, retention); `None` is to the high watermark. Answers with the log start.
-    pub async fn delete_records(&self, before: Option<Offset>) -> Result<Offset, Failure<Refusal>> {
+    /// Advances the log start (DeleteRecords, retention) and returns the new log start. `None`
+    /// means the high watermark.
+    pub async fn delete_records(
+        &self,
+        before: Option<Offset>,
+    ) -> Result<Offset, RaftError<PartitionRejection>> {
         let (sender, receiver) = oneshot::channel();
         let command = Command::SetLogStart(SetLogStart { offset: before });
         self.shared
             .command(command, Ack::Committed { voters: 1 }, move |result| {
                 let _ = sender.send(result);
             });
-        match receiver.await.unwrap_or(Err(Failure::Stopped))? {
+        match receiver.await.unwrap_or(Err(RaftError::Stopped))? {
             Output::LogStart(offset) => Ok(offset),
-            Output::Appended(_) => unreachable!("a deletion is answered with the log start"),
+            Output::Appended(_) => unreachable!("a deletion returns the log start"),
         }
     }
 
-    /// The same as [`Handle::read`] where nothing has to be waited for: all of it is in memory, and little.
-    pub fn read_at_once(&self, from: Offset, mark: Mark, max_bytes: u64) -> Option<Bytes> {
-        let range = self.range(from, mark, max_bytes).ok()?;
+    /// Like [`PartitionHandle::read`], but never blocks. Returns `None` unless the data is small
+    /// and entirely in memory.
+    pub fn read_cached(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+    ) -> Option<Bytes> {
+        let range = self.range(from, isolation, max_bytes).ok()?;
         let group = self.shared.group;
-        let read = self.shared.ask(|shard| shard.read_at_once(group, range));
+        let read = self
+            .shared
+            .with_log_dir(|log_dir| log_dir.read_cached(group, range));
         read.ok()?
     }
 
-    /// Whole batches from the one that holds `from`, below `mark`; at least one, and more while they fit in `max_bytes`. Waits for the disk.
-    pub fn read(&self, from: Offset, mark: Mark, max_bytes: u64) -> Result<Bytes, ReadError> {
-        let range = self.range(from, mark, max_bytes)?;
+    /// Reads whole batches, from the batch that contains `from` up to the offset selected by
+    /// `isolation`. Returns at least one batch, and more while they fit in `max_bytes`. Blocks on
+    /// disk I/O.
+    pub fn read(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+    ) -> Result<Bytes, ReadError> {
+        let range = self.range(from, isolation, max_bytes)?;
         let upto = range.upto;
         let group = self.shared.group;
-        match self.shared.ask(|shard| shard.read(group, range)) {
+        match self
+            .shared
+            .with_log_dir(|log_dir| log_dir.read(group, range))
+        {
             Ok(read) => Ok(read),
-            // Retention may have passed the reader between the two steps.
+            // Retention may have advanced the log start between the range check and the read.
             Err(error) => match self.positions().log_start {
                 log_start if from < log_start => Err(ReadError::OffsetOutOfRange {
                     found: from,
@@ -232,16 +272,21 @@ impl Handle {
                     upto,
                 }),
                 _ => {
-                    self.shared.heed(&error);
+                    self.shared.check_corruption(&error);
                     Err(error.into())
                 }
             },
         }
     }
 
-    fn range(&self, from: Offset, mark: Mark, max_bytes: u64) -> Result<Range, ReadError> {
+    fn range(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+    ) -> Result<ReadRange, ReadError> {
         let positions = self.positions();
-        let upto = positions.at(mark);
+        let upto = positions.at(isolation);
         if from < positions.log_start || from > upto {
             return Err(ReadError::OffsetOutOfRange {
                 found: from,
@@ -249,20 +294,24 @@ impl Handle {
                 upto,
             });
         }
-        Ok(Range {
+        Ok(ReadRange {
             from,
             upto,
             max_bytes,
         })
     }
 
-    /// The first record below the high watermark with a timestamp of at least `timestamp_ms` (ListOffsets).
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<Found>, ReadError> {
+    /// Returns the first record below the high watermark with a timestamp of at least
+    /// `timestamp_ms` (ListOffsets).
+    pub fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+    ) -> Result<Option<TimestampAndOffset>, ReadError> {
         let positions = self.positions();
         let mut from = positions.log_start;
         let upto = positions.high_watermark;
         while from < upto {
-            let range = Range {
+            let range = ReadRange {
                 from,
                 upto,
                 max_bytes: 1,
@@ -270,16 +319,16 @@ impl Handle {
             let group = self.shared.group;
             let read = self
                 .shared
-                .ask(|shard| shard.read_by_timestamp(group, timestamp_ms, range));
+                .with_log_dir(|log_dir| log_dir.read_by_timestamp(group, timestamp_ms, range));
             let read = match read {
                 Ok(read) => read,
-                // Retention may have passed the reader meanwhile.
+                // Retention may have advanced the log start in the meantime.
                 Err(_) if self.positions().log_start > from => {
                     from = self.positions().log_start;
                     continue;
                 }
                 Err(error) => {
-                    self.shared.heed(&error);
+                    self.shared.check_corruption(&error);
                     return Err(error.into());
                 }
             };
@@ -287,11 +336,16 @@ impl Handle {
                 return Ok(None);
             }
             for batch in millrace_wire::batch::split(read) {
-                // Checked when they came in, and by a checksum when they were read.
+                // The batches were validated on append and checksummed on read.
                 let Ok(batch) = batch else { break };
                 let base_offset = batch.header().base_offset;
-                let found = first_record_reaching(&batch, timestamp_ms, from, LOOKUP_LIMIT_BYTES)
-                    .map_err(|error| ReadError::Records { base_offset, error })?;
+                let found = first_record_at_or_after(
+                    &batch,
+                    timestamp_ms,
+                    from,
+                    MAX_DECOMPRESSED_BATCH_BYTES,
+                )
+                .map_err(|error| ReadError::Records { base_offset, error })?;
                 if found.is_some() {
                     return Ok(found);
                 }
@@ -301,62 +355,72 @@ impl Handle {
         Ok(None)
     }
 
-    /// The largest timestamp of the records that are there; `None` when there is none. Records that were deleted but share a
-    /// file with some that were not may count.
+    /// Returns the largest timestamp in the log, or `None` if there is none. Deleted records that
+    /// share a file with live records may be included.
     pub fn max_timestamp(&self) -> Result<Option<i64>, ReadError> {
         let positions = self.positions();
         let (from, upto) = (positions.log_start, positions.high_watermark);
         let group = self.shared.group;
         let newest = self
             .shared
-            .ask(|shard| shard.max_timestamp(group, from, upto));
+            .with_log_dir(|log_dir| log_dir.max_timestamp(group, from, upto));
         Ok(newest?)
     }
 
-    /// About how many bytes a reader at `from` finds below `upto`; no more are counted once there are `enough`. Nothing is read.
-    pub fn bytes_between(&self, from: Offset, upto: Offset, enough: u64) -> u64 {
-        // A partition that is gone is noticed by who reads it.
+    /// Estimates the bytes in `from..upto` without reading them. Counting stops at `limit_bytes`.
+    pub fn bytes_between(&self, from: Offset, upto: Offset, limit_bytes: u64) -> u64 {
+        // If the partition was deleted, the read that follows reports it.
         let group = self.shared.group;
         let bytes = self
             .shared
-            .ask(|shard| shard.bytes_between(group, from, upto, enough));
+            .with_log_dir(|log_dir| log_dir.bytes_between(group, from, upto, limit_bytes));
         bytes.unwrap_or(0)
     }
 
-    /// Returns when `mark` is above `offset`, or when waiting has become pointless. Its deadline is the caller's.
-    pub async fn wait_past(&self, mark: Mark, offset: Offset) -> Result<Positions, WaitEnded> {
-        self.shared.view.wait_past(mark, offset).await
+    /// Waits until the offset selected by `isolation` is above `offset`. Fails if the leader
+    /// changes or the partition is closed. The caller is responsible for a timeout.
+    pub async fn wait_past(
+        &self,
+        isolation: FetchIsolation,
+        offset: Offset,
+    ) -> Result<Positions, WaitError> {
+        self.shared.view.wait_past(isolation, offset).await
     }
 
-    /// The producers that the partition remembers, by id, as of the last entry applied.
-    pub async fn producers(&self) -> Result<Vec<(i64, Producer)>, Failure<Refusal>> {
+    /// Returns the tracked producers by id, as of the last applied entry.
+    pub async fn producers(&self) -> Result<Vec<(i64, Producer)>, RaftError<PartitionRejection>> {
         let (sender, receiver) = oneshot::channel();
-        self.shared.look(move |machine| {
+        self.shared.inspect(move |machine| {
             let producers = machine.producers();
-            // Nobody listens when the client has gone.
-            let _ = sender.send(producers.map(|(id, known)| (id, known.clone())).collect());
+            // The receiver is gone if the client has disconnected.
+            let _ = sender.send(
+                producers
+                    .map(|(id, producer)| (id, producer.clone()))
+                    .collect(),
+            );
         })?;
-        receiver.await.map_err(|_| Failure::Stopped)
+        receiver.await.map_err(|_| RaftError::Stopped)
     }
 
-    /// Returns when a majority of the replicas has said, since this call, that it knows of no later leader than this one: what was read
-    /// here before it was current then.
-    pub async fn confirm_lead(&self) -> Result<(), Failure<Refusal>> {
+    /// Waits until a majority confirms, after this call, that it knows of no newer leader. Data
+    /// read from this replica before the call was therefore up to date.
+    pub async fn confirm_leadership(&self) -> Result<(), RaftError<PartitionRejection>> {
         let (sender, receiver) = oneshot::channel();
-        self.shared.confirm_lead(move |result| {
+        self.shared.confirm_leadership(move |result| {
             let _ = sender.send(result);
         });
-        receiver.await.unwrap_or(Err(Failure::Stopped))
+        receiver.await.unwrap_or(Err(RaftError::Stopped))
     }
 
-    /// The directory that holds it; `None` once the engine has ended.
+    /// Returns the replica's log directory, or `None` after the engine has shut down.
     pub fn directory(&self) -> Option<String> {
-        self.shared.hosted().ok().map(|hosted| hosted.path.clone())
+        self.shared.host().ok().map(|host| host.path.clone())
     }
 
-    /// Bytes of its records on this disk.
+    /// Returns the size of the replica's records on disk.
     pub fn size_bytes(&self) -> Result<u64, storage::Error> {
         let group = self.shared.group;
-        self.shared.ask(|shard| shard.group_bytes(group))
+        self.shared
+            .with_log_dir(|log_dir| log_dir.group_bytes(group))
     }
 }

@@ -1,79 +1,86 @@
-//! The wiring of the layers below into something that runs: directories, threads, partitions.
+//! The replica engine: combines storage, raft and the partition state machine, and runs them on
+//! threads.
 //!
 //! ```text
-//! caller -> Handle -> raft worker -> log thread -> disk        one shard per directory, each with its own threads
-//!              |          |
-//!              |          +-> partition (state machine) -> view: positions, waiters
-//!              +-> shard: reads                housekeeper: sealing, retention, log compaction
+//! caller -> PartitionHandle -> raft worker -> log thread -> disk
+//!               |                  |
+//!               |                  +-> partition (state machine) -> view: offsets, waiters
+//!               +-> log directory: reads
 //! ```
 //!
-//! **Invariant:** what a failed directory held goes offline; other directories go on.
+//! Each log directory has its own raft workers, log thread and maintenance thread (sealing,
+//! retention and log compaction).
+//!
+//! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
+//! working.
 
-pub mod compaction;
 mod catch_up;
-mod damage;
+pub mod compaction;
+mod corruption;
 mod deletion;
 mod failure;
-mod giving_up;
+mod fencing;
 mod groups;
 mod handle;
-mod hosted;
-mod housekeeper;
+mod log_dir_host;
+mod maintenance;
 mod metadata_host;
 mod mover;
 mod network;
-mod pace;
 mod shared;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use catch_up::ImportError;
-pub use handle::{AppendError, Handle, ReadError};
-pub use housekeeper::HousekeepingOptions;
-pub use network::{Courier, Network, Nobody, SharedNetwork};
+pub use handle::{AppendError, PartitionHandle, ReadError};
+pub use maintenance::MaintenanceOptions;
+pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 
-use millrace_metadata::{self as metadata, BrokerId};
-use millrace_partition::{TopicConfig, Turnovers};
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_raft::settings::Settings;
+use millrace_metadata::{self as metadata, BrokerId};
+use millrace_partition::{RoleChanges, TopicConfig};
+use millrace_raft::settings::RaftSettings;
 
-use millrace_storage::shard::{Shard, ShardOptions};
-use millrace_storage::stats::Stats;
-use millrace_storage::{self as storage, families, moving};
-use hosted::Hosted;
-use housekeeper::{Housekeeper, Request};
-use mover::{Mover, Site};
+use log_dir_host::LogDirHost;
+use maintenance::{MaintenanceRequest, MaintenanceThread};
+use millrace_storage::log_dir::{LogDir, LogDirOptions};
+use millrace_storage::stats::LogDirStats;
+use millrace_storage::{self as storage, column_families, moving};
+use mover::{MoveEndpoint, Mover};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-/// What a replica is called in a group that has no other, and was made by itself.
+/// The raft peer id of the replica in a standalone, single-replica group.
 pub const SOLE_PEER: PeerId = 1;
 
 const LOCK: &str = "no holder of this lock panics";
 
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
-    /// `log.dirs`: one shard each.
+    /// `log.dirs`.
     pub directories: Vec<PathBuf>,
-    /// `metadata.log.dir`: the one of them that holds the metadata group, if this process has a replica of it.
+    /// `metadata.log.dir`: the entry of `directories` that holds the metadata raft group, if this
+    /// process has a replica of it.
     pub metadata_directory: Option<PathBuf>,
-    /// What that replica is called.
+    /// The raft peer id of the local metadata replica.
     pub metadata_peer: PeerId,
-    /// Whether a directory without metadata begins a cluster by itself. Else it waits for [`Engine::found_metadata`].
-    pub founds_metadata: bool,
+    /// Whether an empty metadata directory bootstraps a single-node cluster. Otherwise it waits for
+    /// [`Engine::bootstrap_metadata`].
+    pub bootstraps_metadata: bool,
     pub network: SharedNetwork,
-    pub shard: ShardOptions,
-    pub families: millrace_rocksdb::Settings,
-    /// Raft workers of each directory.
+    pub log_dir: LogDirOptions,
+    pub column_families: millrace_rocksdb::RocksSettings,
+    /// The number of raft workers per directory.
     pub workers: usize,
-    pub raft: Settings,
-    /// The raft tick; an election takes ten to twenty of them.
+    pub raft: RaftSettings,
+    /// The raft tick interval. The election timeout is 10 to 20 ticks.
     pub tick: Duration,
-    pub housekeeping: HousekeepingOptions,
+    pub maintenance: MaintenanceOptions,
 }
 
 impl EngineOptions {
@@ -82,32 +89,32 @@ impl EngineOptions {
             directories,
             metadata_directory: None,
             metadata_peer: SOLE_PEER,
-            founds_metadata: true,
-            network: SharedNetwork(Arc::new(Nobody)),
-            shard: ShardOptions::default(),
-            families: millrace_rocksdb::Settings::default(),
+            bootstraps_metadata: true,
+            network: SharedNetwork(Arc::new(NoNetwork)),
+            log_dir: LogDirOptions::default(),
+            column_families: millrace_rocksdb::RocksSettings::default(),
             workers: 1,
-            raft: Settings::default(),
+            raft: RaftSettings::default(),
             tick: Duration::from_millis(100),
-            housekeeping: HousekeepingOptions::default(),
+            maintenance: MaintenanceOptions::default(),
         }
     }
 }
 
-/// What the engine must be told of a replica to run it.
+/// The parameters needed to start a replica.
 #[derive(Clone, Debug)]
-pub struct Spec {
-    /// Which of `members` it is.
+pub struct ReplicaSpec {
+    /// This replica's raft peer id, which is one of `members`.
     pub peer: PeerId,
-    /// The replicas of its group, and the brokers that they are on.
+    /// The replicas of the raft group and their brokers.
     pub members: Vec<(PeerId, BrokerId)>,
     pub config: TopicConfig,
 }
 
-impl Spec {
-    /// A partition that has no other replica.
-    pub fn alone(config: TopicConfig) -> Spec {
-        Spec {
+impl ReplicaSpec {
+    /// Returns the spec for a partition with a single replica.
+    pub fn single_replica(config: TopicConfig) -> ReplicaSpec {
+        ReplicaSpec {
             peer: SOLE_PEER,
             members: Vec::new(),
             config,
@@ -121,120 +128,126 @@ pub enum Error {
     Storage { path: String, error: storage::Error },
     #[error("{path}: {reason}")]
     Io { path: String, reason: String },
-    #[error("no directory is online")]
+    #[error("no log directory is online")]
     NoDirectory,
     #[error("group {group}: {reason}")]
     Group { group: GroupId, reason: String },
-    #[error("the directory of the metadata, {path}, has failed: {reason}")]
+    #[error("metadata directory {path} has failed: {reason}")]
     MetadataFailed { path: String, reason: Arc<str> },
 }
 
 impl Error {
-    /// Whether nothing but a new start could help.
-    fn is_lasting(&self) -> bool {
-        matches!(self, Error::Storage { error, .. } if error.is_shard_fault())
+    /// Returns true if the error persists until the broker restarts.
+    fn is_permanent(&self) -> bool {
+        matches!(self, Error::Storage { error, .. } if error.is_log_dir_fault())
     }
 }
 
-/// All partitions of this process. The mover ends before what it moves between.
+/// Hosts all replicas of this process. `mover` is declared first so that it is dropped before the
+/// directories it uses.
 pub struct Engine {
     mover: Mover,
-    shards: Vec<OnlineShard>,
-    handles: RwLock<BTreeMap<GroupId, Handle>>,
-    /// What is on disk, and was not started: who has it is yet to be learned, or could not be.
-    dormant: RwLock<BTreeMap<GroupId, Arc<Hosted>>>,
-    turnovers: Arc<Turnovers>,
+    log_dirs: Vec<OnlineLogDir>,
+    handles: RwLock<BTreeMap<GroupId, PartitionHandle>>,
+    /// Replicas that exist on disk but are not running, because their membership is not known yet
+    /// or could not be determined.
+    dormant: RwLock<BTreeMap<GroupId, Arc<LogDirHost>>>,
+    role_changes: Arc<RoleChanges>,
     /// Whether every directory could be opened.
-    is_whole: bool,
+    is_complete: bool,
 }
 
-/// An open directory at one moment.
+/// A point-in-time status of an open log directory.
 #[derive(Clone, Debug)]
-pub struct Directory {
+pub struct LogDirStatus {
     pub path: String,
-    pub stats: Stats,
+    pub stats: LogDirStats,
     pub log_bytes: u64,
-    /// `None` when the families do not say.
-    pub family_bytes: Option<u64>,
-    /// Of deleted records whose space is yet to be given back.
+    /// `None` if the size of the column families is unavailable.
+    pub column_family_bytes: Option<u64>,
+    /// Bytes of deleted records whose disk space has not been released yet.
     pub trash_bytes: u64,
     pub free_bytes: Option<u64>,
-    /// Whether new records are taken, as far as the disk's space goes.
-    pub has_room: bool,
-    /// A write failed, and nothing is written any more.
+    /// Whether there is enough free space to accept new records.
+    pub has_free_space: bool,
+    /// A write has failed, and the directory accepts no further writes.
     pub has_failed: bool,
-    /// Events that wait for the raft workers.
+    /// The number of events queued for the raft workers.
     pub queued_events: usize,
 }
 
-/// A replica on its way to another directory.
+/// A queued or running move of a replica to another log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
+pub struct ReplicaMove {
     pub group: GroupId,
     pub to: String,
-    /// Bytes of its records there.
+    /// Record bytes copied to the target so far.
     pub bytes: u64,
-    /// How many offsets of it are not there yet.
+    /// The number of offsets not yet copied.
     pub lag: i64,
 }
 
-/// Dropped in this order: first no more work is asked for, then what runs ends.
-struct OnlineShard {
-    housekeeper: Housekeeper,
-    hosted: Arc<Hosted>,
+/// A running log directory. The maintenance thread is dropped first, so that it submits no work to
+/// workers that are stopping.
+struct OnlineLogDir {
+    maintenance: MaintenanceThread,
+    host: Arc<LogDirHost>,
 }
 
-impl OnlineShard {
-    fn spawn(hosted: Arc<Hosted>, options: &EngineOptions) -> Result<OnlineShard, Error> {
-        let name = format!("keep {}", hosted.path);
-        let housekeeper = Housekeeper::spawn(hosted.clone(), options.housekeeping.clone(), &name)
-            .map_err(|error| Error::Io {
-            path: hosted.path.clone(),
-            reason: error.to_string(),
-        })?;
-        Ok(OnlineShard {
-            housekeeper,
-            hosted,
-        })
+impl OnlineLogDir {
+    fn spawn(host: Arc<LogDirHost>, options: &EngineOptions) -> Result<OnlineLogDir, Error> {
+        let name = format!("keep {}", host.path);
+        let maintenance =
+            MaintenanceThread::spawn(host.clone(), options.maintenance.clone(), &name).map_err(
+                |error| Error::Io {
+                    path: host.path.clone(),
+                    reason: error.to_string(),
+                },
+            )?;
+        Ok(OnlineLogDir { maintenance, host })
     }
 }
 
 impl Engine {
-    /// Opens all directories and starts every partition found there, as one that has no other replica. `config_of` is asked
-    /// for each.
+    /// Opens all directories and starts every partition in them as a single-replica group, with the
+    /// configuration returned by `config_of`.
     pub fn open(
         options: &EngineOptions,
         config_of: &dyn Fn(GroupId) -> TopicConfig,
     ) -> Result<Engine, Error> {
         let engine = Engine::open_dormant(options)?;
         let found: Vec<GroupId> = engine.dormant();
-        let alone = found.into_iter().map(|id| (id, Spec::alone(config_of(id))));
-        for (group, started) in engine.start(alone.collect()) {
+        let specs = found
+            .into_iter()
+            .map(|id| (id, ReplicaSpec::single_replica(config_of(id))));
+        for (group, started) in engine.start(specs.collect()) {
             if let Err(error) = started {
-                tracing::error!(%group, %error, "partition stays offline");
+                tracing::error!(%group, %error, "cannot start partition; it stays offline");
             }
         }
         Ok(engine)
     }
 
-    /// Opens all directories, and starts none of the partitions found there.
+    /// Opens all directories without starting their partitions.
     ///
-    /// A directory that cannot be opened is reported and left out; it is an error only when none is left.
+    /// A directory that cannot be opened is logged and skipped. Fails only if no directory can be
+    /// opened.
     pub fn open_dormant(options: &EngineOptions) -> Result<Engine, Error> {
-        let turnovers = Arc::new(Turnovers::default());
-        let mut opened: Vec<Arc<Hosted>> = Vec::new();
+        let role_changes = Arc::new(RoleChanges::default());
+        let mut opened: Vec<Arc<LogDirHost>> = Vec::new();
         let mut failed = None;
-        // The directory of the metadata last: it may begin anew only where there is nothing yet.
+        // Open the metadata directory last: new metadata may be created only if all other
+        // directories are empty.
         let mut paths: Vec<&PathBuf> = options.directories.iter().collect();
         paths.sort_by_key(|path| options.metadata_directory.as_ref() == Some(*path));
         for path in paths {
-            let is_empty = failed.is_none() && opened.iter().all(|hosted| hosted.is_empty());
-            // What is found and said while it opens names the directory.
+            let is_empty = failed.is_none() && opened.iter().all(|host| host.is_empty());
+            // The span adds the path to everything logged while the directory opens.
             let opening = tracing::error_span!("directory", path = %path.display());
-            match opening.in_scope(|| Hosted::open(path, options, is_empty, &turnovers)) {
-                Ok(hosted) => opened.push(hosted),
+            match opening.in_scope(|| LogDirHost::open(path, options, is_empty, &role_changes)) {
+                Ok(host) => opened.push(host),
                 Err(error) => {
-                    tracing::error!(%error, "directory stays offline");
+                    tracing::error!(%error, "cannot open log directory; it stays offline");
                     failed = Some(error);
                 }
             }
@@ -242,65 +255,72 @@ impl Engine {
         if opened.is_empty() {
             return Err(failed.unwrap_or(Error::NoDirectory));
         }
-        let asides = settle_moves(&mut opened, failed.is_none())?;
-        let is_clear = asides.iter().all(BTreeSet::is_empty);
+        let excluded_by_dir = recover_moves(&mut opened, failed.is_none())?;
+        let none_excluded = excluded_by_dir.iter().all(BTreeSet::is_empty);
         let mut dormant = BTreeMap::new();
-        let mut shards = Vec::new();
-        for (hosted, aside) in opened.into_iter().zip(asides) {
-            let found = hosted.found(&aside);
-            match OnlineShard::spawn(hosted.clone(), options) {
-                Ok(shard) => {
-                    dormant.extend(found.into_iter().map(|group| (group, hosted.clone())));
-                    shards.push(shard);
+        let mut log_dirs = Vec::new();
+        for (host, excluded) in opened.into_iter().zip(excluded_by_dir) {
+            let found = host.stored_partitions(&excluded);
+            match OnlineLogDir::spawn(host.clone(), options) {
+                Ok(dir) => {
+                    dormant.extend(found.into_iter().map(|group| (group, host.clone())));
+                    log_dirs.push(dir);
                 }
-                Err(error) => tracing::error!(%error, "directory stays offline"),
+                Err(error) => {
+                    tracing::error!(%error, "cannot start log directory maintenance; the directory stays offline")
+                }
             }
         }
-        let shards_opened = shards.len();
-        let sites = shards.iter().map(|shard| Site {
-            hosted: shard.hosted.clone(),
-            housekeeper: shard.housekeeper.requests(),
+        let opened_count = log_dirs.len();
+        let endpoints = log_dirs.iter().map(|dir| MoveEndpoint {
+            host: dir.host.clone(),
+            maintenance: dir.maintenance.requests(),
         });
-        let mover = Mover::spawn(sites.collect()).map_err(|error| Error::Io {
-            path: "thread that moves replicas".to_owned(),
+        let mover = Mover::spawn(endpoints.collect()).map_err(|error| Error::Io {
+            path: "replica mover thread".to_owned(),
             reason: error.to_string(),
         })?;
         Ok(Engine {
             mover,
-            shards,
+            log_dirs,
             handles: RwLock::default(),
             dormant: RwLock::new(dormant),
-            // A copy that was put aside may be the one that is looked for.
-            is_whole: is_clear && shards_opened == options.directories.len(),
-            turnovers,
+            // A copy that was set aside may be the replica that a caller is looking for.
+            is_complete: none_excluded && opened_count == options.directories.len(),
+            role_changes,
         })
     }
 
-    /// Makes and starts partitions that have no other replica.
-    pub fn create(&self, new: &[(GroupId, TopicConfig)]) -> Result<Vec<Handle>, Error> {
+    /// Creates and starts single-replica partitions.
+    pub fn create(&self, new: &[(GroupId, TopicConfig)]) -> Result<Vec<PartitionHandle>, Error> {
         let groups: Vec<_> = new
             .iter()
             .map(|(group, _)| (*group, vec![SOLE_PEER]))
             .collect();
-        self.make(&groups)?;
-        let alone = new.iter().cloned();
-        let alone = alone.map(|(group, config)| (group, Spec::alone(config)));
-        let started = self.start(alone.collect());
+        self.create_replicas(&groups)?;
+        let specs = new.iter().cloned();
+        let specs = specs.map(|(group, config)| (group, ReplicaSpec::single_replica(config)));
+        let started = self.start(specs.collect());
         started.into_iter().map(|(_, started)| started).collect()
     }
 
-    /// Makes replicas, each in the directory that holds the fewest of those that work; they exist on disk on return, and take no part yet. The peers
-    /// are the voters of a new group; a replica that joins others, and learns from them who they are, has none.
-    pub fn make(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
-        let mut by_shard: Vec<Vec<(GroupId, Vec<PeerId>)>> = vec![Vec::new(); self.shards.len()];
-        // The best has the least.
+    /// Creates replicas on disk without starting them. Each goes to the healthy directory with the
+    /// fewest replicas. The peer ids are the initial voters of a new group. They are empty for a
+    /// replica that joins an existing group and learns the membership from its leader.
+    pub fn create_replicas(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
+        let mut by_dir: Vec<Vec<(GroupId, Vec<PeerId>)>> = vec![Vec::new(); self.log_dirs.len()];
+        // The lowest rank wins.
         let mut ranks: Vec<(bool, bool, usize)> = self
-            .shards
+            .log_dirs
             .iter()
-            .map(|OnlineShard { hosted, .. }| {
-                let has_failed = hosted.log_thread.has_failed() || hosted.is_stuck();
-                let shard = &hosted.shard;
-                (has_failed, !shard.has_room(), shard.group_ids().len())
+            .map(|OnlineLogDir { host, .. }| {
+                let has_failed = host.log_thread.has_failed() || host.is_stalled();
+                let log_dir = &host.log_dir;
+                (
+                    has_failed,
+                    !log_dir.has_free_space(),
+                    log_dir.group_ids().len(),
+                )
             })
             .collect();
         for (group, voters) in new {
@@ -310,43 +330,44 @@ impl Engine {
                 .min_by_key(|(_, rank)| **rank)
                 .ok_or(Error::NoDirectory)?;
             rank.2 += 1;
-            by_shard[at].push((*group, voters.clone()));
+            by_dir[at].push((*group, voters.clone()));
         }
         let mut result = Ok(());
-        for (shard, new) in self.shards.iter().zip(by_shard) {
+        for (dir, new) in self.log_dirs.iter().zip(by_dir) {
             if new.is_empty() {
                 continue;
             }
-            if let Err(error) = shard.hosted.make(&new) {
-                // The others are made all the same.
+            if let Err(error) = dir.host.create_replicas(&new) {
+                // Continue with the other directories.
                 result = result.and(Err(error));
                 continue;
             }
             for (group, _) in &new {
-                // Of what was here before, in a directory that has failed.
-                let all = self.shards.iter();
-                all.for_each(|shard| shard.hosted.damaged.forget(*group));
+                // Clear any corruption record left by an earlier replica in a failed directory.
+                let all = self.log_dirs.iter();
+                all.for_each(|dir| dir.host.corrupt.remove(*group));
             }
-            let made = new.iter().map(|(group, _)| (*group, shard.hosted.clone()));
-            self.dormant.write().expect(LOCK).extend(made);
+            let created = new.iter().map(|(group, _)| (*group, dir.host.clone()));
+            self.dormant.write().expect(LOCK).extend(created);
         }
         result
     }
 
-    /// Which replicas' roles have changed. There is one who listens.
-    pub fn turnovers(&self) -> &Turnovers {
-        &self.turnovers
+    /// Returns the set of replicas whose role has changed. It supports only one consumer.
+    pub fn role_changes(&self) -> &RoleChanges {
+        &self.role_changes
     }
 
-    /// Whether all directories are here, and none has damage that hides what it holds: what is not found is nowhere.
-    pub fn is_whole(&self) -> bool {
-        let is_sound = |shard: &OnlineShard| {
-            shard.hosted.shard.damaged().is_empty() && !shard.hosted.log_thread.has_failed()
+    /// Returns true if all directories are online and no corruption hides their contents. A replica
+    /// that is not found then does not exist on this broker.
+    pub fn is_complete(&self) -> bool {
+        let is_healthy = |dir: &OnlineLogDir| {
+            dir.host.log_dir.corrupt_groups().is_empty() && !dir.host.log_thread.has_failed()
         };
-        self.is_whole && self.shards.iter().all(is_sound)
+        self.is_complete && self.log_dirs.iter().all(is_healthy)
     }
 
-    /// What is on disk and takes no part.
+    /// Returns the replicas that exist on disk but are not running.
     pub fn dormant(&self) -> Vec<GroupId> {
         let dormant = self.dormant.read().expect(LOCK);
         dormant.keys().copied().collect()
@@ -356,41 +377,46 @@ impl Engine {
         self.dormant.read().expect(LOCK).contains_key(&group)
     }
 
-    /// Lets replicas that are on disk take part.
-    pub fn start(&self, specs: Vec<(GroupId, Spec)>) -> Vec<(GroupId, Result<Handle, Error>)> {
+    /// Starts dormant replicas.
+    pub fn start(
+        &self,
+        specs: Vec<(GroupId, ReplicaSpec)>,
+    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
         let mut started = Vec::new();
-        let mut by_shard: Vec<Vec<(GroupId, Spec)>> = vec![Vec::new(); self.shards.len()];
+        let mut by_dir: Vec<Vec<(GroupId, ReplicaSpec)>> = vec![Vec::new(); self.log_dirs.len()];
         {
             let dormant = self.dormant.read().expect(LOCK);
             for (group, spec) in specs {
-                let hosted = dormant.get(&group);
-                let at = hosted.and_then(|hosted| {
-                    let mut shards = self.shards.iter();
-                    shards.position(|shard| Arc::ptr_eq(&shard.hosted, hosted))
+                let host = dormant.get(&group);
+                let at = host.and_then(|host| {
+                    let mut log_dirs = self.log_dirs.iter();
+                    log_dirs.position(|dir| Arc::ptr_eq(&dir.host, host))
                 });
                 match at {
-                    Some(at) => by_shard[at].push((group, spec)),
+                    Some(at) => by_dir[at].push((group, spec)),
                     None => started.push((
                         group,
                         Err(Error::Group {
                             group,
-                            reason: "is not here, or runs already".to_owned(),
+                            reason:
+                                "the replica does not exist on this broker or is already running"
+                                    .to_owned(),
                         }),
                     )),
                 }
             }
         }
-        for (shard, specs) in self.shards.iter().zip(by_shard) {
+        for (dir, specs) in self.log_dirs.iter().zip(by_dir) {
             if !specs.is_empty() {
-                started.extend(shard.hosted.start(specs));
+                started.extend(dir.host.start(specs));
             }
         }
-        self.host(&started);
+        self.register_handles(&started);
         started
     }
 
-    /// From now on these can be found here.
-    fn host(&self, started: &[(GroupId, Result<Handle, Error>)]) {
+    /// Makes started replicas visible to [`Engine::partition`].
+    fn register_handles(&self, started: &[(GroupId, Result<PartitionHandle, Error>)]) {
         let mut handles = self.handles.write().expect(LOCK);
         let mut dormant = self.dormant.write().expect(LOCK);
         for (group, handle) in started {
@@ -400,152 +426,157 @@ impl Engine {
             }
         }
         drop((handles, dormant));
-        // Who heard of one before it could be found looks again.
+        // Report each role again, in case the consumer saw a change before the handle was
+        // registered.
         for (group, handle) in started {
             if let Ok(handle) = handle {
-                handle.view().tell_turnovers(*group, &self.turnovers);
+                handle
+                    .view()
+                    .subscribe_role_changes(*group, &self.role_changes);
             }
         }
     }
 
-    pub fn partition(&self, group: GroupId) -> Option<Handle> {
+    pub fn partition(&self, group: GroupId) -> Option<PartitionHandle> {
         self.handles.read().expect(LOCK).get(&group).cloned()
     }
 
-    pub fn partitions(&self) -> Vec<Handle> {
+    pub fn partitions(&self) -> Vec<PartitionHandle> {
         self.handles.read().expect(LOCK).values().cloned().collect()
     }
 
-    /// Begins to move a partition to another directory, in the background; to the one that it is in ends what was begun.
+    /// Starts moving a partition to `directory` in the background. If the partition is already
+    /// there, cancels any move in progress.
     pub fn move_to(&self, group: GroupId, directory: &str) -> Result<(), Error> {
-        let refused = |reason: &str| Error::Group {
+        let group_error = |reason: &str| Error::Group {
             group,
             reason: reason.to_owned(),
         };
         let handle = self.partition(group);
-        let handle = handle.ok_or_else(|| refused("does not exist"))?;
-        let mut places = self.shards.iter();
-        let to = places.position(|shard| shard.hosted.path == directory);
-        let to = to.ok_or_else(|| refused("there is no such directory"))?;
-        let is_there = || Ok::<_, Error>(handle.shared.hosted()?.path == directory);
-        if is_there()? {
-            let _barred = self.mover.bar(group);
-            // It may just have left.
-            if is_there()? {
+        let handle =
+            handle.ok_or_else(|| group_error("the replica does not exist on this broker"))?;
+        let mut dirs = self.log_dirs.iter();
+        let to = dirs.position(|dir| dir.host.path == directory);
+        let to = to.ok_or_else(|| group_error("the target log directory does not exist"))?;
+        let is_in_target = || Ok::<_, Error>(handle.shared.host()?.path == directory);
+        if is_in_target()? {
+            let _blocked = self.mover.block(group);
+            // Check again, because a move may have completed in the meantime.
+            if is_in_target()? {
                 return Ok(());
             }
         }
-        self.mover.ask(group, to);
+        self.mover.enqueue(group, to);
         Ok(())
     }
 
-    /// The partitions that are on their way to another directory; the one that is being copied first.
-    pub fn moves(&self) -> Vec<Move> {
-        let on_their_way = self.mover.list().into_iter();
-        on_their_way
+    /// Returns the running move, followed by the queued moves.
+    pub fn moves(&self) -> Vec<ReplicaMove> {
+        let queued = self.mover.list().into_iter();
+        queued
             .filter_map(|(group, to)| {
                 let positions = self.partition(group)?.positions();
-                let hosted = &self.shards[to].hosted;
-                let arrived = hosted.shard.arrived(group).unwrap_or_default();
-                let there = arrived.next.max(positions.log_start);
-                Some(Move {
+                let host = &self.log_dirs[to].host;
+                let arrived = host.log_dir.copy_progress(group).unwrap_or_default();
+                let copied_to = arrived.next_offset.max(positions.log_start);
+                Some(ReplicaMove {
                     group,
-                    to: hosted.path.clone(),
+                    to: host.path.clone(),
                     bytes: arrived.bytes,
-                    lag: (positions.log_end - there).max(0),
+                    lag: (positions.log_end - copied_to).max(0),
                 })
             })
             .collect()
     }
 
-    /// Bytes of records that moves have copied since the start.
+    /// Returns the record bytes copied by moves since startup.
     pub fn moved_bytes(&self) -> u64 {
         self.mover.moved_bytes()
     }
 
-    /// Changes what a partition knows of its topic, from its next append on.
+    /// Updates a partition's topic configuration, starting with its next append.
     pub fn set_config(&self, group: GroupId, config: TopicConfig) {
         if let Some(handle) = self.partition(group) {
             handle.shared.set_config(config);
         }
     }
 
-    /// Seals all that is committed; for tests, benchmarks and a tidy end.
+    /// Seals all committed records. Used by tests, benchmarks and clean shutdown.
     pub fn seal_all(&self) {
-        self.each(Request::SealAll);
+        self.run_maintenance(MaintenanceRequest::SealAll);
     }
 
     pub fn run_retention(&self) {
-        self.each(Request::Retention);
+        self.run_maintenance(MaintenanceRequest::Retention);
     }
 
     pub fn run_compaction(&self) {
-        self.each(Request::Compaction);
+        self.run_maintenance(MaintenanceRequest::Compaction);
     }
 
-    /// Bytes of the logs and of the families of all directories.
+    /// Returns the total size of the shared logs and the total size of the column families.
     pub fn disk_bytes(&self) -> Result<(u64, u64), Error> {
         let mut sum = (0, 0);
-        for OnlineShard { hosted, .. } in &self.shards {
-            let family_bytes = hosted
-                .shard
-                .family_bytes()
-                .map_err(|error| Error::Storage {
-                    path: hosted.path.clone(),
-                    error,
-                })?;
-            sum = (sum.0 + hosted.shard.log_bytes(), sum.1 + family_bytes);
+        for OnlineLogDir { host, .. } in &self.log_dirs {
+            let column_family_bytes =
+                host.log_dir
+                    .column_family_bytes()
+                    .map_err(|error| Error::Storage {
+                        path: host.path.clone(),
+                        error,
+                    })?;
+            sum = (
+                sum.0 + host.log_dir.log_bytes(),
+                sum.1 + column_family_bytes,
+            );
         }
         Ok(sum)
     }
 
-    /// What each directory has done since it was opened.
-    pub fn stats(&self) -> Vec<Stats> {
-        self.shards
+    /// Returns each directory's counters since it was opened.
+    pub fn stats(&self) -> Vec<LogDirStats> {
+        self.log_dirs
             .iter()
-            .map(|shard| shard.hosted.shard.stats())
+            .map(|dir| dir.host.log_dir.stats())
             .collect()
     }
 
-    /// Each directory that is open, as it is now.
-    pub fn directories(&self) -> Vec<Directory> {
-        self.shards
-            .iter()
-            .map(|shard| shard.hosted.status())
-            .collect()
+    /// Returns the current status of each open directory.
+    pub fn directories(&self) -> Vec<LogDirStatus> {
+        self.log_dirs.iter().map(|dir| dir.host.status()).collect()
     }
 
-    fn each(&self, request: fn(std::sync::mpsc::Sender<()>) -> Request) {
-        for shard in &self.shards {
-            shard.housekeeper.ask(request);
+    fn run_maintenance(&self, request: fn(std::sync::mpsc::Sender<()>) -> MaintenanceRequest) {
+        for dir in &self.log_dirs {
+            dir.maintenance.run_and_wait(request);
         }
     }
 }
 
-/// Finishes or undoes the moves that were interrupted, and says what must not run in each directory. One that cannot be read is
-/// left out.
-fn settle_moves(
-    opened: &mut Vec<Arc<Hosted>>,
+/// Completes or rolls back interrupted moves. Returns, for each directory, the replicas that must
+/// not be started there. A directory that cannot be read is removed from `opened`.
+fn recover_moves(
+    opened: &mut Vec<Arc<LogDirHost>>,
     mut all_open: bool,
 ) -> Result<Vec<BTreeSet<GroupId>>, Error> {
     loop {
-        let shards: Vec<&Shard> = opened.iter().map(|hosted| &*hosted.shard).collect();
-        let copies = moving::Copies::DropOlder {
+        let log_dirs: Vec<&LogDir> = opened.iter().map(|host| &*host.log_dir).collect();
+        let copies = moving::DuplicatePolicy::DropOlder {
             except: metadata::GROUP,
         };
-        match moving::settle(&shards, all_open, copies) {
+        match moving::resolve_moves(&log_dirs, all_open, copies) {
             Ok(settled) => {
-                let mut asides = vec![BTreeSet::new(); opened.len()];
+                let mut excluded_by_dir = vec![BTreeSet::new(); opened.len()];
                 for aside in settled {
-                    let (path, group) = (&opened[aside.shard].path, aside.group);
-                    tracing::error!(path, %group, reason = aside.reason, "a replica stays offline here");
-                    asides[aside.shard].insert(group);
+                    let (path, group) = (&opened[aside.log_dir].path, aside.group);
+                    tracing::error!(path, %group, reason = aside.reason, "replica stays offline in this log directory");
+                    excluded_by_dir[aside.log_dir].insert(group);
                 }
-                return Ok(asides);
+                return Ok(excluded_by_dir);
             }
             Err((at, error)) => {
-                let error = opened.remove(at).broken(error);
-                tracing::error!(%error, "directory stays offline");
+                let error = opened.remove(at).storage_error(error);
+                tracing::error!(%error, "cannot recover replica moves; the log directory stays offline");
                 all_open = false;
                 if opened.is_empty() {
                     return Err(error);
@@ -555,12 +586,12 @@ fn settle_moves(
     }
 }
 
-impl From<families::Error> for Error {
-    fn from(error: families::Error) -> Error {
+impl From<column_families::Error> for Error {
+    fn from(error: column_families::Error) -> Error {
         let path = match &error {
-            families::Error::Io { path, .. }
-            | families::Error::Corrupt { path, .. }
-            | families::Error::Full { path, .. } => path.clone(),
+            column_families::Error::Io { path, .. }
+            | column_families::Error::Corrupt { path, .. }
+            | column_families::Error::Full { path, .. } => path.clone(),
         };
         Error::Storage {
             path,

@@ -1,16 +1,16 @@
-//! The metadata group of this process: a raft worker of its own, so that no partition's load delays it, on the log of its
-//! directory.
+//! Hosts the local replica of the metadata raft group. It shares its directory's log, but has a
+//! dedicated raft worker so that partition load cannot delay it.
 
 use super::failure::MetadataFailure;
-use super::network::Wire;
+use super::network::WorkerTransport;
 use super::{EngineOptions, Error, LOCK};
-use millrace_metadata::{self as metadata, GROUP, Machine};
 use millrace_common::ports::{Ack, PeerId, StateMachine as _};
-use millrace_raft::runtime::{Handle, Runtime, RuntimeSettings};
+use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
+use millrace_raft::runtime::{RuntimeSettings, WorkerHandle, WorkerThread};
 use millrace_raft::{GroupConfig, Worker};
 use millrace_storage as storage;
+use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
-use millrace_storage::shard::Shard;
 use millrace_storage::writer::{LogThread, Submitter};
 use raft::SnapshotStatus;
 use raft::eraftpb::Message;
@@ -19,44 +19,48 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the directory waits for the worker to take the group.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long to wait for the worker to add the group.
+const WORKER_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) type MetadataWorker = Worker<Submitter, Machine, Wire>;
+pub(super) type MetadataWorker = Worker<Submitter, MetadataStateMachine, WorkerTransport>;
 
 pub(super) struct MetadataHost {
-    runtime: Runtime<Submitter, Machine, Wire>,
-    handle: metadata::Handle,
+    runtime: WorkerThread<Submitter, MetadataStateMachine, WorkerTransport>,
+    handle: metadata::MetadataHandle,
     failure: MetadataFailure,
     path: String,
-    shard: Arc<Shard>,
+    log_dir: Arc<LogDir>,
     peer: PeerId,
-    /// Until the group is made here.
-    waits: Mutex<Option<Machine>>,
+    /// Holds the state machine until the group is created and started.
+    unstarted: Mutex<Option<MetadataStateMachine>>,
 }
 
 impl MetadataHost {
-    /// Makes the group when the directory is new, and it is this broker's to make.
+    /// Opens the metadata replica. In a new directory, creates the group if `bootstraps_metadata`
+    /// is set.
     pub fn open(
         path: &str,
-        shard: &Arc<Shard>,
+        log_dir: &Arc<LogDir>,
         log_thread: &LogThread,
         options: &EngineOptions,
         others_are_empty: bool,
         failure: MetadataFailure,
     ) -> Result<MetadataHost, Error> {
-        let is_new = !shard.group_ids().contains(&GROUP);
-        // Without it nobody would know whose the partitions are, and they would be deleted.
+        let is_new = !log_dir.group_ids().contains(&GROUP);
+        // With empty metadata, the existing partitions would belong to no topic and would be
+        // deleted.
         if is_new
-            && !(others_are_empty && shard.group_ids().is_empty() && shard.damaged().is_empty())
+            && !(others_are_empty
+                && log_dir.group_ids().is_empty()
+                && log_dir.corrupt_groups().is_empty())
         {
-            return Err(refused(
-                "the metadata is gone, but there are partitions: restore this directory, or clear all of them",
+            return Err(group_error(
+                "the metadata is missing, but partitions exist: restore this directory or clear all log directories",
             ));
         }
         let machine = match is_new {
-            true => Machine::new(),
-            false => read_machine(path, shard)?,
+            true => MetadataStateMachine::new(),
+            false => read_machine(path, log_dir)?,
         };
         let image = machine.watch();
         let settings = RuntimeSettings {
@@ -66,66 +70,69 @@ impl MetadataHost {
         };
         let (raft, submitters) = (options.raft.clone(), log_thread.submitters());
         let faults = failure.clone();
-        let wire = Wire::of_metadata(options);
-        let make = move |handle: Handle<Submitter, Machine, Wire>| {
-            let submitter = submitters.submitter(Arc::new(move |token, result| {
-                handle.persisted(token, result)
-            }));
-            Worker::new(raft, submitter, wire).on_fault(move |_, why| faults.tell(why))
-        };
-        let runtime = Runtime::spawn(&settings, make, |_, _| ()).map_err(|error| Error::Io {
-            path: path.to_owned(),
-            reason: error.to_string(),
-        })?;
+        let transport = WorkerTransport::for_metadata(options);
+        let new_worker =
+            move |handle: WorkerHandle<Submitter, MetadataStateMachine, WorkerTransport>| {
+                let submitter = submitters.submitter(Arc::new(move |token, result| {
+                    handle.persisted(token, result)
+                }));
+                Worker::new(raft, submitter, transport)
+                    .on_fault(move |_, reason| faults.signal(reason))
+            };
+        let runtime =
+            WorkerThread::spawn(&settings, new_worker, |_, _| ()).map_err(|error| Error::Io {
+                path: path.to_owned(),
+                reason: error.to_string(),
+            })?;
         let commands = runtime.handle();
         let submit = Arc::new(move |command, reply| {
             commands.command(GROUP, command, Ack::Committed { voters: 1 }, reply);
         });
         let worker = runtime.handle();
-        let ask_status = Arc::new(move |sender: oneshot::Sender<_>| {
+        let query_status = Arc::new(move |sender: oneshot::Sender<_>| {
             let _ = worker.call(move |worker| {
                 let _ = sender.send(worker.status(GROUP));
             });
         });
         let host = MetadataHost {
-            handle: metadata::Handle::new(image, submit, ask_status),
+            handle: metadata::MetadataHandle::new(image, submit, query_status),
             runtime,
             failure,
             path: path.to_owned(),
-            shard: shard.clone(),
+            log_dir: log_dir.clone(),
             peer: options.metadata_peer,
-            waits: Mutex::new(Some(machine)),
+            unstarted: Mutex::new(Some(machine)),
         };
-        match (is_new, options.founds_metadata) {
-            (true, true) => host.found(&[options.metadata_peer])?,
+        match (is_new, options.bootstraps_metadata) {
+            (true, true) => host.bootstrap(&[options.metadata_peer])?,
             (true, false) => {}
             (false, _) => host.start()?,
         }
         Ok(host)
     }
 
-    /// Makes and starts the group.
-    pub fn found(&self, voters: &[PeerId]) -> Result<(), Error> {
-        if self.is_founded() {
-            return Err(refused("there is metadata here already"));
+    /// Creates and starts the group.
+    pub fn bootstrap(&self, voters: &[PeerId]) -> Result<(), Error> {
+        if self.is_bootstrapped() {
+            return Err(group_error("a metadata replica already exists"));
         }
-        self.shard
+        self.log_dir
             .create(&[(GROUP, voters.to_vec())])
-            .map_err(|error| broken(&self.path, error))?;
+            .map_err(|error| storage_error(&self.path, error))?;
         self.start()
     }
 
-    pub fn is_founded(&self) -> bool {
-        self.waits.lock().expect(LOCK).is_none()
+    pub fn is_bootstrapped(&self) -> bool {
+        self.unstarted.lock().expect(LOCK).is_none()
     }
 
     fn start(&self) -> Result<(), Error> {
-        let mut waits = self.waits.lock().expect(LOCK);
-        let Some(machine) = waits.take() else {
+        let mut unstarted = self.unstarted.lock().expect(LOCK);
+        let Some(machine) = unstarted.take() else {
             return Ok(());
         };
-        let start = self.shard.start(GROUP);
-        let start = start.map_err(|error| broken(&self.path, error))?;
+        let start = self.log_dir.start_state(GROUP);
+        let start = start.map_err(|error| storage_error(&self.path, error))?;
         let config = GroupConfig {
             group: GROUP,
             peer: self.peer,
@@ -142,19 +149,20 @@ impl MetadataHost {
         self.runtime
             .handle()
             .call(add)
-            .map_err(|full| refused(&full.to_string()))?;
+            .map_err(|full| group_error(&full.to_string()))?;
         added
-            .recv_timeout(PATIENCE)
-            .map_err(|_| refused("its worker does not answer"))?
-            .map_err(|reason| refused(&reason))
+            .recv_timeout(WORKER_TIMEOUT)
+            .map_err(|_| group_error("timed out waiting for the raft worker"))?
+            .map_err(|reason| group_error(&reason))
     }
 
-    /// Lost when the worker has too much to do, as it might be on the way.
+    /// Delivers a raft message. It is dropped if the worker's queue is full, which raft tolerates
+    /// like network loss.
     pub fn deliver(&self, message: Message) {
         let _ = self.runtime.handle().message(GROUP, message);
     }
 
-    /// Lets the worker do something. What it has too much to do for is lost.
+    /// Runs `call` on the worker. It is dropped if the worker's queue is full.
     pub fn call(&self, call: impl FnOnce(&mut MetadataWorker) + Send + 'static) {
         let _ = self.runtime.handle().call(call);
     }
@@ -164,16 +172,17 @@ impl MetadataHost {
         worker.report_snapshot(GROUP, peer, status);
     }
 
-    /// Of the log it lies in, or of the replica itself.
+    /// Returns the signal for a failure of the directory's log or of the replica itself.
     pub fn failure(&self) -> MetadataFailure {
         self.failure.clone()
     }
 
-    pub fn handle(&self) -> metadata::Handle {
+    pub fn handle(&self) -> metadata::MetadataHandle {
         self.handle.clone()
     }
 
-    /// Sends the group's state as soon as its worker gets to it; nothing when that has too much to do.
+    /// Asynchronously sends a checkpoint of the group to `to`. Sends nothing if the worker's queue
+    /// is full.
     pub fn checkpoint(&self, to: Sender<Checkpoint>) {
         let _ = self.runtime.handle().call(move |worker| {
             let Some(status) = worker.status(GROUP) else {
@@ -188,7 +197,7 @@ impl MetadataHost {
                         group: GROUP,
                         applied: status.applied,
                         conf_state: status.membership,
-                        machine,
+                        state_machine: machine,
                     });
                 }
                 Err(error) => tracing::error!(%error, "cannot take a checkpoint of the metadata"),
@@ -196,30 +205,31 @@ impl MetadataHost {
         });
     }
 
-    /// An error is its worker's panic.
+    /// Stops the worker. Returns an error if it panicked.
     pub fn stop(self) -> std::thread::Result<()> {
         self.runtime.stop()
     }
 }
 
-fn read_machine(path: &str, shard: &Shard) -> Result<Machine, Error> {
-    let start = shard.start(GROUP).map_err(|error| broken(path, error))?;
-    match start.machine.is_empty() {
-        true => Ok(Machine::new()),
-        false => {
-            Machine::from_snapshot_row(&start.machine).map_err(|fault| refused(&fault.to_string()))
-        }
+fn read_machine(path: &str, log_dir: &LogDir) -> Result<MetadataStateMachine, Error> {
+    let start = log_dir
+        .start_state(GROUP)
+        .map_err(|error| storage_error(path, error))?;
+    match start.state_machine.is_empty() {
+        true => Ok(MetadataStateMachine::new()),
+        false => MetadataStateMachine::from_snapshot_row(&start.state_machine)
+            .map_err(|fault| group_error(&fault.to_string())),
     }
 }
 
-fn refused(reason: &str) -> Error {
+fn group_error(reason: &str) -> Error {
     Error::Group {
         group: GROUP,
         reason: reason.to_owned(),
     }
 }
 
-fn broken(path: &str, error: storage::Error) -> Error {
+fn storage_error(path: &str, error: storage::Error) -> Error {
     Error::Storage {
         path: path.to_owned(),
         error,

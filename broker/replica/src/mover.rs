@@ -1,20 +1,25 @@
-//! Moves replicas between the directories of this process, one after the other, on one thread.
+//! Moves replicas between this broker's log directories, one at a time, on a dedicated thread.
 //!
-//! A move copies runs while the partition goes on; what is not sealed yet is sealed, and copied, until little is left. Then the
-//! partition stops for a moment: producers are told that it has no leader, its worker lets it go, the rest of its log is written
-//! in the other directory, one durable row makes it that one's ([`crate::storage::moving`]), and the worker there takes it, the same
-//! machine with it. Reads go on throughout.
+//! A move copies sealed runs while the partition stays online, and seals and copies the tail until
+//! little is left. The partition then pauses briefly for the switchover:
 //!
-//! **Invariant:** a move that ends in any other way leaves the partition where it was.
+//! 1. Producers are told that it has no leader, and its worker releases it.
+//! 2. The rest of its log is written to the target directory.
+//! 3. One durable metadata row in the storage layer transfers ownership to the target.
+//! 4. The target's worker adopts the partition, with the same state machine.
+//!
+//! Reads continue throughout.
+//!
+//! **Invariant:** a move that does not complete leaves the partition in its original directory.
 
 use super::LOCK;
-use super::hosted::{Hosted, Released, fresh_salt};
-use super::housekeeper::Request;
-use super::pace::Pace;
-use super::shared::Shared;
+use super::log_dir_host::{LogDirHost, ReleasedPartition, random_salt};
+use super::maintenance::MaintenanceRequest;
+use super::shared::SharedPartition;
+use super::throttle::IoThrottle;
 use millrace_common::ports::{GroupId, StateMachine as _};
 use millrace_storage as storage;
-use millrace_storage::moving::{Copied, Failed};
+use millrace_storage::moving::{CopyStep, TakeOverError};
 use millrace_storage::rows::MoveId;
 use millrace_storage::seal::Checkpoint;
 use std::collections::{BTreeSet, VecDeque};
@@ -24,393 +29,432 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// What may be left to copy when the partition stops: it is read, written and synced meanwhile.
-const REST_BYTES: u64 = 2 << 20;
+/// The maximum tail size at switchover. The tail is read, written and synced while the partition is
+/// paused.
+const MAX_SWITCHOVER_BYTES: u64 = 2 << 20;
 
-/// How long a stopped partition may take to finish what is under way; then it goes on, and is stopped again later.
-const STOP_PATIENCE: Duration = Duration::from_millis(500);
+/// How long a paused partition may take to finish its in-flight work. After that it resumes, and
+/// the switchover is retried later.
+const PAUSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A move that comes no further for so long is given up: it would keep all others waiting.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A move that makes no progress for this long is aborted, because it blocks all queued moves.
+const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Between two looks at something that should change by itself.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
-const AGAIN: Duration = Duration::from_millis(100);
+/// How often to check whether a paused partition has become idle.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A directory that replicas move from and to.
-pub(super) struct Site {
-    pub hosted: Arc<Hosted>,
-    pub housekeeper: Sender<Request>,
+/// A log directory that can be the source or target of a move.
+pub(super) struct MoveEndpoint {
+    pub host: Arc<LogDirHost>,
+    pub maintenance: Sender<MaintenanceRequest>,
 }
 
-/// What there is to do. Bounded by the number of partitions: each is here once.
+/// The queued and running moves. Each partition is queued at most once, which bounds the size.
 #[derive(Default)]
-struct Plan {
+struct MoveQueue {
     waiting: VecDeque<(GroupId, usize)>,
     active: Option<(GroupId, usize)>,
-    /// Those that must not be moved just now, because they are being deleted.
-    barred: BTreeSet<GroupId>,
+    /// Partitions that must not be moved right now, for example because they are being deleted.
+    blocked: BTreeSet<GroupId>,
     stopping: bool,
 }
 
-struct Moves {
-    sites: Vec<Site>,
-    plan: Mutex<Plan>,
+struct MoverState {
+    endpoints: Vec<MoveEndpoint>,
+    queue: Mutex<MoveQueue>,
     changed: Condvar,
-    /// The active one is to end, and takes no rests.
-    hurry: Arc<AtomicBool>,
+    /// Cancels the running move and disables its throttling.
+    cancel: Arc<AtomicBool>,
     moved_bytes: AtomicU64,
 }
 
 pub(super) struct Mover {
-    moves: Arc<Moves>,
+    state: Arc<MoverState>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Keeps a partition from being moved until it is dropped.
-pub(super) struct Barred<'a> {
-    moves: &'a Moves,
+/// Prevents a partition from being moved until the guard is dropped.
+pub(super) struct MoveBlockGuard<'a> {
+    state: &'a MoverState,
     group: GroupId,
 }
 
-/// How a move ended otherwise than well.
+/// The reason a move did not complete.
 #[derive(Debug)]
-enum Ended {
+enum MoveError {
     Cancelled,
-    /// The partition is not here any more.
-    Gone,
+    /// The partition is no longer on this broker.
+    Deleted,
     Failed(String),
-    /// Nobody knows whose it is until the directories are opened again.
-    Lost(storage::Error),
+    /// The switchover failed midway. The owning directory is unknown until the directories are
+    /// reopened.
+    OwnerUnknown(storage::Error),
 }
 
 impl Mover {
-    pub fn spawn(sites: Vec<Site>) -> std::io::Result<Mover> {
-        let moves = Arc::new(Moves {
-            sites,
-            plan: Mutex::default(),
+    pub fn spawn(endpoints: Vec<MoveEndpoint>) -> std::io::Result<Mover> {
+        let state = Arc::new(MoverState {
+            endpoints,
+            queue: Mutex::default(),
             changed: Condvar::new(),
-            hurry: Arc::default(),
+            cancel: Arc::default(),
             moved_bytes: AtomicU64::new(0),
         });
-        let inner = moves.clone();
+        let inner = state.clone();
         let thread = std::thread::Builder::new()
             .name("move replicas".to_owned())
             .spawn(move || inner.run())?;
         Ok(Mover {
-            moves,
+            state,
             thread: Some(thread),
         })
     }
 
-    /// Moves a partition to the directory at place `to`, in place of wherever it was on its way to.
-    pub fn ask(&self, group: GroupId, to: usize) {
-        let moves = &self.moves;
-        let mut plan = moves.plan.lock().expect(LOCK);
-        let is_known = plan.active == Some((group, to)) || plan.waiting.contains(&(group, to));
-        if is_known || plan.barred.contains(&group) {
+    /// Queues a move to the directory with index `to`, replacing any earlier move of the partition.
+    pub fn enqueue(&self, group: GroupId, to: usize) {
+        let state = &self.state;
+        let mut queue = state.queue.lock().expect(LOCK);
+        let is_known = queue.active == Some((group, to)) || queue.waiting.contains(&(group, to));
+        if is_known || queue.blocked.contains(&group) {
             return;
         }
-        plan.waiting.retain(|(waiting, _)| *waiting != group);
-        moves.end_active(&plan, group);
-        plan.waiting.push_back((group, to));
-        moves.changed.notify_all();
+        queue.waiting.retain(|(waiting, _)| *waiting != group);
+        state.cancel_active(&queue, group);
+        queue.waiting.push_back((group, to));
+        state.changed.notify_all();
     }
 
-    /// Ends what is under way for a partition, and begins nothing for it while the answer lives. It stays where it is then.
-    pub fn bar(&self, group: GroupId) -> Barred<'_> {
-        let moves = &*self.moves;
-        let mut plan = moves.plan.lock().expect(LOCK);
-        plan.barred.insert(group);
-        plan.waiting.retain(|(waiting, _)| *waiting != group);
-        while plan.active.is_some_and(|(active, _)| active == group) {
-            moves.end_active(&plan, group);
-            plan = moves.changed.wait(plan).expect(LOCK);
+    /// Cancels any move of the partition and blocks new moves while the returned guard exists.
+    pub fn block(&self, group: GroupId) -> MoveBlockGuard<'_> {
+        let state = &*self.state;
+        let mut queue = state.queue.lock().expect(LOCK);
+        queue.blocked.insert(group);
+        queue.waiting.retain(|(waiting, _)| *waiting != group);
+        while queue.active.is_some_and(|(active, _)| active == group) {
+            state.cancel_active(&queue, group);
+            queue = state.changed.wait(queue).expect(LOCK);
         }
-        Barred { moves, group }
+        MoveBlockGuard { state, group }
     }
 
-    /// The partitions on their way, and the places they go to; the one under way first.
+    /// Returns each moving partition with the index of its target directory, starting with the
+    /// running move.
     pub fn list(&self) -> Vec<(GroupId, usize)> {
-        let plan = self.moves.plan.lock().expect(LOCK);
-        plan.active.iter().chain(&plan.waiting).copied().collect()
+        let queue = self.state.queue.lock().expect(LOCK);
+        queue.active.iter().chain(&queue.waiting).copied().collect()
     }
 
     pub fn moved_bytes(&self) -> u64 {
-        self.moves.moved_bytes.load(Ordering::Relaxed)
+        self.state.moved_bytes.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Mover {
     fn drop(&mut self) {
-        let mut plan = self.moves.plan.lock().expect(LOCK);
-        plan.stopping = true;
-        self.moves.hurry.store(true, Ordering::Relaxed);
-        self.moves.changed.notify_all();
-        drop(plan);
+        let mut queue = self.state.queue.lock().expect(LOCK);
+        queue.stopping = true;
+        self.state.cancel.store(true, Ordering::Relaxed);
+        self.state.changed.notify_all();
+        drop(queue);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-impl Drop for Barred<'_> {
+impl Drop for MoveBlockGuard<'_> {
     fn drop(&mut self) {
-        let mut plan = self.moves.plan.lock().expect(LOCK);
-        plan.barred.remove(&self.group);
+        let mut queue = self.state.queue.lock().expect(LOCK);
+        queue.blocked.remove(&self.group);
     }
 }
 
-impl Moves {
-    fn end_active(&self, plan: &Plan, group: GroupId) {
-        if plan.active.is_some_and(|(active, _)| active == group) {
-            self.hurry.store(true, Ordering::Relaxed);
+impl MoverState {
+    fn cancel_active(&self, queue: &MoveQueue, group: GroupId) {
+        if queue.active.is_some_and(|(active, _)| active == group) {
+            self.cancel.store(true, Ordering::Relaxed);
         }
     }
 
     fn run(&self) {
         while let Some((group, to)) = self.next() {
-            self.carry(group, to);
-            let mut plan = self.plan.lock().expect(LOCK);
-            plan.active = None;
+            self.run_move(group, to);
+            let mut queue = self.queue.lock().expect(LOCK);
+            queue.active = None;
             self.changed.notify_all();
         }
     }
 
     fn next(&self) -> Option<(GroupId, usize)> {
-        let mut plan = self.plan.lock().expect(LOCK);
+        let mut queue = self.queue.lock().expect(LOCK);
         loop {
-            if plan.stopping {
+            if queue.stopping {
                 return None;
             }
-            if let Some(next) = plan.waiting.pop_front() {
-                plan.active = Some(next);
-                self.hurry.store(false, Ordering::Relaxed);
+            if let Some(next) = queue.waiting.pop_front() {
+                queue.active = Some(next);
+                self.cancel.store(false, Ordering::Relaxed);
                 return Some(next);
             }
-            plan = self.changed.wait(plan).expect(LOCK);
+            queue = self.changed.wait(queue).expect(LOCK);
         }
     }
 
-    /// One whole move, to its end.
-    fn carry(&self, group: GroupId, to: usize) {
-        let mut sites = self.sites.iter();
-        let found = sites.find_map(|site| Some((site, site.hosted.find(group)?)));
-        let Some((site, shared)) = found else {
+    /// Runs one move from start to finish.
+    fn run_move(&self, group: GroupId, to: usize) {
+        let mut endpoints = self.endpoints.iter();
+        let found = endpoints.find_map(|endpoint| Some((endpoint, endpoint.host.find(group)?)));
+        let Some((endpoint, shared)) = found else {
             return;
         };
-        let (source, target) = (&site.hosted, &self.sites[to].hosted);
+        let (source, target) = (&endpoint.host, &self.endpoints[to].host);
         if Arc::ptr_eq(source, target) {
             return;
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         let span = tracing::info_span!("move", %group, from = source.path, to = target.path);
         let _span = span.enter();
-        let bytes = source.shard.group_bytes(group).unwrap_or(0);
+        let bytes = source.log_dir.group_bytes(group).unwrap_or(0);
         tracing::info!(bytes, "moving a replica to another directory");
-        let move_id = MoveId(fresh_salt());
-        let ended = match has_space(&target.shard, bytes) {
-            Ok(()) => target.shard.arrive(group, move_id).map_err(stopped),
-            Err(why) => Err(why),
+        let move_id = MoveId(random_salt());
+        let prepared = match check_free_space(&target.log_dir, bytes) {
+            Ok(()) => target
+                .log_dir
+                .begin_incoming(group, move_id)
+                .map_err(move_error),
+            Err(failure) => Err(failure),
         };
-        if let Err(why) = ended {
-            report(&why);
+        if let Err(failure) = prepared {
+            log_failure(&failure);
             return;
         }
-        let Err(why) = self.go(site, target, &shared) else {
-            let seconds = began.elapsed().as_secs_f64();
+        let Err(failure) = self.copy_and_switch(endpoint, target, &shared) else {
+            let seconds = started_at.elapsed().as_secs_f64();
             tracing::info!(seconds, "moved a replica to another directory");
             return;
         };
-        report(&why);
-        if let Ended::Lost(_) = why {
+        log_failure(&failure);
+        if let MoveError::OwnerUnknown(_) = failure {
             return;
         }
-        // The copy goes only when it is certain that nobody will look for it.
-        let given_up = source
-            .shard
-            .stay(group)
-            .and_then(|()| target.shard.discard(group));
-        if let Err(error) = given_up {
-            tracing::error!(%error, "cannot remove the half copy of a replica: it stays until the broker starts again");
+        // Discard the copy only after the source has durably reclaimed ownership.
+        let rolled_back = source
+            .log_dir
+            .cancel_leaving(group)
+            .and_then(|()| target.log_dir.discard(group));
+        if let Err(error) = rolled_back {
+            tracing::error!(%error, "cannot remove the partial copy of a replica; it remains until the broker restarts");
         }
     }
 
-    fn go(&self, site: &Site, target: &Hosted, shared: &Arc<Shared>) -> Result<(), Ended> {
-        let (source, group) = (&*site.hosted, shared.group);
-        let mut pace = Pace::new(&source.shard, &self.hurry, 0);
-        let mut came_further = Instant::now();
+    fn copy_and_switch(
+        &self,
+        endpoint: &MoveEndpoint,
+        target: &LogDirHost,
+        shared: &Arc<SharedPartition>,
+    ) -> Result<(), MoveError> {
+        let (source, group) = (&*endpoint.host, shared.group);
+        let mut throttle = IoThrottle::new(&source.log_dir, &self.cancel, 0);
+        let mut last_progress = Instant::now();
         loop {
             self.check(source, target, shared)?;
-            if came_further.elapsed() > PATIENCE {
-                let what = format!("it came no further for {} s", PATIENCE.as_secs());
-                return Err(Ended::Failed(what));
+            if last_progress.elapsed() > NO_PROGRESS_TIMEOUT {
+                let reason = format!("no progress for {} s", NO_PROGRESS_TIMEOUT.as_secs());
+                return Err(MoveError::Failed(reason));
             }
             let copied = target
-                .shard
-                .copy_runs(&source.shard, group, &mut |bytes| pace.rest(bytes))
-                .map_err(stopped)?;
-            if let Copied::Some(bytes) = copied {
+                .log_dir
+                .copy_runs(&source.log_dir, group, &mut |bytes| throttle.pause(bytes))
+                .map_err(move_error)?;
+            if let CopyStep::Partial(bytes) = copied {
                 self.moved_bytes.fetch_add(bytes, Ordering::Relaxed);
                 if bytes > 0 {
-                    came_further = Instant::now();
+                    last_progress = Instant::now();
                 }
                 continue;
             }
-            let rest = source.shard.tail_bytes(group).map_err(stopped)?;
-            if rest <= REST_BYTES {
+            let tail_bytes = source.log_dir.tail_bytes(group).map_err(move_error)?;
+            if tail_bytes <= MAX_SWITCHOVER_BYTES {
                 match switch(source, target, shared)? {
                     true => {
-                        self.moved_bytes.fetch_add(rest, Ordering::Relaxed);
+                        self.moved_bytes.fetch_add(tail_bytes, Ordering::Relaxed);
                         return Ok(());
                     }
-                    false => std::thread::sleep(AGAIN),
+                    false => std::thread::sleep(RETRY_INTERVAL),
                 }
             } else {
-                self.seal(site, group)?;
-                let (runs, _) = source.shard.sealed_runs(group).map_err(stopped)?;
-                let sealed_to = runs.last().map(|run| run.next);
-                if sealed_to <= target.shard.arrived(group).map(|arrived| arrived.next) {
-                    std::thread::sleep(AGAIN);
+                self.seal(endpoint, group)?;
+                let (runs, _) = source.log_dir.sealed_runs(group).map_err(move_error)?;
+                let sealed_to = runs.last().map(|run| run.next_offset);
+                if sealed_to
+                    <= target
+                        .log_dir
+                        .copy_progress(group)
+                        .map(|arrived| arrived.next_offset)
+                {
+                    std::thread::sleep(RETRY_INTERVAL);
                 }
             }
         }
     }
 
-    fn check(&self, source: &Hosted, target: &Hosted, shared: &Shared) -> Result<(), Ended> {
-        if self.hurry.load(Ordering::Relaxed) {
-            return Err(Ended::Cancelled);
+    fn check(
+        &self,
+        source: &LogDirHost,
+        target: &LogDirHost,
+        shared: &SharedPartition,
+    ) -> Result<(), MoveError> {
+        if self.cancel.load(Ordering::Relaxed) {
+            return Err(MoveError::Cancelled);
         }
         if source.find(shared.group).is_none() {
-            return Err(Ended::Gone);
+            return Err(MoveError::Deleted);
         }
-        if let Some(damage) = shared.damage.get() {
-            return Err(Ended::Failed(format!("it is offline: {damage}")));
+        if let Some(corruption) = shared.corruption.get() {
+            return Err(MoveError::Failed(format!(
+                "the replica is offline: {corruption}"
+            )));
         }
-        for hosted in [source, target] {
-            if hosted.log_thread.has_failed() {
-                return Err(Ended::Failed(format!("{} has failed", hosted.path)));
+        for host in [source, target] {
+            if host.log_thread.has_failed() {
+                return Err(MoveError::Failed(format!(
+                    "log directory {} has failed",
+                    host.path
+                )));
             }
         }
-        has_space(&target.shard, 0)
+        check_free_space(&target.log_dir, 0)
     }
 
-    /// One run, by who does all sealing there.
-    fn seal(&self, site: &Site, group: GroupId) -> Result<(), Ended> {
+    /// Seals one run on the directory's maintenance thread, which does all sealing.
+    fn seal(&self, endpoint: &MoveEndpoint, group: GroupId) -> Result<(), MoveError> {
         let (done, wait) = channel();
-        let _ = site.housekeeper.send(Request::Seal(group, done));
+        let _ = endpoint
+            .maintenance
+            .send(MaintenanceRequest::Seal(group, done));
         loop {
-            match wait.recv_timeout(AGAIN) {
+            match wait.recv_timeout(RETRY_INTERVAL) {
                 Ok(()) => return Ok(()),
-                Err(RecvTimeoutError::Timeout) if !self.hurry.load(Ordering::Relaxed) => {}
-                Err(_) => return Err(Ended::Cancelled),
+                Err(RecvTimeoutError::Timeout) if !self.cancel.load(Ordering::Relaxed) => {}
+                Err(_) => return Err(MoveError::Cancelled),
             }
         }
     }
 }
 
-fn stopped(error: storage::Error) -> Ended {
+fn move_error(error: storage::Error) -> MoveError {
     match error {
-        storage::Error::UnknownGroup(_) => Ended::Gone,
-        error => Ended::Failed(error.to_string()),
+        storage::Error::UnknownGroup(_) => MoveError::Deleted,
+        error => MoveError::Failed(error.to_string()),
     }
 }
 
-fn report(ended: &Ended) {
-    match ended {
-        Ended::Cancelled => tracing::info!("a replica stays in its directory: its move was ended"),
-        Ended::Gone => tracing::info!("a replica is not moved: it is deleted"),
-        Ended::Failed(reason) => {
+fn log_failure(failure: &MoveError) {
+    match failure {
+        MoveError::Cancelled => {
+            tracing::info!("replica move cancelled; the replica stays in its log directory")
+        }
+        MoveError::Deleted => {
+            tracing::info!("replica move stopped because the replica was deleted")
+        }
+        MoveError::Failed(reason) => {
             tracing::error!(
                 reason,
-                "a replica stays in its directory: it could not be moved"
+                "replica move failed; the replica stays in its log directory"
             );
         }
-        Ended::Lost(error) => tracing::error!(
+        MoveError::OwnerUnknown(error) => tracing::error!(
             %error,
-            "a replica goes offline: which directory holds it is found out when the broker starts again"
+            "replica is offline after a failed move; its log directory is determined at the next broker start"
         ),
     }
 }
 
-/// Whether so many bytes more leave room for new records.
-fn has_space(target: &storage::shard::Shard, bytes: u64) -> Result<(), Ended> {
+/// Checks that the target can still accept new records after receiving `bytes` more.
+fn check_free_space(target: &storage::log_dir::LogDir, bytes: u64) -> Result<(), MoveError> {
     let min_free_bytes = target.options().min_free_bytes;
     let free_bytes = target.free_bytes().unwrap_or(u64::MAX);
-    match target.has_room() && free_bytes >= bytes.saturating_add(min_free_bytes) {
+    match target.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
         true => Ok(()),
-        false => Err(Ended::Failed(format!(
-            "the other directory has {free_bytes} bytes free, {bytes} are to be copied and {min_free_bytes} are to stay free"
+        false => Err(MoveError::Failed(format!(
+            "the target directory has {free_bytes} bytes free, but needs {bytes} for the copy plus a reserve of {min_free_bytes}"
         ))),
     }
 }
 
-/// The partition stops, changes directories and goes on. False when it has gone on where it was: it had too much to do, or the copy
-/// fell behind.
-fn switch(source: &Hosted, target: &Hosted, shared: &Arc<Shared>) -> Result<bool, Ended> {
+/// Pauses the partition, switches its directory and resumes it. Returns false if it resumed in the
+/// source directory because it was too busy or the copy fell behind.
+fn switch(
+    source: &LogDirHost,
+    target: &LogDirHost,
+    shared: &Arc<SharedPartition>,
+) -> Result<bool, MoveError> {
     let group = shared.group;
-    shared.refuse_commands();
+    shared.pause_commands();
     let Some(released) = release(source, group) else {
         source.resume(shared);
         return Ok(false);
     };
-    let Released {
+    let ReleasedPartition {
         log,
         mut machine,
         status,
     } = released;
     let applied = status.applied;
     let taken_over = match machine.snapshot() {
-        Ok(state) => target.shard.take_over(
-            &source.shard,
+        Ok(snapshot) => target.log_dir.take_over(
+            &source.log_dir,
             &Checkpoint {
                 group,
                 applied,
                 conf_state: status.membership,
-                machine: state,
+                state_machine: snapshot,
             },
         ),
-        Err(fault) => Err(Failed::Kept(storage::Error::Group {
+        Err(fault) => Err(TakeOverError::Aborted(storage::Error::Group {
             group,
             reason: fault.to_string(),
         })),
     };
     match taken_over {
         Ok(start) => {
-            source.forget(group);
+            source.unregister(group);
             if let Err(error) = target.adopt(shared, start.log, machine, applied) {
-                tracing::error!(%error, "a moved replica is offline");
+                tracing::error!(%error, "cannot start the moved replica; it is offline");
             }
-            if let Err(error) = source.shard.delete(group) {
-                tracing::error!(%error, "cannot remove a moved replica from its old directory before the broker starts again");
+            if let Err(error) = source.log_dir.delete(group) {
+                tracing::error!(%error, "cannot remove a moved replica from its old directory; it remains until the broker restarts");
             }
             Ok(true)
         }
-        Err(Failed::Unknown(error)) => {
-            machine.follow(status.term, 0);
-            let reason = Failed::Unknown(error.clone()).to_string();
-            let _ = shared.damage.set(storage::Error::Group { group, reason });
-            Err(Ended::Lost(error))
+        Err(TakeOverError::OutcomeUnknown(error)) => {
+            machine.become_follower(status.term, 0);
+            let reason = TakeOverError::OutcomeUnknown(error.clone()).to_string();
+            let _ = shared
+                .corruption
+                .set(storage::Error::Group { group, reason });
+            Err(MoveError::OwnerUnknown(error))
         }
         Err(kept) => {
             if let Err(error) = source.adopt(shared, log, machine, applied) {
-                return Err(Ended::Failed(error.to_string()));
+                return Err(MoveError::Failed(error.to_string()));
             }
             match kept {
-                Failed::Kept(error) => Err(stopped(error)),
+                TakeOverError::Aborted(error) => Err(move_error(error)),
                 _ => Ok(false),
             }
         }
     }
 }
 
-fn release(source: &Hosted, group: GroupId) -> Option<Released> {
-    let until = Instant::now() + STOP_PATIENCE;
+fn release(source: &LogDirHost, group: GroupId) -> Option<ReleasedPartition> {
+    let until = Instant::now() + PAUSE_TIMEOUT;
     loop {
         let released = source.release(group);
         if released.is_some() || Instant::now() >= until {
             return released;
         }
-        std::thread::sleep(LOOK_INTERVAL);
+        std::thread::sleep(IDLE_POLL_INTERVAL);
     }
 }

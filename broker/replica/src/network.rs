@@ -1,48 +1,50 @@
-//! What the engine needs of the network: somebody who carries raft's messages to other brokers.
+//! The engine's interface to the network, which carries raft messages to other brokers.
 
 use super::EngineOptions;
-use millrace_metadata::BrokerId;
 use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_metadata::BrokerId;
 use raft::eraftpb::Message;
 use std::fmt;
 use std::sync::Arc;
 
-/// Carries what one raft worker has to say. Knows on which broker each replica of its worker's groups is.
-pub trait Courier: Transport + Send {
-    /// The replicas of `group`, from now on.
+/// The outbound transport of one raft worker. It maps each replica of the worker's groups to a
+/// broker.
+pub trait RaftTransport: Transport + Send {
+    /// Sets the replicas of `group` and their brokers.
     fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]);
-    fn forget(&mut self, group: GroupId);
+    fn remove_route(&mut self, group: GroupId);
 }
 
 pub trait Network: Send + Sync {
-    /// For a worker of partitions.
-    fn for_partitions(&self) -> Box<dyn Courier>;
-    /// For the worker of the metadata, whose messages no partition's load delays.
-    fn for_metadata(&self) -> Box<dyn Courier>;
+    /// Returns a transport for a partition worker.
+    fn for_partitions(&self) -> Box<dyn RaftTransport>;
+    /// Returns a transport for the metadata worker, whose messages are not delayed by partition
+    /// traffic.
+    fn for_metadata(&self) -> Box<dyn RaftTransport>;
 }
 
-/// The courier of a worker.
-pub(super) struct Wire(Box<dyn Courier>);
+/// The boxed transport that a worker owns.
+pub(super) struct WorkerTransport(Box<dyn RaftTransport>);
 
-impl Wire {
-    pub fn of_partitions(options: &EngineOptions) -> Wire {
-        Wire(options.network.0.for_partitions())
+impl WorkerTransport {
+    pub fn for_partitions(options: &EngineOptions) -> WorkerTransport {
+        WorkerTransport(options.network.0.for_partitions())
     }
 
-    pub fn of_metadata(options: &EngineOptions) -> Wire {
-        Wire(options.network.0.for_metadata())
+    pub fn for_metadata(options: &EngineOptions) -> WorkerTransport {
+        WorkerTransport(options.network.0.for_metadata())
     }
 
     pub fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
         self.0.set_route(group, members);
     }
 
-    pub fn forget(&mut self, group: GroupId) {
-        self.0.forget(group);
+    pub fn remove_route(&mut self, group: GroupId) {
+        self.0.remove_route(group);
     }
 }
 
-impl Transport for Wire {
+impl Transport for WorkerTransport {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
         self.0.send(group, messages);
     }
@@ -56,7 +58,7 @@ impl Transport for Wire {
     }
 }
 
-/// As a part of [`EngineOptions`].
+/// Wraps a [`Network`] so that it can be a field of [`EngineOptions`].
 #[derive(Clone)]
 pub struct SharedNetwork(pub Arc<dyn Network>);
 
@@ -66,30 +68,30 @@ impl fmt::Debug for SharedNetwork {
     }
 }
 
-/// There is one broker: raft has nobody to talk to.
-pub struct Nobody;
+/// The network of a standalone broker, where raft never sends messages.
+pub struct NoNetwork;
 
-impl Network for Nobody {
-    fn for_partitions(&self) -> Box<dyn Courier> {
-        Box::new(Nobody)
+impl Network for NoNetwork {
+    fn for_partitions(&self) -> Box<dyn RaftTransport> {
+        Box::new(NoNetwork)
     }
 
-    fn for_metadata(&self) -> Box<dyn Courier> {
-        Box::new(Nobody)
+    fn for_metadata(&self) -> Box<dyn RaftTransport> {
+        Box::new(NoNetwork)
     }
 }
 
-impl Transport for Nobody {
+impl Transport for NoNetwork {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
         debug_assert!(
             messages.is_empty(),
-            "group {group} has one voter, and messages for others: {messages:?}"
+            "group {group} has a single voter but sent messages: {messages:?}"
         );
     }
 }
 
-impl Courier for Nobody {
+impl RaftTransport for NoNetwork {
     fn set_route(&mut self, _group: GroupId, _members: &[(PeerId, BrokerId)]) {}
 
-    fn forget(&mut self, _group: GroupId) {}
+    fn remove_route(&mut self, _group: GroupId) {}
 }

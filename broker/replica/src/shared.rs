@@ -1,73 +1,76 @@
-//! What the handles of one partition share, and where it is: that changes when the partition moves to another directory.
+//! The state shared by all handles to one partition, including its location, which changes when the
+//! partition moves to another directory.
 
-use super::hosted::{Hosted, RaftHandle, RaftWorker};
+use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use super::{Error, LOCK};
-use millrace_metadata::BrokerId;
-use millrace_partition::{Command, Output, Partition, PartitionView, Refusal, TopicConfig};
 use millrace_common::ports::{Ack, GroupId, PeerId};
+use millrace_metadata::BrokerId;
+use millrace_partition::{
+    Command, Output, Partition, PartitionRejection, PartitionView, TopicConfig,
+};
 use millrace_raft::runtime::QueueFull;
-use millrace_raft::{Failure, Reply};
+use millrace_raft::{RaftError, Reply};
 use millrace_storage as storage;
-use millrace_storage::shard::Shard;
+use millrace_storage::log_dir::LogDir;
 use raft::SnapshotStatus;
 use raft::eraftpb::Message;
 use std::sync::{Arc, OnceLock, RwLock, Weak};
 
-pub(super) struct Shared {
+pub(super) struct SharedPartition {
     pub group: GroupId,
     pub view: PartitionView,
     pub config: RwLock<Arc<TopicConfig>>,
     pub max_entry_bytes: usize,
-    /// Which of the group's replicas this one is.
+    /// This replica's raft peer id.
     pub peer: PeerId,
-    /// Each replica, and the broker that it is on.
+    /// The group's replicas and their brokers.
     members: RwLock<Arc<[(PeerId, BrokerId)]>>,
-    /// What was found damaged, once something was.
-    pub damage: OnceLock<storage::Error>,
-    place: RwLock<Arc<Place>>,
+    /// The first corruption found, if any.
+    pub corruption: OnceLock<storage::Error>,
+    location: RwLock<Arc<ReplicaLocation>>,
 }
 
-/// The directory that holds the partition.
-pub(super) struct Place {
-    pub shard: Arc<Shard>,
+/// The log directory and raft worker that currently host a partition.
+pub(super) struct ReplicaLocation {
+    pub log_dir: Arc<LogDir>,
     raft: RaftHandle,
-    hosted: Weak<Hosted>,
-    /// Not in the moment in which it changes directories.
-    takes_commands: bool,
-    /// How often it has.
-    moves: u64,
+    host: Weak<LogDirHost>,
+    /// False during the switchover to another directory.
+    accepts_commands: bool,
+    /// Incremented each time the location is set, so that readers can detect a move.
+    generation: u64,
 }
 
-impl Place {
-    pub fn new(hosted: &Weak<Hosted>, shard: Arc<Shard>, raft: RaftHandle) -> Place {
-        Place {
-            shard,
+impl ReplicaLocation {
+    pub fn new(host: &Weak<LogDirHost>, log_dir: Arc<LogDir>, raft: RaftHandle) -> ReplicaLocation {
+        ReplicaLocation {
+            log_dir,
             raft,
-            hosted: hosted.clone(),
-            takes_commands: true,
-            moves: 0,
+            host: host.clone(),
+            accepts_commands: true,
+            generation: 0,
         }
     }
 }
 
-impl Shared {
+impl SharedPartition {
     pub fn new(
         group: GroupId,
         view: PartitionView,
         config: TopicConfig,
         max_entry_bytes: usize,
         (peer, members): (PeerId, Vec<(PeerId, BrokerId)>),
-        place: Place,
-    ) -> Shared {
-        Shared {
+        location: ReplicaLocation,
+    ) -> SharedPartition {
+        SharedPartition {
             group,
             view,
             config: RwLock::new(Arc::new(config)),
             max_entry_bytes,
             peer,
             members: RwLock::new(members.into()),
-            damage: OnceLock::new(),
-            place: RwLock::new(Arc::new(place)),
+            corruption: OnceLock::new(),
+            location: RwLock::new(Arc::new(location)),
         }
     }
 
@@ -75,67 +78,71 @@ impl Shared {
         self.members.read().expect(LOCK).clone()
     }
 
-    /// The replicas of the group have changed.
+    /// Updates the replica list and the worker's routes.
     pub fn set_members(&self, members: Vec<(PeerId, BrokerId)>) {
         let members: Arc<[_]> = members.into();
         *self.members.write().expect(LOCK) = members.clone();
-        if let Ok(hosted) = self.hosted() {
+        if let Ok(host) = self.host() {
             let group = self.group;
-            hosted.call(group, move |worker| {
+            host.call(group, move |worker| {
                 worker.transport().set_route(group, &members);
             });
         }
     }
 
-    /// Hands the replica what another one says; lost when its worker has too much to do, as it might be on the way.
+    /// Delivers a raft message. It is dropped if the worker's queue is full, which raft tolerates
+    /// like network loss.
     pub fn deliver(&self, message: Message) {
-        let _ = self.place().raft.message(self.group, message);
+        let _ = self.location().raft.message(self.group, message);
     }
 
-    /// Lets the replica's worker do something, unless that has too much to do.
+    /// Runs `call` on the replica's worker, unless its queue is full.
     pub fn call(
         &self,
         call: impl FnOnce(&mut RaftWorker) + Send + 'static,
     ) -> Result<(), QueueFull> {
-        self.place().raft.call(call)
+        self.location().raft.call(call)
     }
 
     pub fn report_snapshot(&self, peer: PeerId, status: SnapshotStatus) {
-        let place = self.place();
-        place.raft.report_snapshot(self.group, peer, status);
+        let location = self.location();
+        location.raft.report_snapshot(self.group, peer, status);
     }
 
-    pub fn place(&self) -> Arc<Place> {
-        self.place.read().expect(LOCK).clone()
+    pub fn location(&self) -> Arc<ReplicaLocation> {
+        self.location.read().expect(LOCK).clone()
     }
 
-    /// The partition goes on at `place`.
-    pub fn settle_at(&self, place: Place) {
-        let mut at = self.place.write().expect(LOCK);
-        let moves = at.moves + 1;
-        *at = Arc::new(Place { moves, ..place });
-    }
-
-    /// Until it is settled somewhere, commands are answered as if it had no leader.
-    pub fn refuse_commands(&self) {
-        let mut at = self.place.write().expect(LOCK);
-        *at = Arc::new(Place {
-            shard: at.shard.clone(),
-            raft: at.raft.clone(),
-            hosted: at.hosted.clone(),
-            takes_commands: false,
-            moves: at.moves,
+    /// Sets the partition's location and resumes accepting commands.
+    pub fn set_location(&self, location: ReplicaLocation) {
+        let mut current = self.location.write().expect(LOCK);
+        let generation = current.generation + 1;
+        *current = Arc::new(ReplicaLocation {
+            generation,
+            ..location
         });
     }
 
-    /// Asks the partition's shard, and asks once more when the partition has moved meanwhile: what is left behind is deleted, and
-    /// an answer may lack what was.
-    pub fn ask<T>(&self, ask: impl Fn(&Shard) -> T) -> T {
+    /// Rejects commands with a not-leader error until the next `set_location`.
+    pub fn pause_commands(&self) {
+        let mut current = self.location.write().expect(LOCK);
+        *current = Arc::new(ReplicaLocation {
+            log_dir: current.log_dir.clone(),
+            raft: current.raft.clone(),
+            host: current.host.clone(),
+            accepts_commands: false,
+            generation: current.generation,
+        });
+    }
+
+    /// Calls `f` with the partition's log directory. Retries if the partition moved in the
+    /// meantime, because the old copy is being deleted and the result may be incomplete.
+    pub fn with_log_dir<T>(&self, f: impl Fn(&LogDir) -> T) -> T {
         loop {
-            let place = self.place();
-            let answer = ask(&place.shard);
-            if self.place().moves == place.moves {
-                return answer;
+            let location = self.location();
+            let result = f(&location.log_dir);
+            if self.location().generation == location.generation {
+                return result;
             }
         }
     }
@@ -144,53 +151,58 @@ impl Shared {
         &self,
         command: Command,
         ack: Ack,
-        answer: impl FnOnce(Result<Output, Failure<Refusal>>) + Send + 'static,
+        callback: impl FnOnce(Result<Output, RaftError<PartitionRejection>>) + Send + 'static,
     ) {
-        let place = self.place();
-        if !place.takes_commands {
-            return answer(Err(Failure::NotLeader { leader: 0 }));
+        let location = self.location();
+        if !location.accepts_commands {
+            return callback(Err(RaftError::NotLeader { leader: 0 }));
         }
-        place
+        location
             .raft
-            .command(self.group, command, ack, Reply::new(answer));
+            .command(self.group, command, ack, Reply::new(callback));
     }
 
-    pub fn confirm_lead(&self, answer: impl FnOnce(Result<(), Failure<Refusal>>) + Send + 'static) {
-        let (group, reply) = (self.group, Reply::new(answer));
-        // Refused, it drops the reply, which answers.
-        let _ = self
-            .place()
-            .raft
-            .call(move |worker| worker.confirm_lead(group, reply));
-    }
-
-    /// Shows the partition's machine to `look`, on its worker's thread. Not called when the partition is gone by then.
-    pub fn look(
+    pub fn confirm_leadership(
         &self,
-        look: impl FnOnce(&Partition) + Send + 'static,
-    ) -> Result<(), Failure<Refusal>> {
+        callback: impl FnOnce(Result<(), RaftError<PartitionRejection>>) + Send + 'static,
+    ) {
+        let (group, reply) = (self.group, Reply::new(callback));
+        // If the queue is full, the reply is dropped, which completes it with an error.
+        let _ = self
+            .location()
+            .raft
+            .call(move |worker| worker.confirm_leadership(group, reply));
+    }
+
+    /// Calls `visitor` with the partition's state machine on its worker's thread, unless the
+    /// partition has been removed by then.
+    pub fn inspect(
+        &self,
+        visitor: impl FnOnce(&Partition) + Send + 'static,
+    ) -> Result<(), RaftError<PartitionRejection>> {
         let group = self.group;
-        let queued = self.place().raft.call(move |worker| {
+        let queued = self.location().raft.call(move |worker| {
             if let Some(machine) = worker.machine(group) {
-                look(machine);
+                visitor(machine);
             }
         });
-        queued.map_err(|_| Failure::Overloaded)
+        queued.map_err(|_| RaftError::Overloaded)
     }
 
-    /// Takes this replica offline when `error` says that its data is damaged. The others of its directory go on.
-    pub fn heed(&self, error: &storage::Error) {
-        if !error.is_damage() || self.damage.set(error.clone()).is_err() {
+    /// Takes this replica offline if `error` indicates corruption. Other replicas in the directory
+    /// are not affected.
+    pub fn check_corruption(&self, error: &storage::Error) {
+        if !error.is_corruption() || self.corruption.set(error.clone()).is_err() {
             return;
         }
-        if let Ok(hosted) = self.hosted() {
-            let (group, why) = (self.group, error.to_string());
-            hosted.call(group, move |worker| worker.take_offline(group, &why));
+        if let Ok(host) = self.host() {
+            let (group, reason) = (self.group, error.to_string());
+            host.call(group, move |worker| worker.take_offline(group, &reason));
         }
     }
 
-    pub fn hosted(&self) -> Result<Arc<Hosted>, Error> {
-        self.place().hosted.upgrade().ok_or(Error::NoDirectory)
+    pub fn host(&self) -> Result<Arc<LogDirHost>, Error> {
+        self.location().host.upgrade().ok_or(Error::NoDirectory)
     }
 
     pub fn set_config(&self, config: TopicConfig) {
@@ -198,12 +210,13 @@ impl Shared {
         self.apply_config();
     }
 
-    /// Hands the machine what is set now: after a change, and after a move, which a change may have missed.
+    /// Passes the current configuration to the state machine. Called after a change, and after a
+    /// move, during which a change may have been missed.
     pub fn apply_config(&self) {
         let config = self.config.read().expect(LOCK).clone();
-        if let Ok(hosted) = self.hosted() {
+        if let Ok(host) = self.host() {
             let group = self.group;
-            hosted.call(group, move |worker| {
+            host.call(group, move |worker| {
                 if let Some(machine) = worker.machine_mut(group) {
                     machine.set_config((*config).clone());
                 }

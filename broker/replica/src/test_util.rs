@@ -1,13 +1,13 @@
 //! Helpers for tests that run a replica engine on real disks.
 
-use super::hosted::RaftWorker;
-use super::{AppendError, EngineOptions, Handle, };
-use millrace_partition::{Mark};
-use millrace_raft::Reply;
-use millrace_common::ports::{Ack, PeerId};
-use millrace_common::ids::Offset;
-use millrace_storage::log::LogOptions;
+use super::log_dir_host::RaftWorker;
+use super::{AppendError, EngineOptions, PartitionHandle};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{Ack, PeerId};
+use millrace_partition::FetchIsolation;
+use millrace_raft::Reply;
+use millrace_storage::log::LogOptions;
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2};
@@ -18,17 +18,17 @@ pub const ALL: Ack = Ack::Committed { voters: 1 };
 
 pub fn options(dirs: &[&Path]) -> EngineOptions {
     let mut options = EngineOptions::new(dirs.iter().map(|dir| dir.to_path_buf()).collect());
-    options.shard.log = LogOptions {
+    options.log_dir.log = LogOptions {
         segment_bytes: 256 << 10,
         spare_segments: 1,
-        kept_bytes: 0,
+        max_retained_bytes: 0,
     };
-    options.shard.log_budget_bytes = 1 << 20;
-    options.shard.log_limit_bytes = 2 << 20;
-    options.shard.packed_below_bytes = 64 << 10;
-    options.shard.min_free_bytes = 1 << 20;
-    // What is written here is old.
-    options.housekeeping.initial_delay = options.housekeeping.retention_check_interval;
+    options.log_dir.log_budget_bytes = 1 << 20;
+    options.log_dir.log_limit_bytes = 2 << 20;
+    options.log_dir.packed_below_bytes = 64 << 10;
+    options.log_dir.min_free_bytes = 1 << 20;
+    // Delay retention, because the test records have old timestamps.
+    options.maintenance.initial_delay = options.maintenance.retention_check_interval;
     options
 }
 
@@ -47,54 +47,59 @@ pub fn runtime() -> tokio::runtime::Runtime {
         .expect("a runtime")
 }
 
-pub fn append(handle: &Handle, batches: Bytes) -> Result<Offset, AppendError> {
+pub fn append(handle: &PartitionHandle, batches: Bytes) -> Result<Offset, AppendError> {
     runtime()
         .block_on(handle.append(batches, 1000, ALL))
         .map(|appended| appended.base_offset)
 }
 
-/// So long that only what never comes is missed, also where the disk is busy with a build's output.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Generous enough that a timeout indicates a real hang, even when a build keeps the disk busy.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done() {
         assert!(
             Instant::now() < deadline,
-            "waited for {what} for {PATIENCE:?}"
+            "timed out after {TIMEOUT:?} waiting for {what}"
         );
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-pub fn leads(handle: &Handle) -> bool {
+pub fn is_leader(handle: &PartitionHandle) -> bool {
     handle.positions().role == millrace_partition::Role::Leader
 }
 
-/// Lets a replica learn, on the part of who leads. Says whether that is so.
-pub fn add_learner(handle: &Handle, peer: PeerId) -> bool {
+/// Adds a learner through the leader's `handle`. Returns true on success.
+pub fn add_learner(handle: &PartitionHandle, peer: PeerId) -> bool {
     let mut single = ConfChangeSingle::default();
     single.set_change_type(ConfChangeType::AddLearnerNode);
     single.node_id = peer;
     let mut change = ConfChangeV2::default();
     change.set_changes(vec![single].into());
-    let (sender, answered) = std::sync::mpsc::channel();
+    let (sender, receiver) = std::sync::mpsc::channel();
     let group = handle.group();
     let reply = Reply::new(move |changed| {
         let _ = sender.send(changed);
     });
-    let ask = move |worker: &mut RaftWorker| worker.change_membership(group, &change, reply);
-    handle.shared.call(ask).expect("the worker has time");
-    let changed = answered.recv_timeout(PATIENCE);
-    changed.expect("an answer").is_ok()
+    let call = move |worker: &mut RaftWorker| worker.change_membership(group, &change, reply);
+    handle
+        .shared
+        .call(call)
+        .expect("the worker's queue is not full");
+    let changed = receiver.recv_timeout(TIMEOUT);
+    changed.expect("a reply").is_ok()
 }
 
-/// All records as `offset:value`.
-pub fn contents(handle: &Handle) -> Vec<String> {
+/// Returns all records as `offset:value`.
+pub fn contents(handle: &PartitionHandle) -> Vec<String> {
     let mut found = Vec::new();
     let mut at = handle.positions().log_start;
     loop {
-        let read = handle.read(at, Mark::HighWatermark, 1 << 20).expect("read");
+        let read = handle
+            .read(at, FetchIsolation::HighWatermark, 1 << 20)
+            .expect("read");
         if read.is_empty() {
             return found;
         }

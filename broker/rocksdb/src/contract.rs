@@ -1,28 +1,29 @@
-//! What every implementation of the port promises, held against RocksDB and against the twin.
+//! Contract tests for `ColumnFamilies`, run against both RocksDB and the in-memory fake.
 #![allow(clippy::unwrap_used)]
 
-use crate::RocksFamilies;
-use millrace_storage::families::twin::TwinFamilies;
-use millrace_storage::families::{Error, Families, Family};
+use crate::RocksColumnFamilies;
 use bytes::Bytes;
+use millrace_storage::column_families::fake::FakeColumnFamilies;
+use millrace_storage::column_families::{ColumnFamilies, ColumnFamily, Error};
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
-pub(super) const RECORDS: Family = Family::Records(3);
-pub(super) const PACKED: Family = Family::Packed(1);
+pub(super) const RECORDS: ColumnFamily = ColumnFamily::Records(3);
+pub(super) const PACKED: ColumnFamily = ColumnFamily::Packed(1);
 
+/// An implementation under test.
 pub(super) trait Subject {
-    fn families(&self) -> &dyn Families;
-    /// An orderly stop and start.
+    fn families(&self) -> &dyn ColumnFamilies;
+    /// Shuts down cleanly and reopens.
     fn reopen(&mut self);
-    /// A stop without warning, of which nothing unflushed survives.
+    /// Crashes, losing all unflushed changes, and reopens.
     fn crash(&mut self);
 }
 
 pub(super) struct Rocks {
-    folder: TempDir,
-    families: Option<RocksFamilies>,
+    dir: TempDir,
+    families: Option<RocksColumnFamilies>,
 }
 
 impl Rocks {
@@ -30,30 +31,30 @@ impl Rocks {
         Rocks::at(TempDir::new().unwrap())
     }
 
-    fn at(folder: TempDir) -> Rocks {
-        let families = Some(RocksFamilies::open(folder.path()).unwrap());
-        Rocks { folder, families }
+    fn at(dir: TempDir) -> Rocks {
+        let families = Some(RocksColumnFamilies::open(dir.path()).unwrap());
+        Rocks { dir, families }
     }
 }
 
 impl Subject for Rocks {
-    fn families(&self) -> &dyn Families {
+    fn families(&self) -> &dyn ColumnFamilies {
         self.families.as_ref().unwrap()
     }
 
     fn reopen(&mut self) {
         self.families = None;
-        self.families = Some(RocksFamilies::open(self.folder.path()).unwrap());
+        self.families = Some(RocksColumnFamilies::open(self.dir.path()).unwrap());
     }
 
     fn crash(&mut self) {
-        let left = TempDir::new().unwrap();
-        copy(self.folder.path(), left.path());
-        *self = Rocks::at(left);
+        let crashed = TempDir::new().unwrap();
+        copy(self.dir.path(), crashed.path());
+        *self = Rocks::at(crashed);
     }
 }
 
-/// What a killed process leaves behind: the files without what it holds in memory.
+/// Copies the files of an open database, which gives the state that a killed process would leave.
 pub(super) fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
@@ -62,22 +63,22 @@ pub(super) fn copy(from: &Path, to: &Path) {
             fs::create_dir(&to).unwrap();
             copy(&entry.path(), &to);
         } else if let Err(error) = fs::copy(entry.path(), to) {
-            // That is emptied meanwhile.
+            // The trash directory is being emptied concurrently.
             assert!(from.ends_with("trash"), "{error}");
         }
     }
 }
 
-pub(super) struct Twin(TwinFamilies);
+pub(super) struct Fake(FakeColumnFamilies);
 
-impl Twin {
-    pub(super) fn new() -> Twin {
-        Twin(TwinFamilies::new())
+impl Fake {
+    pub(super) fn new() -> Fake {
+        Fake(FakeColumnFamilies::new())
     }
 }
 
-impl Subject for Twin {
-    fn families(&self) -> &dyn Families {
+impl Subject for Fake {
+    fn families(&self) -> &dyn ColumnFamilies {
         &self.0
     }
 
@@ -92,12 +93,16 @@ impl Subject for Twin {
 
 type Row<'a> = (&'a str, &'a str);
 
-fn ingest(families: &dyn Families, family: Family, rows: &[Row<'_>]) -> Result<u64, Error> {
+fn ingest(
+    families: &dyn ColumnFamilies,
+    family: ColumnFamily,
+    rows: &[Row<'_>],
+) -> Result<u64, Error> {
     let row = |&(key, value): &Row<'_>| (key.into(), Bytes::copy_from_slice(value.as_bytes()));
     families.ingest(family, &mut rows.iter().map(row))
 }
 
-fn put(families: &dyn Families, rows: &[(&str, Option<&str>)]) {
+fn put(families: &dyn ColumnFamilies, rows: &[(&str, Option<&str>)]) {
     let changes: Vec<_> = rows
         .iter()
         .map(|(key, value)| ((*key).into(), value.map(Into::into)))
@@ -105,8 +110,8 @@ fn put(families: &dyn Families, rows: &[(&str, Option<&str>)]) {
     families.put(&changes).unwrap();
 }
 
-/// The rows with `from <= key < to` as `key=value`, in one line.
-fn scan(families: &dyn Families, family: Family, from: &str, to: &str) -> String {
+/// Formats the rows with `from <= key < to` as one line of `key=value` pairs.
+fn scan(families: &dyn ColumnFamilies, family: ColumnFamily, from: &str, to: &str) -> String {
     let mut seen = Vec::new();
     let visit = &mut |key: &[u8], value: &[u8]| {
         seen.push(format!("{}={}", text(key), text(value)));
@@ -123,8 +128,8 @@ fn text(bytes: &[u8]) -> &str {
 }
 
 #[track_caller]
-fn refused(result: Result<u64, Error>) {
-    let error = result.expect_err("the ingest is refused");
+fn assert_rejected(result: Result<u64, Error>) {
+    let error = result.expect_err("the ingest is rejected");
     assert!(matches!(error, Error::Io { .. }), "{error}");
 }
 
@@ -133,35 +138,35 @@ macro_rules! contract {
         mod rocks {
             $(#[test] fn $rule() { super::$rule(&mut super::Rocks::new()); })*
         }
-        mod twin {
-            $(#[test] fn $rule() { super::$rule(&mut super::Twin::new()); })*
+        mod fake {
+            $(#[test] fn $rule() { super::$rule(&mut super::Fake::new()); })*
         }
     };
 }
 
 contract! {
-    a_scan_keeps_to_its_bounds_and_to_the_order_of_keys
-    a_visitor_ends_the_scan
-    the_last_row_lies_between_both_bounds
-    rows_that_do_not_ascend_are_refused_whole
-    records_over_present_ones_are_refused
+    scan_respects_bounds_and_key_order
+    visitor_can_stop_the_scan
+    last_at_or_before_respects_both_bounds
+    unsorted_ingest_is_rejected_atomically
+    overlapping_record_ingest_is_rejected
     packed_runs_interleave
-    no_rows_are_no_file
-    rows_are_not_ingested_and_unknown_families_are_refused
-    small_rows_are_changed_and_read_at_once
-    a_crash_loses_what_was_not_flushed
+    empty_ingest_creates_no_file
+    ingest_into_metadata_or_unknown_family_is_rejected
+    metadata_row_changes_are_readable_immediately
+    crash_loses_unflushed_changes
     an_ingested_run_survives_a_crash
-    dropping_a_run_leaves_the_ones_around_it
+    dropping_a_run_keeps_adjacent_runs
     dropping_part_of_a_run_leaves_the_rest_of_it
-    a_dropped_range_can_be_ingested_anew
-    a_dropped_range_of_small_rows_is_gone
-    rows_of_a_mebibyte_come_back
-    disk_bytes_follow_what_is_ingested_and_dropped
-    families_are_apart
+    dropped_range_can_be_ingested_again
+    dropped_metadata_rows_stay_deleted
+    one_mebibyte_rows_round_trip
+    disk_bytes_tracks_ingests_and_drops
+    column_families_are_isolated
     an_empty_or_inverted_range_holds_nothing
 }
 
-fn a_scan_keeps_to_its_bounds_and_to_the_order_of_keys(subject: &mut dyn Subject) {
+fn scan_respects_bounds_and_key_order(subject: &mut dyn Subject) {
     let families = subject.families();
     ingest(families, RECORDS, &[("d", "4"), ("e", "5")]).unwrap();
     ingest(families, RECORDS, &[("a", "1"), ("b", "2"), ("c", "3")]).unwrap();
@@ -177,7 +182,7 @@ fn a_scan_keeps_to_its_bounds_and_to_the_order_of_keys(subject: &mut dyn Subject
     assert_eq!(seen, 5);
 }
 
-fn a_visitor_ends_the_scan(subject: &mut dyn Subject) {
+fn visitor_can_stop_the_scan(subject: &mut dyn Subject) {
     let families = subject.families();
     ingest(families, RECORDS, &[("a", "1"), ("b", "2"), ("c", "3")]).unwrap();
     let mut seen = Vec::new();
@@ -189,11 +194,11 @@ fn a_visitor_ends_the_scan(subject: &mut dyn Subject) {
     assert_eq!(seen, [b"a", b"b"]);
 }
 
-fn the_last_row_lies_between_both_bounds(subject: &mut dyn Subject) {
+fn last_at_or_before_respects_both_bounds(subject: &mut dyn Subject) {
     let families = subject.families();
     ingest(families, RECORDS, &[("b", "2"), ("d", "4")]).unwrap();
     put(families, &[("b", Some("2")), ("d", Some("4"))]);
-    for family in [RECORDS, Family::Rows] {
+    for family in [RECORDS, ColumnFamily::Rows] {
         let last = |from: &str, at: &str| {
             let row = families.last_at_or_before(family, from.as_bytes(), at.as_bytes());
             row.unwrap()
@@ -209,23 +214,23 @@ fn the_last_row_lies_between_both_bounds(subject: &mut dyn Subject) {
     }
 }
 
-fn rows_that_do_not_ascend_are_refused_whole(subject: &mut dyn Subject) {
+fn unsorted_ingest_is_rejected_atomically(subject: &mut dyn Subject) {
     let families = subject.families();
     for family in [RECORDS, PACKED] {
-        refused(ingest(families, family, &[("b", "2"), ("a", "1")]));
-        refused(ingest(families, family, &[("a", "1"), ("a", "1")]));
+        assert_rejected(ingest(families, family, &[("b", "2"), ("a", "1")]));
+        assert_rejected(ingest(families, family, &[("a", "1"), ("a", "1")]));
         assert_eq!(scan(families, family, "", "z"), "");
         ingest(families, family, &[("a", "1"), ("b", "2")]).unwrap();
         assert_eq!(scan(families, family, "", "z"), "a=1 b=2");
     }
 }
 
-fn records_over_present_ones_are_refused(subject: &mut dyn Subject) {
+fn overlapping_record_ingest_is_rejected(subject: &mut dyn Subject) {
     let families = subject.families();
     ingest(families, RECORDS, &[("c", "3"), ("f", "6")]).unwrap();
-    refused(ingest(families, RECORDS, &[("c", "again")]));
-    refused(ingest(families, RECORDS, &[("b", "2"), ("d", "4")]));
-    refused(ingest(families, RECORDS, &[("a", "1"), ("g", "7")]));
+    assert_rejected(ingest(families, RECORDS, &[("c", "again")]));
+    assert_rejected(ingest(families, RECORDS, &[("b", "2"), ("d", "4")]));
+    assert_rejected(ingest(families, RECORDS, &[("a", "1"), ("g", "7")]));
     ingest(families, RECORDS, &[("d", "4"), ("e", "5")]).unwrap();
     ingest(families, RECORDS, &[("g", "7")]).unwrap();
     assert_eq!(scan(families, RECORDS, "", "z"), "c=3 d=4 e=5 f=6 g=7");
@@ -241,37 +246,43 @@ fn packed_runs_interleave(subject: &mut dyn Subject) {
     assert_eq!(scan(subject.families(), PACKED, "", "z"), all);
 }
 
-fn no_rows_are_no_file(subject: &mut dyn Subject) {
+fn empty_ingest_creates_no_file(subject: &mut dyn Subject) {
     let families = subject.families();
     let before = families.disk_bytes().unwrap();
     assert_eq!(ingest(families, RECORDS, &[]).unwrap(), 0);
     assert_eq!(families.disk_bytes().unwrap(), before);
 }
 
-fn rows_are_not_ingested_and_unknown_families_are_refused(subject: &mut dyn Subject) {
+fn ingest_into_metadata_or_unknown_family_is_rejected(subject: &mut dyn Subject) {
     let families = subject.families();
-    refused(ingest(families, Family::Rows, &[("a", "1")]));
-    refused(ingest(families, Family::Records(16), &[("a", "1")]));
-    refused(ingest(families, Family::Packed(2), &[("a", "1")]));
-    let error = families.get(Family::Records(16), b"a").unwrap_err();
-    assert!(error.to_string().contains("no family"), "{error}");
+    assert_rejected(ingest(families, ColumnFamily::Rows, &[("a", "1")]));
+    assert_rejected(ingest(families, ColumnFamily::Records(16), &[("a", "1")]));
+    assert_rejected(ingest(families, ColumnFamily::Packed(2), &[("a", "1")]));
+    let error = families.get(ColumnFamily::Records(16), b"a").unwrap_err();
+    assert!(
+        error.to_string().contains("unknown column family"),
+        "{error}"
+    );
 }
 
-fn small_rows_are_changed_and_read_at_once(subject: &mut dyn Subject) {
+fn metadata_row_changes_are_readable_immediately(subject: &mut dyn Subject) {
     let families = subject.families();
     put(families, &[("a", Some("1")), ("b", Some("2"))]);
     put(families, &[("a", None), ("b", Some("3")), ("c", Some(""))]);
-    assert_eq!(scan(families, Family::Rows, "", "z"), "b=3 c=");
-    let get = |key: &[u8]| families.get(Family::Rows, key).unwrap();
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "b=3 c=");
+    let get = |key: &[u8]| families.get(ColumnFamily::Rows, key).unwrap();
     assert_eq!(get(b"a"), None);
     assert_eq!(get(b"b").as_deref(), Some(&b"3"[..]));
     assert_eq!(get(b"c").as_deref(), Some(&b""[..]));
     families.put(&[]).unwrap();
     subject.reopen();
-    assert_eq!(scan(subject.families(), Family::Rows, "", "z"), "b=3 c=");
+    assert_eq!(
+        scan(subject.families(), ColumnFamily::Rows, "", "z"),
+        "b=3 c="
+    );
 }
 
-fn a_crash_loses_what_was_not_flushed(subject: &mut dyn Subject) {
+fn crash_loses_unflushed_changes(subject: &mut dyn Subject) {
     let families = subject.families();
     put(
         families,
@@ -279,17 +290,17 @@ fn a_crash_loses_what_was_not_flushed(subject: &mut dyn Subject) {
     );
     families.flush().unwrap();
     put(families, &[("a", Some("new")), ("b", None)]);
-    families.drop_range(Family::Rows, b"c", b"d").unwrap();
+    families.drop_range(ColumnFamily::Rows, b"c", b"d").unwrap();
     put(families, &[("d", Some("4"))]);
-    assert_eq!(scan(families, Family::Rows, "", "z"), "a=new d=4");
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "a=new d=4");
     subject.crash();
     assert_eq!(
-        scan(subject.families(), Family::Rows, "", "z"),
+        scan(subject.families(), ColumnFamily::Rows, "", "z"),
         "a=1 b=2 c=3"
     );
     subject.crash();
     assert_eq!(
-        scan(subject.families(), Family::Rows, "", "z"),
+        scan(subject.families(), ColumnFamily::Rows, "", "z"),
         "a=1 b=2 c=3"
     );
 }
@@ -302,10 +313,10 @@ fn an_ingested_run_survives_a_crash(subject: &mut dyn Subject) {
     }
 }
 
-fn dropping_a_run_leaves_the_ones_around_it(subject: &mut dyn Subject) {
+fn dropping_a_run_keeps_adjacent_runs(subject: &mut dyn Subject) {
     for family in [RECORDS, PACKED] {
         let families = subject.families();
-        // The last one is a single row whose key is the bound itself.
+        // The last run is a single row whose key equals the upper bound of the drop.
         for run in ["a", "b", "c", "d"] {
             let (first, last) = (format!("{run}1"), format!("{run}9"));
             let rows = [(first.as_str(), run), (last.as_str(), run)];
@@ -339,7 +350,7 @@ fn dropping_part_of_a_run_leaves_the_rest_of_it(subject: &mut dyn Subject) {
     }
 }
 
-fn a_dropped_range_can_be_ingested_anew(subject: &mut dyn Subject) {
+fn dropped_range_can_be_ingested_again(subject: &mut dyn Subject) {
     for family in [RECORDS, PACKED] {
         let families = subject.families();
         ingest(families, family, &[("a", "1"), ("b", "2"), ("c", "3")]).unwrap();
@@ -357,26 +368,26 @@ fn a_dropped_range_can_be_ingested_anew(subject: &mut dyn Subject) {
     }
 }
 
-fn a_dropped_range_of_small_rows_is_gone(subject: &mut dyn Subject) {
+fn dropped_metadata_rows_stay_deleted(subject: &mut dyn Subject) {
     let families = subject.families();
     put(families, &[("a", Some("old")), ("b", Some("old"))]);
     families.flush().unwrap();
     put(families, &[("b", Some("new")), ("c", Some("new"))]);
     families.flush().unwrap();
-    families.drop_range(Family::Rows, b"b", b"c").unwrap();
-    assert_eq!(scan(families, Family::Rows, "", "z"), "a=old c=new");
+    families.drop_range(ColumnFamily::Rows, b"b", b"c").unwrap();
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "a=old c=new");
     families.flush().unwrap();
     subject.crash();
     let families = subject.families();
-    assert_eq!(scan(families, Family::Rows, "", "z"), "a=old c=new");
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "a=old c=new");
     put(families, &[("b", Some("newest"))]);
     assert_eq!(
-        scan(families, Family::Rows, "", "z"),
+        scan(families, ColumnFamily::Rows, "", "z"),
         "a=old b=newest c=new"
     );
 }
 
-fn rows_of_a_mebibyte_come_back(subject: &mut dyn Subject) {
+fn one_mebibyte_rows_round_trip(subject: &mut dyn Subject) {
     let families = subject.families();
     let value = |n: u8| Bytes::from((0..1 << 20).map(|i| i as u8 ^ n).collect::<Vec<u8>>());
     let mut rows = (0..4).map(|n| (vec![n], value(n)));
@@ -389,7 +400,7 @@ fn rows_of_a_mebibyte_come_back(subject: &mut dyn Subject) {
     }
 }
 
-fn disk_bytes_follow_what_is_ingested_and_dropped(subject: &mut dyn Subject) {
+fn disk_bytes_tracks_ingests_and_drops(subject: &mut dyn Subject) {
     let families = subject.families();
     let before = families.disk_bytes().unwrap();
     let big = "x".repeat(100_000);
@@ -403,27 +414,35 @@ fn disk_bytes_follow_what_is_ingested_and_dropped(subject: &mut dyn Subject) {
     assert_eq!(families.disk_bytes().unwrap(), before);
 }
 
-fn families_are_apart(subject: &mut dyn Subject) {
+fn column_families_are_isolated(subject: &mut dyn Subject) {
     let families = subject.families();
-    ingest(families, Family::Records(0), &[("a", "records-0")]).unwrap();
-    ingest(families, Family::Records(15), &[("a", "records-15")]).unwrap();
-    ingest(families, Family::Packed(0), &[("a", "packed-0")]).unwrap();
+    ingest(families, ColumnFamily::Records(0), &[("a", "records-0")]).unwrap();
+    ingest(families, ColumnFamily::Records(15), &[("a", "records-15")]).unwrap();
+    ingest(families, ColumnFamily::Packed(0), &[("a", "packed-0")]).unwrap();
     put(families, &[("a", Some("rows"))]);
-    families.drop_range(Family::Records(0), b"a", b"b").unwrap();
+    families
+        .drop_range(ColumnFamily::Records(0), b"a", b"b")
+        .unwrap();
     subject.reopen();
     let families = subject.families();
-    assert_eq!(scan(families, Family::Records(0), "", "z"), "");
-    assert_eq!(scan(families, Family::Records(15), "", "z"), "a=records-15");
-    assert_eq!(scan(families, Family::Packed(0), "", "z"), "a=packed-0");
-    assert_eq!(scan(families, Family::Packed(1), "", "z"), "");
-    assert_eq!(scan(families, Family::Rows, "", "z"), "a=rows");
+    assert_eq!(scan(families, ColumnFamily::Records(0), "", "z"), "");
+    assert_eq!(
+        scan(families, ColumnFamily::Records(15), "", "z"),
+        "a=records-15"
+    );
+    assert_eq!(
+        scan(families, ColumnFamily::Packed(0), "", "z"),
+        "a=packed-0"
+    );
+    assert_eq!(scan(families, ColumnFamily::Packed(1), "", "z"), "");
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "a=rows");
 }
 
 fn an_empty_or_inverted_range_holds_nothing(subject: &mut dyn Subject) {
     let families = subject.families();
     ingest(families, RECORDS, &[("a", "1"), ("b", "2")]).unwrap();
     put(families, &[("a", Some("1"))]);
-    for family in [RECORDS, Family::Rows] {
+    for family in [RECORDS, ColumnFamily::Rows] {
         families.drop_range(family, b"a", b"a").unwrap();
         families.drop_range(family, b"z", b"a").unwrap();
         families.drop_range(family, b"", b"").unwrap();
@@ -431,5 +450,5 @@ fn an_empty_or_inverted_range_holds_nothing(subject: &mut dyn Subject) {
         assert_eq!(scan(families, family, "z", "a"), "");
     }
     assert_eq!(scan(families, RECORDS, "", "z"), "a=1 b=2");
-    assert_eq!(scan(families, Family::Rows, "", "z"), "a=1");
+    assert_eq!(scan(families, ColumnFamily::Rows, "", "z"), "a=1");
 }

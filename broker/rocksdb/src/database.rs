@@ -1,8 +1,8 @@
-//! One RocksDB database and what it does for some of the families; which of them, [`super`] knows.
+//! A wrapper around one RocksDB database. The parent module decides which column families it holds.
 
 use super::settings;
-use millrace_storage::families::Error;
 use bytes::Bytes;
+use millrace_storage::column_families::Error;
 use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, SstFileWriter,
     WriteBatch,
@@ -12,18 +12,21 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Files on their way in, below the database's folder: a link cannot leave its file system.
-pub(super) const INGEST_FOLDER: &str = "ingest";
-/// Longer than any key differs from another in its tail, see [`last_below`].
+/// The staging directory for files to ingest. It is inside the database directory, because hard
+/// links cannot cross file systems.
+pub(super) const INGEST_DIR: &str = "ingest";
+/// Longer than any suffix by which two real keys differ. See [`predecessor_key`].
 const PREDECESSOR_PADDING: usize = 64;
 
-/// What must be free on the disk before rows or files are added. RocksDB takes a flush or a MANIFEST that finds the disk full
-/// for a fault that only opening the database again heals; nobody may get that far. (Crate `rocksdb` has no `Resume`.)
-const RESERVE_BYTES: u64 = 8 << 20;
+/// The free space required before rows or files are added. If a flush or MANIFEST write finds the
+/// disk full, RocksDB enters an error state that only reopening clears, because the `rocksdb` crate
+/// does not expose `Resume`.
+const MIN_FREE_BYTES: u64 = 8 << 20;
 
-/// A table is synced after so many bytes, since crate `rocksdb` tells its writer nothing of `bytes_per_sync`: else a file system that keeps an order between
-/// data and journal writes all of it within the next sync of the log.
-const SYNCED_BYTES: usize = 1 << 20;
+/// An SST file is synced each time this many bytes are written, because the `rocksdb` crate does
+/// not pass `bytes_per_sync` to its file writer. Otherwise a file system with ordered journaling
+/// would write the whole file during the next log sync.
+const SYNC_INTERVAL_BYTES: usize = 1 << 20;
 
 pub(super) struct Database {
     pub db: DB,
@@ -32,29 +35,32 @@ pub(super) struct Database {
 }
 
 impl Database {
-    /// Opens the database in `path`, and creates folder and families if they are missing.
+    /// Opens the database in `path`, creating the directory and column families if they are
+    /// missing.
     pub fn open(
         path: &Path,
         options: &Options,
         families: Vec<ColumnFamilyDescriptor>,
     ) -> Result<Database, Error> {
-        let ingest = path.join(INGEST_FOLDER);
-        fs::create_dir_all(&ingest).map_err(|error| failed(path, "create", &ingest, &error))?;
-        refuse_lost_current(path)?;
+        let ingest = path.join(INGEST_DIR);
+        fs::create_dir_all(&ingest).map_err(|error| file_error(path, "create", &ingest, &error))?;
+        check_current_file(path)?;
         let database = Database::open_from(path, options, families, 0)?;
-        // Only now: before, they could be those of a process that still runs.
-        empty(&ingest).map_err(|error| failed(path, "empty", &ingest, &error))?;
+        // Clear the staging directory only after opening. Until then, its files could belong to a
+        // running process.
+        clear_dir(&ingest).map_err(|error| file_error(path, "empty", &ingest, &error))?;
         Ok(database)
     }
 
-    /// As it was flushed last, for reading: beside a process that has it open, and without changing anything.
+    /// Opens the last flushed state read-only. Modifies nothing, and works while another process
+    /// has the database open.
     pub fn open_read_only(
         path: &Path,
         options: &Options,
         families: Vec<ColumnFamilyDescriptor>,
     ) -> Result<Database, Error> {
         let db = DB::open_cf_descriptors_read_only(options, path, families, false)
-            .map_err(|error| open_failed(path, error))?;
+            .map_err(|error| open_error(path, error))?;
         Ok(Database {
             db,
             path: path.to_owned(),
@@ -62,8 +68,8 @@ impl Database {
         })
     }
 
-    /// Closes the database and opens it again. Tables that were written but not adopted stay.
-    pub fn open_again(
+    /// Closes and reopens the database. Staged SST files are kept.
+    pub fn reopen(
         self,
         options: &Options,
         families: Vec<ColumnFamilyDescriptor>,
@@ -84,7 +90,7 @@ impl Database {
         next_file: u64,
     ) -> Result<Database, Error> {
         let db = DB::open_cf_descriptors(options, path, families)
-            .map_err(|error| open_failed(path, error))?;
+            .map_err(|error| open_error(path, error))?;
         Ok(Database {
             db,
             path: path.to_owned(),
@@ -94,23 +100,24 @@ impl Database {
 
     pub fn cf(&self, name: &str) -> Result<&ColumnFamily, Error> {
         let found = self.db.cf_handle(name);
-        found.ok_or_else(|| self.refused(format!("there is no family {name}")))
+        found.ok_or_else(|| self.io_error(format!("unknown column family {name}")))
     }
 
     pub fn error(&self, error: rocksdb::Error) -> Error {
         to_error(&self.path, error)
     }
 
-    pub fn refused(&self, reason: String) -> Error {
+    pub fn io_error(&self, reason: String) -> Error {
         Error::Io {
             path: self.path.display().to_string(),
             reason,
         }
     }
 
-    pub fn check_room(&self) -> Result<(), Error> {
-        let free_bytes = free_bytes(&self.path).map_err(|error| self.refused(error.to_string()))?;
-        match free_bytes < RESERVE_BYTES {
+    pub fn check_free_space(&self) -> Result<(), Error> {
+        let free_bytes =
+            free_bytes(&self.path).map_err(|error| self.io_error(error.to_string()))?;
+        match free_bytes < MIN_FREE_BYTES {
             true => Err(Error::Full {
                 path: self.path.display().to_string(),
                 free_bytes,
@@ -125,8 +132,9 @@ impl Database {
             .map_err(|error| self.error(error))
     }
 
-    /// The crate drops the result of a compaction. One that failed stops all writes, and that tells why.
-    pub fn refuse_stopped(&self) -> Result<(), Error> {
+    /// Fails if a background error has stopped writes. The crate discards the result of a
+    /// compaction, so an empty write is used to retrieve the error.
+    pub fn check_writable(&self) -> Result<(), Error> {
         self.write(WriteBatch::default())
     }
 
@@ -134,29 +142,32 @@ impl Database {
         self.db.flush_cf(cf).map_err(|error| self.error(error))
     }
 
-    /// The file is not the database's before [`Database::adopt`]; `None` if there are no rows.
+    /// Writes `rows` to a staged SST file for [`Database::ingest_table`]. Returns `None` if there
+    /// are no rows.
     pub fn write_table(
         &self,
         options: &Options,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<Option<Table>, Error> {
+    ) -> Result<Option<StagedTable>, Error> {
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
-        let file = Scratch(self.path.join(INGEST_FOLDER).join(format!("{number}.sst")));
+        let file = StagedFile(self.path.join(INGEST_DIR).join(format!("{number}.sst")));
         let mut last: Option<Vec<u8>> = None;
         let mut writer = SstFileWriter::create(options);
         writer.open(&file.0).map_err(|error| self.error(error))?;
-        let io = |error: io::Error| self.refused(error.to_string());
+        let io = |error: io::Error| self.io_error(error.to_string());
         let written = fs::File::open(&file.0).map_err(io)?;
         let mut unsynced = 0;
         for (position, (key, value)) in rows.enumerate() {
             if last.as_ref().is_some_and(|last| *last >= key) {
-                return Err(self.refused(format!("row {position} to ingest does not ascend")));
+                return Err(self.io_error(format!(
+                    "cannot ingest row {position}: keys must be strictly ascending"
+                )));
             }
             writer
                 .put(&key, &value)
                 .map_err(|error| self.error(error))?;
             unsynced += value.len();
-            if unsynced >= SYNCED_BYTES {
+            if unsynced >= SYNC_INTERVAL_BYTES {
                 written.sync_data().map_err(io)?;
                 unsynced = 0;
             }
@@ -167,18 +178,24 @@ impl Database {
         }
         writer.finish().map_err(|error| self.error(error))?;
         let bytes = writer.file_size();
-        Ok(Some(Table { file, bytes }))
+        Ok(Some(StagedTable { file, bytes }))
     }
 
-    /// The table's file becomes the family's, durably. If that fails the table is as it was.
-    pub fn adopt(&self, cf: &ColumnFamily, table: &Table, may_overlap: bool) -> Result<(), Error> {
+    /// Durably adds a staged file to a column family. On failure, the staged file is unchanged.
+    pub fn ingest_table(
+        &self,
+        cf: &ColumnFamily,
+        table: &StagedTable,
+        may_overlap: bool,
+    ) -> Result<(), Error> {
         self.db
             .ingest_external_file_cf_opts(cf, &settings::ingest(may_overlap), vec![&table.file.0])
             .map_err(|error| self.error(error))
     }
 
-    /// A sector that a disk has lost is reported as an error of reading it, and is damage like any other.
-    fn unreadable(&self, error: rocksdb::Error) -> Error {
+    /// Converts a read error. A bad sector is reported as an I/O error, and is treated as
+    /// corruption.
+    fn read_error(&self, error: rocksdb::Error) -> Error {
         match self.error(error) {
             Error::Io { path, reason } if reason.contains("Input/output error") => {
                 Error::Corrupt { path, reason }
@@ -191,7 +208,7 @@ impl Database {
         let value = self
             .db
             .get_pinned_cf(cf, key)
-            .map_err(|error| self.unreadable(error))?;
+            .map_err(|error| self.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -214,8 +231,8 @@ impl Database {
             }
             rows.next();
         }
-        // An iterator that meets damage ends early, and only its status says so.
-        rows.status().map_err(|error| self.unreadable(error))
+        // An iterator ends early on corruption, and only its status reports the error.
+        rows.status().map_err(|error| self.read_error(error))
     }
 
     pub fn last_at_or_before(
@@ -232,10 +249,10 @@ impl Database {
         let last = rows
             .item()
             .map(|(key, value)| (key.to_vec(), Bytes::copy_from_slice(value)));
-        match rows.status().map_err(|error| self.unreadable(error)) {
+        match rows.status().map_err(|error| self.read_error(error)) {
             Ok(()) => Ok(last),
-            // On its way back RocksDB looks at rows before `from`, and farther the more of them were dropped: what is damaged
-            // there is not asked for.
+            // A backward seek can read rows before `from`, especially after many were dropped.
+            // Corruption there is outside the requested range, so retry with a forward scan.
             Err(Error::Corrupt { .. }) => self.last_by_scan(cf, from, at),
             Err(error) => Err(error),
         }
@@ -247,9 +264,9 @@ impl Database {
         from: &[u8],
         at: &[u8],
     ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
-        let behind = [at, &[0]].concat();
+        let end_key = [at, &[0]].concat();
         let mut last = None;
-        self.scan(cf, from, &behind, 0, &mut |key, value| {
+        self.scan(cf, from, &end_key, 0, &mut |key, value| {
             last = Some((key.to_vec(), Bytes::copy_from_slice(value)));
             true
         })?;
@@ -265,10 +282,10 @@ impl Database {
         Ok(empty)
     }
 
-    /// Unlinks the files whose rows all lie in `from <= key < to`. RocksDB's upper bound is inclusive, and it looks at level 1 and
-    /// below only, which is where ingested files lie.
-    pub fn unlink(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        let last = last_below(to);
+    /// Unlinks the files that are entirely within `from <= key < to`. RocksDB treats the upper
+    /// bound as inclusive, and skips level 0. Ingested files are placed on the lower levels.
+    pub fn unlink_files(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
+        let last = predecessor_key(to);
         if last.as_slice() < from {
             return Ok(());
         }
@@ -277,7 +294,8 @@ impl Database {
             .map_err(|error| self.error(error))
     }
 
-    pub fn bury(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
+    /// Writes a range tombstone for `from <= key < to`.
+    pub fn delete_range(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
         self.db
             .delete_range_cf_opt(cf, from, to, &settings::write())
             .map_err(|error| self.error(error))
@@ -303,36 +321,38 @@ impl Database {
     }
 }
 
-/// A finished table file that is not the database's yet.
-pub(super) struct Table {
-    file: Scratch,
+/// A finished SST file that has not been ingested yet.
+pub(super) struct StagedTable {
+    file: StagedFile,
     pub bytes: u64,
 }
 
-/// A file that is nobody's if the ingest fails.
-struct Scratch(PathBuf);
+/// A staged file, which is removed on drop so that a failed ingest leaves nothing behind.
+struct StagedFile(PathBuf);
 
-impl Drop for Scratch {
+impl Drop for StagedFile {
     fn drop(&mut self) {
-        // After an ingest it is gone already; what cannot be removed is removed at the next open.
+        // A successful ingest has already moved the file. If removal fails, the next open cleans
+        // up.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-/// Of the disk that `path` is on.
+/// Returns the free space of the file system that contains `path`.
 pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(path)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Whether a database was made in `path`.
+/// Returns true if a database has been created in `path`.
 pub(super) fn exists(path: &Path) -> bool {
     path.join("CURRENT").exists()
 }
 
-/// A key below `to` that no real key lies between. Should there be one all the same, a file that ends with it is not unlinked
-/// but buried: `last_below(to) < to` is all that correctness needs.
-fn last_below(to: &[u8]) -> Vec<u8> {
+/// Returns a key just below `to`, with no real key in between. If such a key did exist, a file
+/// ending with it would get a tombstone instead of being unlinked. Correctness requires only
+/// `predecessor_key(to) < to`.
+fn predecessor_key(to: &[u8]) -> Vec<u8> {
     let mut key = to.to_vec();
     if let Some(last) = key.pop()
         && last > 0
@@ -343,9 +363,10 @@ fn last_below(to: &[u8]) -> Vec<u8> {
     key
 }
 
-/// RocksDB takes a folder without the file CURRENT for a new one, and then deletes the table files in it.
-fn refuse_lost_current(path: &Path) -> Result<(), Error> {
-    let list = |error| failed(path, "list", path, &error);
+/// Fails if SST files exist without a CURRENT file. RocksDB would treat the directory as a new
+/// database and delete them.
+fn check_current_file(path: &Path) -> Result<(), Error> {
+    let list = |error| file_error(path, "list", path, &error);
     let mut table = None;
     for entry in fs::read_dir(path).map_err(list)? {
         let name = entry.map_err(list)?.file_name();
@@ -361,24 +382,24 @@ fn refuse_lost_current(path: &Path) -> Result<(), Error> {
         Some(name) => Err(Error::Corrupt {
             path: path.display().to_string(),
             reason: format!(
-                "file CURRENT is missing beside {}",
+                "file CURRENT is missing although {} exists",
                 Path::new(&name).display()
             ),
         }),
     }
 }
 
-fn empty(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn clear_dir(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
         fs::remove_file(entry?.path())?;
     }
     Ok(())
 }
 
-pub(super) fn failed(path: &Path, what: &str, name: &Path, error: &io::Error) -> Error {
+pub(super) fn file_error(path: &Path, action: &str, name: &Path, error: &io::Error) -> Error {
     Error::Io {
         path: path.display().to_string(),
-        reason: format!("cannot {what} {}: {error}", name.display()),
+        reason: format!("cannot {action} {}: {error}", name.display()),
     }
 }
 
@@ -392,8 +413,9 @@ fn to_error(path: &Path, error: rocksdb::Error) -> Error {
     }
 }
 
-/// At open, a file that the database names and that is not there is damage too.
-fn open_failed(path: &Path, error: rocksdb::Error) -> Error {
+/// Converts an error from opening. A file that the database refers to but that is missing counts as
+/// corruption.
+fn open_error(path: &Path, error: rocksdb::Error) -> Error {
     match to_error(path, error) {
         Error::Io { path, reason } if reason.contains("No such file or directory") => {
             Error::Corrupt { path, reason }

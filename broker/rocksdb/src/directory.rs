@@ -1,84 +1,86 @@
-//! A directory for reading only, for tools: of a broker that runs or has stopped. Nothing is locked, repaired or changed.
+//! Read-only access to a log directory, for tools. The broker may be running or stopped. Nothing is
+//! locked, repaired or modified.
 //!
-//! Of a broker that runs it is what was flushed at the moment of opening; what it does meanwhile may take files away, and then
-//! an error says so.
+//! With a running broker, the view contains what was flushed when it was opened. The broker may
+//! later delete files, in which case reads return an error.
 
-use crate::{ReadOnlyFamilies, Table};
-use millrace_storage::families::{self, Family};
-use millrace_common::ids::Offset;
-use millrace_storage::keys;
-pub use millrace_storage::log::inspect::{Damage, Findings, OpenError, SegmentFile};
-use millrace_storage::rows::{GroupRow, Run};
-use millrace_common::ports::GroupId;
+use crate::{ReadOnlyColumnFamilies, SstFileInfo};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_storage::column_families::{self, ColumnFamily};
+use millrace_storage::keys;
+pub use millrace_storage::log::inspect::{Corruption, OpenError, SegmentFile, SegmentFindings};
+use millrace_storage::rows::{GroupRow, SealedRun};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub struct Directory {
+/// A log directory opened for inspection.
+pub struct ReadOnlyLogDir {
     path: PathBuf,
-    families: ReadOnlyFamilies,
+    column_families: ReadOnlyColumnFamilies,
     pub groups: BTreeMap<GroupId, GroupRow>,
-    /// Of each group, oldest first.
-    pub runs: BTreeMap<GroupId, Vec<Run>>,
-    /// Rows that cannot be read, and why.
-    pub damaged_rows: Vec<String>,
+    /// The sealed runs of each group, oldest first.
+    pub runs: BTreeMap<GroupId, Vec<SealedRun>>,
+    /// A description of each metadata row that could not be decoded.
+    pub corrupt_rows: Vec<String>,
 }
 
-/// A sealed entry: the offset that it begins at, and its batches.
-pub type Visit<'a> = &'a mut dyn FnMut(GroupId, Offset, Bytes) -> bool;
+/// Receives a sealed entry's group, base offset and record batches. Returns false to stop the scan.
+pub type EntryVisitor<'a> = &'a mut dyn FnMut(GroupId, Offset, Bytes) -> bool;
 
-impl Directory {
-    /// Whether `path` looks like one.
-    pub fn is_one(path: &Path) -> bool {
+impl ReadOnlyLogDir {
+    /// Returns true if `path` has the layout of a log directory.
+    pub fn is_log_dir(path: &Path) -> bool {
         path.join("log").is_dir() && path.join("families").is_dir()
     }
 
-    pub fn open(path: &Path) -> Result<Directory, families::Error> {
-        let families = ReadOnlyFamilies::open(&path.join("families"))?;
-        let mut directory = Directory {
+    pub fn open(path: &Path) -> Result<ReadOnlyLogDir, column_families::Error> {
+        let column_families = ReadOnlyColumnFamilies::open(&path.join("families"))?;
+        let mut directory = ReadOnlyLogDir {
             path: path.to_owned(),
-            families,
+            column_families,
             groups: BTreeMap::new(),
             runs: BTreeMap::new(),
-            damaged_rows: Vec::new(),
+            corrupt_rows: Vec::new(),
         };
         directory.read_rows()?;
         Ok(directory)
     }
 
-    fn read_rows(&mut self) -> Result<(), families::Error> {
-        let (groups, runs, damaged) = (&mut self.groups, &mut self.runs, &mut self.damaged_rows);
+    fn read_rows(&mut self) -> Result<(), column_families::Error> {
+        let (groups, runs, corrupt) = (&mut self.groups, &mut self.runs, &mut self.corrupt_rows);
         let (from, to) = keys::groups();
-        let rows = Family::Rows;
-        self.families.scan(rows, &from, &to, &mut |key, value| {
-            match (keys::parse_group(key), GroupRow::decode(value)) {
-                (Some(id), Ok(row)) => drop(groups.insert(id, row)),
-                (Some(id), Err(error)) => damaged.push(format!("row of group {id}: {error}")),
-                (None, _) => damaged.push(format!("a row's key is {key:02x?}")),
-            }
-            true
-        })?;
-        let (from, to) = keys::runs();
-        self.families.scan(rows, &from, &to, &mut |key, value| {
-            match (keys::parse_run(key), Run::decode(value)) {
-                (Some((id, ..)), Ok(run)) => runs.entry(id).or_default().push(run),
-                (Some((id, _, base)), Err(error)) => {
-                    damaged.push(format!(
-                        "row of the run of group {id} at offset {base}: {error}"
-                    ));
+        let rows = ColumnFamily::Rows;
+        self.column_families
+            .scan(rows, &from, &to, &mut |key, value| {
+                match (keys::parse_group(key), GroupRow::decode(value)) {
+                    (Some(id), Ok(row)) => drop(groups.insert(id, row)),
+                    (Some(id), Err(error)) => corrupt.push(format!("row of group {id}: {error}")),
+                    (None, _) => corrupt.push(format!("malformed group row key {key:02x?}")),
                 }
-                (None, _) => damaged.push(format!("a run's key is {key:02x?}")),
-            }
-            true
-        })?;
+                true
+            })?;
+        let (from, to) = keys::runs();
+        self.column_families
+            .scan(rows, &from, &to, &mut |key, value| {
+                match (keys::parse_run(key), SealedRun::decode(value)) {
+                    (Some((id, ..)), Ok(run)) => runs.entry(id).or_default().push(run),
+                    (Some((id, _, base)), Err(error)) => {
+                        corrupt.push(format!("run row of group {id} at offset {base}: {error}"));
+                    }
+                    (None, _) => corrupt.push(format!("malformed run row key {key:02x?}")),
+                }
+                true
+            })?;
         for runs in runs.values_mut() {
-            runs.sort_by_key(|run| run.base);
+            runs.sort_by_key(|run| run.base_offset);
         }
         Ok(())
     }
 
-    /// The log's segments, oldest first.
+    /// Returns the paths of the log segments, oldest first.
     pub fn segments(&self) -> io::Result<Vec<PathBuf>> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(self.path.join("log"))? {
@@ -87,34 +89,35 @@ impl Directory {
                 found.push(path);
             }
         }
-        // Their numbers have all digits.
+        // Segment numbers are zero-padded, so the names sort in numeric order.
         found.sort();
         Ok(found)
     }
 
-    /// Visits the entries of a run until `visit` says false.
+    /// Visits the entries of a run until `visit` returns false.
     pub fn scan_run(
         &self,
         group: GroupId,
-        run: &Run,
-        visit: Visit<'_>,
-    ) -> Result<(), families::Error> {
-        let (from, to) = keys::records_of(group, run);
-        self.scan_records(keys::family(group, run), &from, &to, visit)
+        run: &SealedRun,
+        visit: EntryVisitor<'_>,
+    ) -> Result<(), column_families::Error> {
+        let (from, to) = keys::record_range(group, run);
+        self.scan_records(keys::column_family(group, run), &from, &to, visit)
     }
 
-    /// What a table file below `families/` holds; `None` if it is none of the database's.
-    pub fn table(&self, file: &Path) -> Result<Option<Table>, families::Error> {
-        let below = file.strip_prefix(self.path.join("families"));
-        let parts: Vec<&str> = below.map_or(Vec::new(), |below| {
-            below.iter().filter_map(|part| part.to_str()).collect()
+    /// Describes an SST file under `families/`. Returns `None` if the file does not belong to the
+    /// database.
+    pub fn table(&self, file: &Path) -> Result<Option<SstFileInfo>, column_families::Error> {
+        let relative = file.strip_prefix(self.path.join("families"));
+        let parts: Vec<&str> = relative.map_or(Vec::new(), |relative| {
+            relative.iter().filter_map(|part| part.to_str()).collect()
         });
         match parts[..] {
-            [file] => self.families.table(None, file),
-            [folder, file] => {
-                let number = folder.strip_prefix("packed-");
+            [file] => self.column_families.table(None, file),
+            [subdir, file] => {
+                let number = subdir.strip_prefix("packed-");
                 match number.and_then(|number| number.parse().ok()) {
-                    Some(number) => self.families.table(Some(number), file),
+                    Some(number) => self.column_families.table(Some(number), file),
                     None => Ok(None),
                 }
             }
@@ -122,20 +125,25 @@ impl Directory {
         }
     }
 
-    /// Visits the entries of a table until `visit` says false. What was dropped since it was written is left out.
-    pub fn scan_table(&self, table: &Table, visit: Visit<'_>) -> Result<(), families::Error> {
-        let behind = [&table.last_key[..], &[0]].concat();
-        self.scan_records(table.family, &table.first_key, &behind, visit)
+    /// Visits the entries of an SST file until `visit` returns false. Skips entries that were
+    /// dropped after the file was written.
+    pub fn scan_table(
+        &self,
+        table: &SstFileInfo,
+        visit: EntryVisitor<'_>,
+    ) -> Result<(), column_families::Error> {
+        let end_key = [&table.last_key[..], &[0]].concat();
+        self.scan_records(table.family, &table.first_key, &end_key, visit)
     }
 
     fn scan_records(
         &self,
-        family: Family,
+        family: ColumnFamily,
         from: &[u8],
         to: &[u8],
-        visit: Visit<'_>,
-    ) -> Result<(), families::Error> {
-        self.families.scan(
+        visit: EntryVisitor<'_>,
+    ) -> Result<(), column_families::Error> {
+        self.column_families.scan(
             family,
             from,
             to,

@@ -1,68 +1,79 @@
-//! The column families on RocksDB.
+//! The RocksDB implementation of the column families.
 //!
-//! Records are ingested as finished table files, so RocksDB's own log and its memtables stay off the data path. What each
-//! step relies on, all in RocksDB 11.8: `SstFileWriter::Finish` syncs the file, an ingest that moves syncs it again with its
-//! folder, and every change of the set of files is synced into the manifest before the call returns.
+//! Records are ingested as finished SST files, so RocksDB's write-ahead log and memtables are not
+//! on the data path. Durability relies on this behavior of RocksDB 11.8: `SstFileWriter::Finish`
+//! syncs the file, an ingest with `move_files` syncs the file again along with its directory, and
+//! every change to the set of files is synced to the manifest before the call returns.
 //!
-//! One database holds rows and record families, which are never compacted without being asked; each packed family has a
-//! database of its own below it, see [`packed`].
+//! The main database holds the metadata rows and the record column families, which are never
+//! compacted automatically. Each packed column family is a separate database in a subdirectory (see
+//! [`packed`]).
 
 #[cfg(test)]
 mod contract;
+mod database;
 pub mod directory;
+mod inspect;
 #[cfg(test)]
 mod model;
-mod database;
-mod inspect;
 mod packed;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod trash;
 
-pub use inspect::{ReadOnlyFamilies, Table};
-pub use settings::Settings;
+pub use inspect::{ReadOnlyColumnFamilies, SstFileInfo};
+pub use settings::RocksSettings;
 
-use millrace_storage::families::{Error, Families, Family, PACKED_FAMILIES, RECORD_FAMILIES, RowChange};
 use bytes::Bytes;
 use database::Database;
-use packed::Packed;
-use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, LiveFile, Options, WriteBatch};
+use millrace_storage::column_families::{
+    ColumnFamilies, ColumnFamily, Error, PACKED_FAMILIES, RECORD_FAMILIES, RowChange,
+};
+use packed::PackedFamily;
+use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, Options, WriteBatch};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trash::Trash;
 
-/// The column families of one directory. One process has it open at a time; RocksDB's own lock file sees to that.
-pub struct RocksFamilies {
-    /// Ends before the database lets another process in.
+/// The column families of one log directory. RocksDB's lock file ensures that only one process has
+/// them open.
+pub struct RocksColumnFamilies {
+    /// Declared first, so that its thread stops before the database releases the lock file.
     trash: Trash,
-    /// The main database's tables, until one is added: to list all of them for each partition of a topic that is deleted would take long.
-    listed: Mutex<Option<Vec<LiveFile>>>,
+    /// A cached list of the main database's SST files, cleared on ingest. Listing them again for
+    /// each partition of a deleted topic would be slow.
+    live_files: Mutex<Option<Vec<LiveFile>>>,
     main: Database,
-    packed: Vec<Packed>,
+    packed: Vec<PackedFamily>,
     records: Options,
-    /// One for each record family: a file is neither added while a straddled one is cut, nor the other way round.
-    changing: Vec<Mutex<()>>,
+    /// One lock per record column family. It keeps an ingest from running concurrently with a range
+    /// drop that rewrites a file.
+    family_lock: Vec<Mutex<()>>,
 }
 
-impl RocksFamilies {
-    /// Opens the families in `path`, and creates folder and families in bulk if they are missing.
-    pub fn open(path: impl AsRef<Path>) -> Result<RocksFamilies, Error> {
-        RocksFamilies::open_with(path, &Settings::default())
+impl RocksColumnFamilies {
+    /// Opens the column families in `path`, creating the directory and all column families if they
+    /// are missing.
+    pub fn open(path: impl AsRef<Path>) -> Result<RocksColumnFamilies, Error> {
+        RocksColumnFamilies::open_with(path, &RocksSettings::default())
     }
 
-    pub fn open_with(path: impl AsRef<Path>, settings: &Settings) -> Result<RocksFamilies, Error> {
+    pub fn open_with(
+        path: impl AsRef<Path>,
+        settings: &RocksSettings,
+    ) -> Result<RocksColumnFamilies, Error> {
         let path = path.as_ref();
         let cache = settings::cache(settings);
-        // The main one is made last: where it is, the others were made.
+        // The main database is created last, so if it exists, the packed ones were created too.
         let is_new = !database::exists(path);
         let open = |n| {
-            let folder = path.join(name(Family::Packed(n)));
-            Packed::open(folder, is_new, settings, &cache)
+            let dir = path.join(name(ColumnFamily::Packed(n)));
+            PackedFamily::open(dir, is_new, settings, &cache)
         };
         let open_main = || Database::open(path, &settings::database(settings), descriptors(&cache));
         let (packed, main) = std::thread::scope(|scope| {
-            // Opening is mostly waiting for syncs.
+            // Open in parallel, because opening mostly waits for syncs.
             let opening: Vec<_> = (0..PACKED_FAMILIES)
                 .map(|n| scope.spawn(move || open(n)))
                 .collect();
@@ -74,37 +85,41 @@ impl RocksFamilies {
         });
         let packed = packed?;
         let main = main.unwrap_or_else(open_main)?;
-        let trash = Trash::open(path, settings.tight_bytes)
-            .map_err(|error| main.refused(format!("cannot start a thread: {error}")))?;
-        Ok(RocksFamilies {
+        let trash = Trash::open(path, settings.low_space_bytes)
+            .map_err(|error| main.io_error(format!("cannot start a thread: {error}")))?;
+        Ok(RocksColumnFamilies {
             trash,
-            listed: Mutex::default(),
+            live_files: Mutex::default(),
             main,
             packed,
             records: settings::records(&cache),
-            changing: (0..RECORD_FAMILIES).map(|_| Mutex::new(())).collect(),
+            family_lock: (0..RECORD_FAMILIES).map(|_| Mutex::new(())).collect(),
         })
     }
 
-    /// Gives back at once what dropped ranges still hold in the packed families. RocksDB does it by itself, at the
-    /// latest an hour and a quarter after the flush.
+    /// Immediately reclaims the space of dropped ranges in the packed column families. RocksDB
+    /// otherwise does so within 75 minutes of the flush.
     pub fn compact_packed(&self) -> Result<(), Error> {
-        self.packed.iter().try_for_each(Packed::compact)
+        self.packed.iter().try_for_each(PackedFamily::compact)
     }
 
-    /// Of dropped records whose space is yet to be given back.
+    /// Returns the size of dropped files whose space has not been reclaimed yet.
     pub fn trash_bytes(&self) -> u64 {
         self.trash.bytes()
     }
 
-    fn listed(&self) -> MutexGuard<'_, Option<Vec<LiveFile>>> {
-        self.listed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn live_files(&self) -> MutexGuard<'_, Option<Vec<LiveFile>>> {
+        self.live_files
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Names and sizes of the tables whose rows all lie in `from <= key < to`; some may be gone already.
-    fn tables_within(&self, family: Family, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
-        let (mut listed, family) = (self.listed(), name(family));
-        let tables = listed.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
+    /// Returns the names and sizes of the SST files entirely within `from <= key < to`. Some may
+    /// already be deleted.
+    fn tables_within(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
+        let (mut live_files, family) = (self.live_files(), name(family));
+        let tables =
+            live_files.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
         let within = tables.iter().filter(|table| {
             table.column_family_name == family
                 && table.start_key.as_deref() >= Some(from)
@@ -120,79 +135,83 @@ impl RocksFamilies {
             .collect()
     }
 
-    fn packed(&self, family: u8) -> Result<&Packed, Error> {
+    fn packed(&self, family: u8) -> Result<&PackedFamily, Error> {
         let found = self.packed.get(usize::from(family));
         found.ok_or_else(|| {
-            let name = name(Family::Packed(family));
-            self.main.refused(format!("there is no family {name}"))
+            let name = name(ColumnFamily::Packed(family));
+            self.main.io_error(format!("unknown column family {name}"))
         })
     }
 
     fn read<T>(
         &self,
-        family: Family,
-        read: impl FnOnce(&Database, &ColumnFamily) -> Result<T, Error>,
+        family: ColumnFamily,
+        read: impl FnOnce(&Database, &rocksdb::ColumnFamily) -> Result<T, Error>,
     ) -> Result<T, Error> {
         match family {
-            Family::Packed(n) => self.packed(n)?.read(read),
-            Family::Records(_) | Family::Rows => read(&self.main, self.main.cf(&name(family))?),
+            ColumnFamily::Packed(n) => self.packed(n)?.read(read),
+            ColumnFamily::Records(_) | ColumnFamily::Rows => {
+                read(&self.main, self.main.cf(&name(family))?)
+            }
         }
     }
 
-    fn changing(&self, family: u8) -> Option<MutexGuard<'_, ()>> {
-        let lock = self.changing.get(usize::from(family))?;
-        // What it guards is in RocksDB: a panic elsewhere leaves nothing half done here.
+    fn family_lock(&self, family: u8) -> Option<MutexGuard<'_, ()>> {
+        let lock = self.family_lock.get(usize::from(family))?;
+        // The lock guards state inside RocksDB, so a panic cannot leave anything inconsistent here.
         Some(lock.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn drop_records(&self, family: u8, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        let cf = self.main.cf(&name(Family::Records(family)))?;
-        let _changing = self.changing(family);
-        let tables = self.tables_within(Family::Records(family), from, to);
+        let cf = self.main.cf(&name(ColumnFamily::Records(family)))?;
+        let _guard = self.family_lock(family);
+        let tables = self.tables_within(ColumnFamily::Records(family), from, to);
         self.trash
-            .catch(&tables, || self.main.unlink(cf, from, to))?;
-        // Damage in a file that was to be cut ends it here, before a compaction meets it.
+            .defer_deletion(&tables, || self.main.unlink_files(cf, from, to))?;
+        // If a partly covered file is corrupt, fail here, before a compaction reads it.
         if self.main.is_empty(cf, from, to)? {
             return Ok(());
         }
-        self.main.bury(cf, from, to)?;
-        // A run was cut, which is rare. Nothing compacts these families, so the tombstone goes down now, together with
-        // the rows it covers: the files at the two ends are rewritten. If that fails the tombstone stays, and is obeyed.
+        self.main.delete_range(cf, from, to)?;
+        // The range covers only part of a run, which is rare. These column families are never
+        // compacted automatically, so compact the tombstone now, which rewrites the files at both
+        // ends. If that fails, the tombstone remains and still hides the rows.
         self.main.flush(cf)?;
         self.main.db.compact_range_cf(cf, Some(from), Some(to));
-        self.main.refuse_stopped()
+        self.main.check_writable()
     }
 }
 
-impl Families for RocksFamilies {
+impl ColumnFamilies for RocksColumnFamilies {
     fn ingest(
         &self,
-        family: Family,
+        family: ColumnFamily,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<u64, Error> {
         let n = match family {
-            Family::Records(n) => n,
-            Family::Packed(n) => return self.packed(n)?.ingest(rows),
-            Family::Rows => {
-                let reason = "rows are put, not ingested";
-                return Err(self.main.refused(reason.into()));
+            ColumnFamily::Records(n) => n,
+            ColumnFamily::Packed(n) => return self.packed(n)?.ingest(rows),
+            ColumnFamily::Rows => {
+                let reason = "metadata rows must be written with put, not ingested";
+                return Err(self.main.io_error(reason.into()));
             }
         };
         let cf = self.main.cf(&name(family))?;
         let Some(table) = self.main.write_table(&self.records, rows)? else {
             return Ok(0);
         };
-        self.main.check_room()?;
-        let _changing = self.changing(n);
-        self.main.adopt(cf, &table, false)?;
-        *self.listed() = None;
+        self.main.check_free_space()?;
+        let _guard = self.family_lock(n);
+        self.main.ingest_table(cf, &table, false)?;
+        *self.live_files() = None;
         Ok(table.bytes)
     }
 
     fn put(&self, changes: &[RowChange]) -> Result<(), Error> {
-        // Here and not in `flush`: rows that are refused must not become durable with somebody else's.
-        self.main.check_room()?;
-        let cf = self.main.cf(&name(Family::Rows))?;
+        // Check here and not in `flush`. Otherwise rejected rows could become durable with another
+        // caller's flush.
+        self.main.check_free_space()?;
+        let cf = self.main.cf(&name(ColumnFamily::Rows))?;
         let mut batch = WriteBatch::default();
         for (key, value) in changes {
             match value {
@@ -204,18 +223,19 @@ impl Families for RocksFamilies {
     }
 
     fn flush(&self) -> Result<(), Error> {
-        // Packed ranges first: a run that is no longer listed in the rows must not come back. An empty memtable costs nothing.
-        self.packed.iter().try_for_each(Packed::flush)?;
-        self.main.flush(self.main.cf(&name(Family::Rows))?)
+        // Flush packed drops first, so that a run that the rows no longer list cannot reappear.
+        // Flushing an empty memtable is free.
+        self.packed.iter().try_for_each(PackedFamily::flush)?;
+        self.main.flush(self.main.cf(&name(ColumnFamily::Rows))?)
     }
 
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
+    fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.read(family, |database, cf| database.get(cf, key))
     }
 
     fn scan(
         &self,
-        family: Family,
+        family: ColumnFamily,
         from: &[u8],
         to: &[u8],
         readahead_bytes: usize,
@@ -228,7 +248,7 @@ impl Families for RocksFamilies {
 
     fn last_at_or_before(
         &self,
-        family: Family,
+        family: ColumnFamily,
         from: &[u8],
         at: &[u8],
     ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
@@ -237,67 +257,73 @@ impl Families for RocksFamilies {
         })
     }
 
-    fn drop_range(&self, family: Family, from: &[u8], to: &[u8]) -> Result<(), Error> {
+    fn drop_range(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
         if from >= to {
             return Ok(());
         }
         match family {
-            Family::Records(n) => self.drop_records(n, from, to),
-            Family::Packed(n) => self.packed(n)?.drop_range(from, to),
-            // No file is unlinked: it may hide an older value of a row in another, which a crash would bring back.
-            Family::Rows => self.main.bury(self.main.cf(&name(family))?, from, to),
+            ColumnFamily::Records(n) => self.drop_records(n, from, to),
+            ColumnFamily::Packed(n) => self.packed(n)?.drop_range(from, to),
+            // Do not unlink files here. A file may shadow an older value in another file, which a
+            // crash would then expose.
+            ColumnFamily::Rows => self
+                .main
+                .delete_range(self.main.cf(&name(family))?, from, to),
         }
     }
 
     fn disk_bytes(&self) -> Result<u64, Error> {
-        let packed = (0..PACKED_FAMILIES).map(Family::Packed);
+        let packed = (0..PACKED_FAMILIES).map(ColumnFamily::Packed);
         let mut bytes = 0;
-        for family in in_main().chain(packed) {
+        for family in main_families().chain(packed) {
             bytes += self.read(family, |database, cf| database.disk_bytes(cf))?;
         }
         Ok(bytes)
     }
 
-    fn takes_runs(&self, family: Family) -> bool {
+    fn accepts_runs(&self, family: ColumnFamily) -> bool {
         match family {
-            Family::Packed(n) => self.packed(n).is_ok_and(|packed| !packed.is_held()),
-            Family::Records(_) => true,
-            Family::Rows => false,
+            ColumnFamily::Packed(n) => self.packed(n).is_ok_and(|packed| !packed.is_quarantined()),
+            ColumnFamily::Records(_) => true,
+            ColumnFamily::Rows => false,
         }
     }
 
-    fn renew(&self, family: Family) -> Result<(), Error> {
+    fn reset(&self, family: ColumnFamily) -> Result<(), Error> {
         match family {
-            Family::Packed(n) => self.packed(n)?.renew(),
-            Family::Records(_) | Family::Rows => {
-                let reason = format!("family {} is not renewed", name(family));
-                Err(self.main.refused(reason))
+            ColumnFamily::Packed(n) => self.packed(n)?.reset(),
+            ColumnFamily::Records(_) | ColumnFamily::Rows => {
+                let reason = format!(
+                    "cannot reset column family {}: only packed column families can be reset",
+                    name(family)
+                );
+                Err(self.main.io_error(reason))
             }
         }
     }
 }
 
-/// The families of the main database.
-fn in_main() -> impl Iterator<Item = Family> {
-    let records = (0..RECORD_FAMILIES).map(Family::Records);
-    records.chain([Family::Rows])
+/// Returns the column families of the main database.
+fn main_families() -> impl Iterator<Item = ColumnFamily> {
+    let records = (0..RECORD_FAMILIES).map(ColumnFamily::Records);
+    records.chain([ColumnFamily::Rows])
 }
 
-fn name(family: Family) -> String {
+fn name(family: ColumnFamily) -> String {
     match family {
-        Family::Records(n) => format!("records-{n:02}"),
-        Family::Packed(n) => format!("packed-{n:02}"),
-        Family::Rows => "rows".into(),
+        ColumnFamily::Records(n) => format!("records-{n:02}"),
+        ColumnFamily::Packed(n) => format!("packed-{n:02}"),
+        ColumnFamily::Rows => "rows".into(),
     }
 }
 
 fn descriptors(cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
     let unused = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
     let mut descriptors = vec![ColumnFamilyDescriptor::new(unused, settings::unused(cache))];
-    descriptors.extend(in_main().map(|family| {
+    descriptors.extend(main_families().map(|family| {
         let options = match family {
-            Family::Rows => settings::rows(cache),
-            Family::Records(_) | Family::Packed(_) => settings::records(cache),
+            ColumnFamily::Rows => settings::rows(cache),
+            ColumnFamily::Records(_) | ColumnFamily::Packed(_) => settings::records(cache),
         };
         ColumnFamilyDescriptor::new(name(family), options)
     }));

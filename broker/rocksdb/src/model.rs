@@ -1,28 +1,29 @@
-//! RocksDB against the twin: whatever is asked of both, both answer the same.
+//! A model-based test: RocksDB and the in-memory fake must return the same results for any sequence
+//! of operations.
 #![allow(clippy::unwrap_used)]
 
-use crate::contract::{PACKED, RECORDS, Rocks, Subject, Twin};
-use super::{Error, Families, Family};
+use super::{ColumnFamilies, ColumnFamily, Error};
+use crate::contract::{Fake, PACKED, RECORDS, Rocks, Subject};
 use bytes::Bytes;
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
 enum Op {
-    /// `rows` rows from key `first` on, each `step` above the one before.
+    /// Ingests `rows` rows with keys that start at `first` and are `step` apart.
     Ingest {
-        family: Family,
+        family: ColumnFamily,
         first: u8,
         rows: u8,
         step: u8,
     },
     Put(Vec<(u8, Option<u8>)>),
     Drop {
-        family: Family,
+        family: ColumnFamily,
         from: u8,
         to: u8,
     },
     Last {
-        family: Family,
+        family: ColumnFamily,
         from: u8,
         at: u8,
     },
@@ -31,11 +32,11 @@ enum Op {
     Crash,
 }
 
-fn family() -> impl Strategy<Value = Family> {
+fn family() -> impl Strategy<Value = ColumnFamily> {
     prop_oneof![
         4 => Just(RECORDS),
         4 => Just(PACKED),
-        2 => Just(Family::Rows),
+        2 => Just(ColumnFamily::Rows),
     ]
 }
 
@@ -52,12 +53,13 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What a caller sees of an answer: the text of errors is each implementation's own.
-type Answer = Result<Option<(Vec<u8>, Bytes)>, ()>;
+/// The comparable part of a result. Error messages differ between implementations, so they are
+/// dropped.
+type OpResult = Result<Option<(Vec<u8>, Bytes)>, ()>;
 
-fn ask(subject: &mut dyn Subject, op: &Op, serial: usize) -> Answer {
+fn apply(subject: &mut dyn Subject, op: &Op, serial: usize) -> OpResult {
     let families = subject.families();
-    let quiet = |result: Result<(), Error>| result.map(|()| None).map_err(|_| ());
+    let to_op_result = |result: Result<(), Error>| result.map(|()| None).map_err(|_| ());
     match op {
         &Op::Ingest {
             family,
@@ -67,20 +69,22 @@ fn ask(subject: &mut dyn Subject, op: &Op, serial: usize) -> Answer {
         } => {
             let value = Bytes::from(serial.to_string());
             let mut rows = (0..rows).map(|n| (vec![first + n * step], value.clone()));
-            quiet(families.ingest(family, &mut rows).map(|_| ()))
+            to_op_result(families.ingest(family, &mut rows).map(|_| ()))
         }
         Op::Put(changes) => {
             let changes: Vec<_> = changes
                 .iter()
                 .map(|(key, value)| (vec![*key], value.map(|v| vec![v])))
                 .collect();
-            quiet(families.put(&changes))
+            to_op_result(families.put(&changes))
         }
-        Op::Drop { family, from, to } => quiet(families.drop_range(*family, &[*from], &[*to])),
+        Op::Drop { family, from, to } => {
+            to_op_result(families.drop_range(*family, &[*from], &[*to]))
+        }
         Op::Last { family, from, at } => families
             .last_at_or_before(*family, &[*from], &[*at])
             .map_err(|_| ()),
-        Op::Flush => quiet(families.flush()),
+        Op::Flush => to_op_result(families.flush()),
         Op::Reopen => {
             subject.reopen();
             Ok(None)
@@ -92,9 +96,9 @@ fn ask(subject: &mut dyn Subject, op: &Op, serial: usize) -> Answer {
     }
 }
 
-fn contents(families: &dyn Families) -> Vec<(Family, Vec<u8>, Bytes)> {
+fn contents(families: &dyn ColumnFamilies) -> Vec<(ColumnFamily, Vec<u8>, Bytes)> {
     let mut rows = Vec::new();
-    for family in [RECORDS, PACKED, Family::Rows] {
+    for family in [RECORDS, PACKED, ColumnFamily::Rows] {
         families
             .scan(family, &[], &[255], 0, &mut |key, value| {
                 rows.push((family, key.to_vec(), Bytes::copy_from_slice(value)));
@@ -105,9 +109,10 @@ fn contents(families: &dyn Families) -> Vec<(Family, Vec<u8>, Bytes)> {
     rows
 }
 
-/// Of what was dropped from a packed family RocksDB may lose in a crash what it did not unlink, so a crash comes after a flush
-/// then. And it overwrites packed rows that the twin refuses: nobody may ingest them.
-fn is_predictable(twin: &Twin, op: &Op, packed_drops: bool) -> bool {
+/// Returns false for the two cases in which the implementations may differ. In a crash, RocksDB may
+/// lose unflushed drops from a packed column family unless it unlinked whole files. RocksDB also
+/// overwrites existing packed rows on ingest, which callers must not do and the fake rejects.
+fn is_predictable(fake: &Fake, op: &Op, packed_drops: bool) -> bool {
     match *op {
         Op::Crash => !packed_drops,
         Op::Ingest {
@@ -116,7 +121,7 @@ fn is_predictable(twin: &Twin, op: &Op, packed_drops: bool) -> bool {
             rows,
             step,
         } => (0..rows).all(|n| {
-            let row = twin.families().get(PACKED, &[first + n * step]);
+            let row = fake.families().get(PACKED, &[first + n * step]);
             row.unwrap().is_none()
         }),
         _ => true,
@@ -127,11 +132,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(10))]
 
     #[test]
-    fn rocksdb_and_the_twin_answer_alike(ops in prop::collection::vec(op(), 1..24)) {
-        let (mut rocks, mut twin) = (Rocks::new(), Twin::new());
+    fn rocksdb_and_fake_return_the_same_results(ops in prop::collection::vec(op(), 1..24)) {
+        let (mut rocks, mut fake) = (Rocks::new(), Fake::new());
         let mut packed_drops = false;
         for (serial, op) in ops.iter().enumerate() {
-            if !is_predictable(&twin, op, packed_drops) {
+            if !is_predictable(&fake, op, packed_drops) {
                 continue;
             }
             match op {
@@ -139,9 +144,9 @@ proptest! {
                 Op::Flush | Op::Reopen => packed_drops = false,
                 _ => {}
             }
-            let answer = ask(&mut twin, op, serial);
-            prop_assert_eq!(ask(&mut rocks, op, serial), answer, "{:?}", op);
-            prop_assert_eq!(contents(rocks.families()), contents(twin.families()), "{:?}", op);
+            let expected = apply(&mut fake, op, serial);
+            prop_assert_eq!(apply(&mut rocks, op, serial), expected, "{:?}", op);
+            prop_assert_eq!(contents(rocks.families()), contents(fake.families()), "{:?}", op);
         }
     }
 }

@@ -1,47 +1,53 @@
-//! A packed family: a database of its own, so that what goes wrong in its compaction stays with it.
+//! A packed column family. Each is a separate database, so that a failed compaction affects nothing
+//! else.
 //!
-//! RocksDB's compaction that meets a damaged block stops every write of its database, of all its families, until it is opened
-//! again. Here it then *is* opened again, without compaction: such a family is *held*. It is read, takes runs and drops, and
-//! gives space back by whole files only; new runs belong elsewhere. What is damaged is told to whoever reads it. A held family
-//! is compacted again, and held again if need be, when it is next opened, and begins anew when no run lies in it any more.
+//! When a RocksDB compaction reads a corrupt block, all writes to that database stop until it is
+//! reopened. This module then reopens it with compaction disabled, which is called *quarantine*. A
+//! quarantined column family still serves reads, ingests and drops, but reclaims space only in
+//! whole files, so new runs should go elsewhere. Reads of the corrupt data return an error.
+//!
+//! The next open enables compaction again, which may lead to another quarantine. The column family
+//! is reset once it holds no runs.
 
-use super::database::{self, Database, failed};
-use super::settings::{self, Settings};
-use millrace_storage::families::Error;
+use super::database::{self, Database, file_error};
+use super::settings::{self, RocksSettings};
 use bytes::Bytes;
+use millrace_storage::column_families::Error;
 use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
-/// Beside the folder of a family: its earlier contents, which are being removed.
-const REMOVED: &str = "removed";
+/// The extension given to a column family's old directory while it is being removed.
+const REMOVED_EXTENSION: &str = "removed";
 
-type Range = (Vec<u8>, Vec<u8>);
+type KeyRange = (Vec<u8>, Vec<u8>);
 
-pub(super) struct Packed {
+pub(super) struct PackedFamily {
     path: PathBuf,
-    settings: Settings,
+    settings: RocksSettings,
     cache: Cache,
     options: Options,
-    /// Locked for writing while it is opened again; `None` when that failed.
+    /// Write-locked while the database is reopened. `None` if reopening failed.
     database: RwLock<Option<Database>>,
-    /// What was dropped since the last flush, so at most what retention and deletion drop between two changes of rows: a
-    /// database that stopped takes these with it. Taken after `database`.
-    dropped: Mutex<Vec<Range>>,
-    held: AtomicBool,
+    /// The ranges dropped since the last flush, which are lost if the database stops and must then
+    /// be reapplied. Bounded by what retention and deletion drop between two row updates. Lock
+    /// order: after `database`.
+    dropped: Mutex<Vec<KeyRange>>,
+    quarantined: AtomicBool,
 }
 
-impl Packed {
-    /// `is_new` says that the folder may be missing.
+impl PackedFamily {
+    /// Opens the database. A missing directory is expected only if `is_new` is set or a reset was
+    /// interrupted.
     pub fn open(
         path: PathBuf,
         is_new: bool,
-        settings: &Settings,
+        settings: &RocksSettings,
         cache: &Cache,
-    ) -> Result<Packed, Error> {
-        let removed = path.with_extension(REMOVED);
+    ) -> Result<PackedFamily, Error> {
+        let removed = path.with_extension(REMOVED_EXTENSION);
         let removing = removed.exists();
         if !is_new && !removing && !database::exists(&path) {
             return Err(Error::Corrupt {
@@ -53,20 +59,20 @@ impl Packed {
         if removing {
             remove(&removed)?;
         }
-        Ok(Packed {
+        Ok(PackedFamily {
             path,
             settings: *settings,
             cache: cache.clone(),
             options: settings::packed(cache),
             database: RwLock::new(Some(database)),
             dropped: Mutex::default(),
-            held: AtomicBool::new(false),
+            quarantined: AtomicBool::new(false),
         })
     }
 
-    /// Whether damage was met, so that new runs belong elsewhere.
-    pub fn is_held(&self) -> bool {
-        self.held.load(Ordering::Acquire)
+    /// Returns true if corruption was found, so that new runs should go elsewhere.
+    pub fn is_quarantined(&self) -> bool {
+        self.quarantined.load(Ordering::Acquire)
     }
 
     pub fn ingest(&self, rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>) -> Result<u64, Error> {
@@ -74,25 +80,26 @@ impl Packed {
         let Some(table) = table else {
             return Ok(0);
         };
-        self.change(|database, cf| {
-            database.check_room()?;
-            // Or a drop that is made again when the database stops would take the new rows too.
+        self.mutate(|database, cf| {
+            database.check_free_space()?;
+            // Flush first. Otherwise a drop that is reapplied after a stop could delete the new
+            // rows too.
             self.flush_in(database, cf)?;
-            database.adopt(cf, &table, true)
+            database.ingest_table(cf, &table, true)
         })?;
         Ok(table.bytes)
     }
 
     pub fn drop_range(&self, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        self.change(|database, cf| {
-            database.unlink(cf, from, to)?;
+        self.mutate(|database, cf| {
+            database.unlink_files(cf, from, to)?;
             match database.is_empty(cf, from, to) {
                 Ok(true) => Ok(()),
-                // What cannot be read can be buried.
+                // A tombstone also works for rows that cannot be read.
                 Ok(false) | Err(Error::Corrupt { .. }) => {
                     let mut dropped = self.dropped();
                     dropped.push((from.to_vec(), to.to_vec()));
-                    database.bury(cf, from, to)
+                    database.delete_range(cf, from, to)
                 }
                 Err(error) => Err(error),
             }
@@ -100,143 +107,149 @@ impl Packed {
     }
 
     pub fn flush(&self) -> Result<(), Error> {
-        self.change(|database, cf| self.flush_in(database, cf))
+        self.mutate(|database, cf| self.flush_in(database, cf))
     }
 
-    /// Gives back at once what dropped ranges still hold; a held family keeps it.
+    /// Immediately reclaims the space of dropped ranges. Does not compact while quarantined.
     pub fn compact(&self) -> Result<(), Error> {
         self.flush()?;
-        self.change(|database, cf| {
-            if !self.is_held() {
+        self.mutate(|database, cf| {
+            if !self.is_quarantined() {
                 database
                     .db
                     .compact_range_cf(cf, None::<&[u8]>, None::<&[u8]>);
             }
-            database.refuse_stopped()
+            database.check_writable()
         })
     }
 
-    /// A database that stopped goes on answering.
+    /// Calls `read` with the database. A database that has stopped writes still serves reads.
     pub fn read<T>(
         &self,
         read: impl FnOnce(&Database, &ColumnFamily) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
-        let database = database.as_ref().ok_or_else(|| self.closed())?;
+        let database = database.as_ref().ok_or_else(|| self.closed_error())?;
         read(database, database.cf(DEFAULT_COLUMN_FAMILY_NAME)?)
     }
 
-    /// Forgets everything and begins anew: only for a family in which no run lies.
-    pub fn renew(&self) -> Result<(), Error> {
+    /// Deletes all data and recreates the database. The column family must hold no runs.
+    pub fn reset(&self) -> Result<(), Error> {
         let mut database = self
             .database
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        let removed = self.path.with_extension(REMOVED);
+        let removed = self.path.with_extension(REMOVED_EXTENSION);
         *database = None;
         remove(&removed)?;
-        // From here on the removed one says that this one may be missing, should there be a crash.
+        // After a crash, the renamed directory shows that the database is missing on purpose.
         fs::rename(&self.path, &removed)
-            .map_err(|error| failed(&self.path, "rename", &self.path, &error))?;
+            .map_err(|error| file_error(&self.path, "rename", &self.path, &error))?;
         self.sync_parent()?;
         *database = Some(open(&self.path, &self.settings, &self.cache)?);
         self.sync_parent()?;
         self.dropped().clear();
-        self.held.store(false, Ordering::Release);
+        self.quarantined.store(false, Ordering::Release);
         remove(&removed)
     }
 
-    /// Does `change`, and once more on the family opened again if the database has stopped.
-    fn change(
+    /// Runs `mutate`. If the database has stopped writes, quarantines it and retries once.
+    fn mutate(
         &self,
-        change: impl Fn(&Database, &ColumnFamily) -> Result<(), Error>,
+        mutate: impl Fn(&Database, &ColumnFamily) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut stopped = None;
         let result = self.read(|database, cf| {
-            let result = change(database, cf);
+            let result = mutate(database, cf);
             if result.is_err() {
-                stopped = database.refuse_stopped().err();
+                stopped = database.check_writable().err();
             }
             result
         });
         match stopped {
-            Some(why) => {
-                self.hold(&why)?;
-                self.read(change)
+            Some(cause) => {
+                self.quarantine(&cause)?;
+                self.read(mutate)
             }
             None => result,
         }
     }
 
-    fn hold(&self, why: &Error) -> Result<(), Error> {
+    fn quarantine(&self, cause: &Error) -> Result<(), Error> {
         let mut database = self
             .database
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        if self.is_held() {
+        if self.is_quarantined() {
             return Ok(());
         }
         tracing::error!(
-            path = %self.path.display(), error = %why,
-            "a packed family stopped: it is read but not compacted any more, new runs go elsewhere"
+            path = %self.path.display(), error = %cause,
+            "packed column family stopped and is quarantined: still readable but no longer compacted; new runs go elsewhere"
         );
-        let stopped = database.take().ok_or_else(|| self.closed())?;
+        let stopped = database.take().ok_or_else(|| self.closed_error())?;
         let (options, family) = setup(&self.settings, &self.cache, false);
-        let opened = stopped.open_again(&options, vec![family])?;
+        let opened = stopped.reopen(&options, vec![family])?;
         let cf = opened.cf(DEFAULT_COLUMN_FAMILY_NAME)?;
-        // Its memtable is lost. Dropping twice is harmless: what was ingested since was preceded by a flush.
+        // Reopening lost the memtable, so reapply the drops. Repeating them is harmless, because
+        // every ingest is preceded by a flush.
         for (from, to) in self.dropped().iter() {
-            opened.bury(cf, from, to)?;
+            opened.delete_range(cf, from, to)?;
         }
-        self.held.store(true, Ordering::Release);
+        self.quarantined.store(true, Ordering::Release);
         *database = Some(opened);
         Ok(())
     }
 
     fn flush_in(&self, database: &Database, cf: &ColumnFamily) -> Result<(), Error> {
-        // Locked meanwhile, or a drop in between would be forgotten.
+        // Hold the lock during the flush, or a concurrent drop would be cleared without being
+        // flushed.
         let mut dropped = self.dropped();
         database.flush(cf)?;
         dropped.clear();
         Ok(())
     }
 
-    fn dropped(&self) -> MutexGuard<'_, Vec<Range>> {
-        // Pushing and clearing leave nothing half done.
+    fn dropped(&self) -> MutexGuard<'_, Vec<KeyRange>> {
+        // A panic during push or clear cannot leave the list inconsistent.
         self.dropped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn closed(&self) -> Error {
+    fn closed_error(&self) -> Error {
         Error::Io {
             path: self.path.display().to_string(),
-            reason: "it stopped and could not be opened again".to_owned(),
+            reason: "the database stopped and could not be reopened".to_owned(),
         }
     }
 
     fn sync_parent(&self) -> Result<(), Error> {
         let parent = self.path.parent().unwrap_or(&self.path);
         fs::File::open(parent)
-            .and_then(|folder| folder.sync_all())
-            .map_err(|error| failed(&self.path, "sync", parent, &error))
+            .and_then(|dir| dir.sync_all())
+            .map_err(|error| file_error(&self.path, "sync", parent, &error))
     }
 }
 
-fn open(path: &Path, settings: &Settings, cache: &Cache) -> Result<Database, Error> {
+fn open(path: &Path, settings: &RocksSettings, cache: &Cache) -> Result<Database, Error> {
     let (options, family) = setup(settings, cache, true);
     Database::open(path, &options, vec![family])
 }
 
-fn setup(settings: &Settings, cache: &Cache, compacts: bool) -> (Options, ColumnFamilyDescriptor) {
+fn setup(
+    settings: &RocksSettings,
+    cache: &Cache,
+    auto_compact: bool,
+) -> (Options, ColumnFamilyDescriptor) {
     let mut options = settings::packed(cache);
-    options.set_disable_auto_compactions(!compacts);
+    options.set_disable_auto_compactions(!auto_compact);
     let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options);
     (settings::database(settings), family)
 }
 
-fn remove(folder: &Path) -> Result<(), Error> {
-    match fs::remove_dir_all(folder) {
+fn remove(dir: &Path) -> Result<(), Error> {
+    match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(failed(folder, "remove", folder, &error))
+            Err(file_error(dir, "remove", dir, &error))
         }
         _ => Ok(()),
     }

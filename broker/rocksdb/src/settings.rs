@@ -1,4 +1,5 @@
-//! How RocksDB is set up, one function per kind of family. The figures behind it are in ARCHITECTURE.md.
+//! RocksDB options, with one function for each kind of column family. The measurements behind them
+//! are in ARCHITECTURE.md.
 
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, IngestExternalFileOptions, LogLevel, Options,
@@ -8,57 +9,62 @@ use rocksdb::{
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
-/// What an installation may want different.
+/// The configurable RocksDB settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Bound of the one cache that holds blocks, indexes and filters of all families.
+pub struct RocksSettings {
+    /// The size of the block cache, which holds data blocks, indexes and filters for all column
+    /// families.
     pub block_cache_bytes: usize,
-    /// Bound of the open table files; those beyond are closed and opened again when read.
+    /// The maximum number of open SST files. Others are closed, and reopened when read.
     pub max_open_files: i32,
-    /// With less free on the disk, the space of dropped records is given back at once instead of bit by bit.
-    pub tight_bytes: u64,
+    /// Below this much free space, the space of dropped records is reclaimed immediately instead of
+    /// gradually.
+    pub low_space_bytes: u64,
 }
 
-impl Default for Settings {
+impl Default for RocksSettings {
     fn default() -> Self {
-        Settings {
+        RocksSettings {
             block_cache_bytes: 32 * MIB,
             max_open_files: 1000,
-            tight_bytes: 2 << 30,
+            low_space_bytes: 2 << 30,
         }
     }
 }
 
-pub(super) fn database(settings: &Settings) -> Options {
+pub(super) fn database(settings: &RocksSettings) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     options.set_max_open_files(settings.max_open_files);
     options.set_max_background_jobs(2);
-    // By default 16 for each family, 300 in all, start for a moment at every open.
+    // The default of 16 per column family would briefly start 300 threads at every open.
     options.set_max_file_opening_threads(4);
-    // Nobody reads them, and without the switch they are collected every 10 minutes from all families.
+    // The statistics are unused, and by default are collected from all column families every 10
+    // minutes.
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options.set_skip_stats_update_on_db_open(true);
     options.set_log_level(LogLevel::Warn);
     options.set_keep_log_file_num(2);
     options.set_max_log_file_size(MIB);
-    // Each ingest and each drop appends a record of some hundred bytes; an open reads all of it.
+    // Each ingest and drop appends a few hundred bytes to the manifest, and opening reads all of
+    // it.
     options.set_max_manifest_file_size(16 * MIB);
     options.set_manifest_preallocation_size(256 * KIB);
     options.set_bytes_per_sync(MIB as u64);
-    // Those who read a partition from its beginning are served by the kernel's reading ahead.
+    // Consumers that read a partition from the beginning benefit from kernel readahead.
     options.set_advise_random_on_open(false);
     options
 }
 
-pub(super) fn cache(settings: &Settings) -> Cache {
+pub(super) fn cache(settings: &RocksSettings) -> Cache {
     Cache::new_lru_cache(settings.block_cache_bytes)
 }
 
-/// Files come in by ingestion, are disjoint and never rewritten. The memtable holds at most a tombstone on its way to disk.
+/// Options for record column families. Their files are ingested, disjoint and never compacted
+/// automatically. The memtable holds at most a tombstone that is about to be flushed.
 pub(super) fn records(cache: &Cache) -> Options {
     let mut options = family(&table(cache, 64 * KIB));
     options.set_write_buffer_size(64 * KIB);
@@ -66,20 +72,23 @@ pub(super) fn records(cache: &Cache) -> Options {
     options
 }
 
-/// Files come in by ingestion too, but many partitions' runs interleave in each, and compaction sorts them out.
+/// Options for packed column families. Each ingested file interleaves runs of many partitions, and
+/// compaction sorts them.
 pub(super) fn packed(cache: &Cache) -> Options {
     let mut options = family(&table(cache, 16 * KIB));
     options.set_write_buffer_size(64 * KIB);
     options.set_target_file_size_base(16 * MIB as u64);
-    // Writes to all families wait for one that has too many overlapping files: only as a last resort.
+    // Too many overlapping files stall writes to the whole database, so stall only as a last
+    // resort.
     options.set_level_zero_slowdown_writes_trigger(64);
     options.set_level_zero_stop_writes_trigger(256);
-    // Without it fewer than four files with range tombstones would hold dropped rows for a month.
+    // Without a TTL, fewer than four files with range tombstones could keep dropped rows for a
+    // month.
     options.set_ttl(60 * 60);
     options
 }
 
-/// Small rows, the only ones that pass through a memtable.
+/// Options for the metadata rows, the only data that passes through a memtable.
 pub(super) fn rows(cache: &Cache) -> Options {
     let mut table = table(cache, 4 * KIB);
     table.set_bloom_filter(10.0, false);
@@ -89,7 +98,7 @@ pub(super) fn rows(cache: &Cache) -> Options {
     options
 }
 
-/// RocksDB insists on its default family; it stays empty.
+/// Options for the default column family, which RocksDB requires and which stays empty.
 pub(super) fn unused(cache: &Cache) -> Options {
     let mut options = family(&table(cache, 4 * KIB));
     options.set_write_buffer_size(64 * KIB);
@@ -99,7 +108,7 @@ pub(super) fn unused(cache: &Cache) -> Options {
 fn family(table: &BlockBasedOptions) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(table);
-    // Record batches come compressed by clients, and RocksDB is built without the libraries.
+    // Clients compress their record batches, and RocksDB is built without compression libraries.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::None);
     options.set_paranoid_checks(true);
@@ -110,20 +119,21 @@ fn table(cache: &Cache, block_bytes: usize) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
     table.set_block_size(block_bytes);
     table.set_block_cache(cache);
-    // Otherwise indexes grow outside of the bound, with the number of files.
+    // Otherwise index memory would grow with the number of files, outside the cache limit.
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
     table
 }
 
-/// **Invariant:** nothing is ever written to RocksDB's log, so its files stay empty. The shared log is the log.
+/// **Invariant:** nothing is written to RocksDB's write-ahead log, so its files stay empty. The
+/// shared log serves that purpose.
 pub(super) fn write() -> WriteOptions {
     let mut options = WriteOptions::new();
     options.disable_wal(true);
     options
 }
 
-/// Reads of `from <= key`, and `key < to` if there is a `to`.
+/// Options for reading keys with `from <= key`, and `key < to` if `to` is given.
 pub(super) fn read(from: &[u8], to: Option<&[u8]>, readahead_bytes: usize) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_verify_checksums(true);
@@ -139,12 +149,13 @@ pub(super) fn read(from: &[u8], to: Option<&[u8]>, readahead_bytes: usize) -> Re
     options
 }
 
-/// The file is linked into the database, not copied. Where `may_overlap` is false, an ingest whose range holds a row or a
-/// tombstone fails; otherwise the file gets a sequence number, in the manifest only: it is not written again.
+/// Options for ingesting a file by hard link instead of copying. If `may_overlap` is false, the
+/// ingest fails when its range contains a row or tombstone. Otherwise the file is assigned a
+/// sequence number, which is stored only in the manifest, so the file is not rewritten.
 pub(super) fn ingest(may_overlap: bool) -> IngestExternalFileOptions {
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
-    // There are no snapshots; an iterator keeps to the files it began with.
+    // RocksDB snapshots are not used, and an iterator keeps the files that it started with.
     options.set_snapshot_consistency(false);
     options.set_allow_global_seqno(may_overlap);
     options

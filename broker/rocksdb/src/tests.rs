@@ -1,20 +1,20 @@
-//! What only RocksDB can get wrong: its files, their places, and damage to them.
+//! RocksDB-specific tests: SST files, their levels, and corruption.
 #![allow(clippy::unwrap_used)]
 
-use crate::contract::copy;
-use super::database::INGEST_FOLDER;
+use super::database::INGEST_DIR;
 use super::*;
+use crate::contract::copy;
 use proptest::prelude::*;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const RECORDS: Family = Family::Records(0);
-const PACKED: Family = Family::Packed(0);
+const RECORDS: ColumnFamily = ColumnFamily::Records(0);
+const PACKED: ColumnFamily = ColumnFamily::Packed(0);
 const ROW_BYTES: usize = 64 << 10;
 
-/// A run of `rows` rows of 64 KiB whose keys begin with `name`.
+/// Builds a run of `rows` rows of 64 KiB whose keys start with `name`.
 fn run(name: &str, rows: u32) -> impl Iterator<Item = (Vec<u8>, Bytes)> {
     (0..rows).map(move |n| {
         (
@@ -24,7 +24,7 @@ fn run(name: &str, rows: u32) -> impl Iterator<Item = (Vec<u8>, Bytes)> {
     })
 }
 
-fn keys(families: &RocksFamilies, family: Family) -> Result<Vec<String>, Error> {
+fn keys(families: &RocksColumnFamilies, family: ColumnFamily) -> Result<Vec<String>, Error> {
     let mut keys = Vec::new();
     families.scan(family, b"", b"zzzz", 0, &mut |key, _| {
         keys.push(String::from_utf8(key.to_vec()).unwrap());
@@ -33,13 +33,13 @@ fn keys(families: &RocksFamilies, family: Family) -> Result<Vec<String>, Error> 
     Ok(keys)
 }
 
-/// Where the database of [`PACKED`] is.
-fn packed(folder: &TempDir) -> PathBuf {
-    folder.path().join(name(PACKED))
+/// Returns the database directory of [`PACKED`].
+fn packed(dir: &TempDir) -> PathBuf {
+    dir.path().join(name(PACKED))
 }
 
-fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap();
+fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).unwrap();
     let mut files: Vec<PathBuf> = entries
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|e| e == extension))
@@ -48,7 +48,7 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     files
 }
 
-fn flip(file: &Path, offset: u64) {
+fn flip_bit(file: &Path, offset: u64) {
     let file = fs::File::options()
         .read(true)
         .write(true)
@@ -59,7 +59,7 @@ fn flip(file: &Path, offset: u64) {
     file.write_all_at(&[byte[0] ^ 0x10], offset).unwrap();
 }
 
-fn level(families: &RocksFamilies, family: Family, level: usize) -> u64 {
+fn level(families: &RocksColumnFamilies, family: ColumnFamily, level: usize) -> u64 {
     let name = format!("rocksdb.num-files-at-level{level}");
     let count = families.read(family, |database, cf| {
         Ok(database.db.property_value_cf(cf, &name).unwrap().unwrap())
@@ -68,72 +68,75 @@ fn level(families: &RocksFamilies, family: Family, level: usize) -> u64 {
 }
 
 #[track_caller]
-fn corrupt<T>(result: Result<T, Error>, names: &str) {
-    match result.err().expect("the damage is found") {
-        Error::Corrupt { reason, .. } => assert!(reason.contains(names), "{reason}"),
-        error => panic!("not told as damage: {error}"),
+fn assert_corrupt<T>(result: Result<T, Error>, expected_text: &str) {
+    match result.err().expect("the corruption is detected") {
+        Error::Corrupt { reason, .. } => assert!(reason.contains(expected_text), "{reason}"),
+        error => panic!("not reported as corruption: {error}"),
     }
 }
 
 #[test]
-fn runs_lie_on_the_bottom_level_and_leave_it_as_whole_files() {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+fn runs_are_ingested_at_the_bottom_level_and_dropped_as_whole_files() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     for name in ["c", "a", "b", "d"] {
         families.ingest(RECORDS, &mut run(name, 4)).unwrap();
     }
     assert_eq!(level(&families, RECORDS, 6), 4);
     families.drop_range(RECORDS, b"a", b"c").unwrap();
     assert_eq!(level(&families, RECORDS, 6), 2);
-    assert_eq!(files(folder.path(), "sst").len(), 2);
+    assert_eq!(files(dir.path(), "sst").len(), 2);
     families.ingest(RECORDS, &mut run("b", 4)).unwrap();
     assert_eq!(level(&families, RECORDS, 6), 3);
 }
 
-/// With the runs `a` and `b`, of a MiB each, and their files.
-fn two_runs(tight_bytes: u64) -> (TempDir, RocksFamilies, Vec<PathBuf>) {
-    let folder = TempDir::new().unwrap();
-    let settings = Settings {
-        tight_bytes,
-        ..Settings::default()
+/// Opens column families with two runs, `a` and `b`, of 1 MiB each, and also returns their files.
+fn two_runs(low_space_bytes: u64) -> (TempDir, RocksColumnFamilies, Vec<PathBuf>) {
+    let dir = TempDir::new().unwrap();
+    let settings = RocksSettings {
+        low_space_bytes,
+        ..RocksSettings::default()
     };
-    let families = RocksFamilies::open_with(folder.path(), &settings).unwrap();
+    let families = RocksColumnFamilies::open_with(dir.path(), &settings).unwrap();
     for name in ["a", "b"] {
         families.ingest(RECORDS, &mut run(name, 16)).unwrap();
     }
-    let tables = files(folder.path(), "sst");
-    (folder, families, tables)
+    let tables = files(dir.path(), "sst");
+    (dir, families, tables)
 }
 
-fn await_empty_trash(folder: &TempDir, families: &RocksFamilies) {
-    let began = std::time::Instant::now();
-    while !files(&folder.path().join(trash::FOLDER), "sst").is_empty() || families.trash_bytes() > 0
+fn await_empty_trash(dir: &TempDir, families: &RocksColumnFamilies) {
+    let started = std::time::Instant::now();
+    while !files(&dir.path().join(trash::TRASH_DIR), "sst").is_empty() || families.trash_bytes() > 0
     {
-        assert!(began.elapsed().as_secs() < 60, "the trash is not emptied");
+        assert!(
+            started.elapsed().as_secs() < 60,
+            "timed out waiting for the trash to be emptied"
+        );
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
 }
 
 #[test]
-fn dropped_tables_are_shortened_unless_a_backup_has_linked_them() {
-    let (folder, families, tables) = two_runs(0);
+fn dropped_files_are_truncated_unless_a_backup_links_them() {
+    let (dir, families, tables) = two_runs(0);
     let watched = fs::File::open(&tables[0]).unwrap();
-    let (backup, whole) = (folder.path().join("backup"), fs::read(&tables[1]).unwrap());
+    let (backup, whole) = (dir.path().join("backup"), fs::read(&tables[1]).unwrap());
     fs::hard_link(&tables[1], &backup).unwrap();
     families.drop_range(RECORDS, b"a", b"c").unwrap();
-    await_empty_trash(&folder, &families);
+    await_empty_trash(&dir, &families);
     assert_eq!(watched.metadata().unwrap().len(), 0);
     assert!(fs::read(backup).unwrap() == whole);
 }
 
 #[test]
-fn a_reader_ends_a_table_that_is_dropped_meanwhile() {
-    let (folder, families, _) = two_runs(0);
+fn scan_completes_when_its_file_is_dropped_concurrently() {
+    let (dir, families, _) = two_runs(0);
     let mut rows = 0;
     let read = families.scan(RECORDS, b"a", b"c", 0, &mut |_, _| {
         if rows == 0 {
             families.drop_range(RECORDS, b"a", b"c").unwrap();
-            await_empty_trash(&folder, &families);
+            await_empty_trash(&dir, &families);
         }
         rows += 1;
         true
@@ -143,31 +146,31 @@ fn a_reader_ends_a_table_that_is_dropped_meanwhile() {
 }
 
 #[test]
-fn a_tight_disk_gets_its_space_back_at_once() {
-    let (folder, families, tables) = two_runs(u64::MAX);
+fn low_disk_space_is_reclaimed_immediately() {
+    let (dir, families, tables) = two_runs(u64::MAX);
     families.drop_range(RECORDS, b"a", b"b").unwrap();
     assert!(!tables[0].exists());
-    assert!(!folder.path().join(trash::FOLDER).exists());
+    assert!(!dir.path().join(trash::TRASH_DIR).exists());
 }
 
 #[test]
-fn what_a_crash_left_in_the_trash_goes_and_takes_no_records_along() {
-    let (folder, families, tables) = two_runs(0);
+fn trash_left_by_a_crash_is_removed_without_losing_records() {
+    let (dir, families, tables) = two_runs(0);
     drop(families);
-    let trash = folder.path().join(trash::FOLDER);
+    let trash = dir.path().join(trash::TRASH_DIR);
     fs::create_dir(&trash).unwrap();
-    // Caught and not yet dropped, and half gone.
+    // One file was linked into the trash but not yet dropped. Another was partly truncated.
     fs::hard_link(&tables[0], trash.join(tables[0].file_name().unwrap())).unwrap();
     fs::write(trash.join("000001.sst"), vec![1; 1 << 20]).unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
-    await_empty_trash(&folder, &families);
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
+    await_empty_trash(&dir, &families);
     assert_eq!(keys(&families, RECORDS).unwrap().len(), 32);
 }
 
 #[test]
-fn a_cut_run_leaves_no_tombstone_behind() {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+fn partly_dropped_run_leaves_no_tombstone() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     families.ingest(RECORDS, &mut run("a", 8)).unwrap();
     families.ingest(RECORDS, &mut run("b", 8)).unwrap();
     let before = families.disk_bytes().unwrap();
@@ -179,9 +182,9 @@ fn a_cut_run_leaves_no_tombstone_behind() {
 }
 
 #[test]
-fn a_dropped_packed_range_gives_its_space_back() {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+fn dropped_packed_range_is_reclaimed() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     families.ingest(PACKED, &mut run("a", 16)).unwrap();
     let before = families.disk_bytes().unwrap();
     families.drop_range(PACKED, b"a0001", b"a0015").unwrap();
@@ -193,11 +196,11 @@ fn a_dropped_packed_range_gives_its_space_back() {
 }
 
 #[test]
-fn nothing_is_written_to_the_log_of_rocksdb() {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+fn rocksdb_wal_stays_empty() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     let log_bytes = || -> u64 {
-        let logs = [folder.path().to_owned(), packed(&folder)].map(|folder| files(&folder, "log"));
+        let logs = [dir.path().to_owned(), packed(&dir)].map(|dir| files(&dir, "log"));
         logs.iter()
             .flatten()
             .map(|f| fs::metadata(f).unwrap().len())
@@ -216,23 +219,23 @@ fn nothing_is_written_to_the_log_of_rocksdb() {
     families
         .drop_range(PACKED, b"p01-0001", b"p40-0001")
         .unwrap();
-    families.drop_range(Family::Rows, &[1], &[2]).unwrap();
+    families.drop_range(ColumnFamily::Rows, &[1], &[2]).unwrap();
     assert_eq!(log_bytes(), 0);
     families.flush().unwrap();
     assert_eq!(log_bytes(), 0);
 }
 
 #[test]
-fn what_a_crash_left_of_an_ingest_is_removed_at_open() {
-    let folder = TempDir::new().unwrap();
-    drop(RocksFamilies::open(folder.path()).unwrap());
-    let ingest = folder.path().join(INGEST_FOLDER);
+fn interrupted_ingest_is_cleaned_up_at_open() {
+    let dir = TempDir::new().unwrap();
+    drop(RocksColumnFamilies::open(dir.path()).unwrap());
+    let ingest = dir.path().join(INGEST_DIR);
     fs::write(ingest.join("0.sst"), b"half a file").unwrap();
-    // A finished file that was linked in, but never named by the manifest.
-    fs::write(folder.path().join("000999.sst"), b"linked").unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+    // A finished file that was linked into the database but never recorded in the manifest.
+    fs::write(dir.path().join("000999.sst"), b"linked").unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     assert_eq!(files(&ingest, "sst"), Vec::<PathBuf>::new());
-    assert_eq!(files(folder.path(), "sst"), Vec::<PathBuf>::new());
+    assert_eq!(files(dir.path(), "sst"), Vec::<PathBuf>::new());
     families.ingest(RECORDS, &mut run("a", 1)).unwrap();
     let unsorted = run("b", 2).chain(run("a", 1));
     families.ingest(RECORDS, &mut { unsorted }).unwrap_err();
@@ -241,67 +244,69 @@ fn what_a_crash_left_of_an_ingest_is_removed_at_open() {
 }
 
 #[test]
-fn a_second_process_is_kept_out() {
-    let folder = TempDir::new().unwrap();
-    let first = RocksFamilies::open(folder.path()).unwrap();
-    let error = RocksFamilies::open(folder.path()).err().unwrap();
+fn second_open_is_rejected() {
+    let dir = TempDir::new().unwrap();
+    let first = RocksColumnFamilies::open(dir.path()).unwrap();
+    let error = RocksColumnFamilies::open(dir.path()).err().unwrap();
     assert!(matches!(error, Error::Io { .. }), "{error}");
     first.ingest(RECORDS, &mut run("a", 1)).unwrap();
 }
 
 #[test]
-fn a_flipped_bit_is_found_on_read_and_named() {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+fn flipped_bit_fails_the_read_and_names_the_file() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     families.ingest(RECORDS, &mut run("a", 8)).unwrap();
     families.ingest(RECORDS, &mut run("b", 8)).unwrap();
     drop(families);
-    let damaged = files(folder.path(), "sst").remove(0);
-    flip(&damaged, 3 * ROW_BYTES as u64);
-    let families = RocksFamilies::open(folder.path()).unwrap();
-    let name = damaged.file_name().unwrap().to_str().unwrap();
+    let corrupt_file = files(dir.path(), "sst").remove(0);
+    flip_bit(&corrupt_file, 3 * ROW_BYTES as u64);
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
+    let name = corrupt_file.file_name().unwrap().to_str().unwrap();
     for readahead_bytes in [0, 1 << 20] {
         let mut seen = 0;
         let scanned = families.scan(RECORDS, b"a", b"b", readahead_bytes, &mut |_, _| {
             seen += 1;
             true
         });
-        corrupt(scanned, name);
+        assert_corrupt(scanned, name);
         assert!(seen < 8);
     }
-    corrupt(families.get(RECORDS, b"a0002"), name);
+    assert_corrupt(families.get(RECORDS, b"a0002"), name);
     let last = families.last_at_or_before(RECORDS, b"a", b"a0002");
-    corrupt(last, name);
-    // The damage stays with its file: others are served, and the damaged one can be dropped and made anew.
+    assert_corrupt(last, name);
+    // The corruption is confined to its file. Other files are readable, and the corrupt run can be
+    // dropped and ingested again.
     assert!(families.get(RECORDS, b"b0000").unwrap().is_some());
     families.drop_range(RECORDS, b"a", b"b").unwrap();
     families.ingest(RECORDS, &mut run("a", 8)).unwrap();
     assert_eq!(keys(&families, RECORDS).unwrap().len(), 16);
 }
 
-/// A family whose compaction will meet damage in the run `a`, with another run and rows beside it.
-fn damaged() -> (TempDir, RocksFamilies) {
-    let folder = TempDir::new().unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+/// Opens column families in which compaction will find corruption in the packed run `a`. Another
+/// packed run and a record run are intact.
+fn with_corrupt_packed_run() -> (TempDir, RocksColumnFamilies) {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     families.ingest(PACKED, &mut run("a", 8)).unwrap();
     families.ingest(PACKED, &mut run("c", 8)).unwrap();
     families.ingest(RECORDS, &mut run("a", 8)).unwrap();
     drop(families);
-    flip(&files(&packed(&folder), "sst")[0], 3 * ROW_BYTES as u64);
-    let families = RocksFamilies::open(folder.path()).unwrap();
-    (folder, families)
+    flip_bit(&files(&packed(&dir), "sst")[0], 3 * ROW_BYTES as u64);
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
+    (dir, families)
 }
 
 #[test]
-fn damage_that_compaction_meets_stops_no_writes() {
-    let (folder, families) = damaged();
+fn corruption_found_by_compaction_does_not_stop_writes() {
+    let (dir, families) = with_corrupt_packed_run();
     families.drop_range(PACKED, b"a0006", b"a0007").unwrap();
     families.drop_range(PACKED, b"c0002", b"c0004").unwrap();
-    assert!(families.takes_runs(PACKED));
+    assert!(families.accepts_runs(PACKED));
     families.compact_packed().unwrap();
-    assert!(!families.takes_runs(PACKED));
-    let check = |families: &RocksFamilies| {
-        corrupt(keys(families, PACKED), ".sst");
+    assert!(!families.accepts_runs(PACKED));
+    let check = |families: &RocksColumnFamilies| {
+        assert_corrupt(keys(families, PACKED), ".sst");
         assert!(families.get(PACKED, b"a0007").unwrap().is_some());
         assert_eq!(families.get(PACKED, b"a0006").unwrap(), None);
         assert_eq!(families.get(PACKED, b"c0002").unwrap(), None);
@@ -313,33 +318,33 @@ fn damage_that_compaction_meets_stops_no_writes() {
     families.put(&[(b"row".to_vec(), Some(vec![1]))]).unwrap();
     families.ingest(RECORDS, &mut run("b", 8)).unwrap();
     families.drop_range(RECORDS, b"b", b"c").unwrap();
-    // It takes what has no other place, and drops, although nothing else is left to do with it.
+    // A quarantined column family still accepts ingests, as a last resort, and drops.
     families.ingest(PACKED, &mut run("d", 2)).unwrap();
     families.drop_range(PACKED, b"d0000", b"d0001").unwrap();
     families.flush().unwrap();
     families.compact_packed().unwrap();
     check(&families);
     drop(families);
-    let families = RocksFamilies::open(folder.path()).unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     check(&families);
     assert_eq!(families.get(PACKED, b"d0000").unwrap(), None);
     assert!(families.get(PACKED, b"d0001").unwrap().is_some());
-    assert!(families.get(Family::Rows, b"row").unwrap().is_some());
+    assert!(families.get(ColumnFamily::Rows, b"row").unwrap().is_some());
 }
 
 #[test]
-fn whoever_writes_first_after_the_damage_was_met_does_not_notice() {
+fn first_write_after_a_failed_compaction_succeeds() {
     for write in 0..3 {
-        let (_folder, families) = damaged();
+        let (_folder, families) = with_corrupt_packed_run();
         families.drop_range(PACKED, b"a0006", b"a0007").unwrap();
         families.flush().unwrap();
-        // Not yet flushed when the database stops, and dropped all the same.
+        // This drop is unflushed when the database stops, and must still take effect.
         families.drop_range(PACKED, b"c0001", b"c0005").unwrap();
         families
             .read(PACKED, |database, cf| {
                 let db = &database.db;
                 db.compact_range_cf(cf, Some(b"a"), Some(b"b"));
-                corrupt(database.refuse_stopped(), ".sst");
+                assert_corrupt(database.check_writable(), ".sst");
                 Ok(())
             })
             .unwrap();
@@ -362,54 +367,55 @@ fn whoever_writes_first_after_the_damage_was_met_does_not_notice() {
 }
 
 #[test]
-fn a_family_begun_anew_has_no_damage() {
-    let (folder, families) = damaged();
+fn reset_clears_corruption() {
+    let (dir, families) = with_corrupt_packed_run();
     families.compact_packed().unwrap();
-    families.renew(PACKED).unwrap();
-    assert!(families.takes_runs(PACKED));
+    families.reset(PACKED).unwrap();
+    assert!(families.accepts_runs(PACKED));
     assert_eq!(keys(&families, PACKED).unwrap(), Vec::<String>::new());
     families.ingest(PACKED, &mut run("a", 2)).unwrap();
     families.compact_packed().unwrap();
-    assert!(families.takes_runs(PACKED));
+    assert!(families.accepts_runs(PACKED));
     drop(families);
-    // A crash before the new one was made, and one before the old one was gone.
-    let removed = packed(&folder).with_extension("removed");
+    // Simulate a crash before the old directory was removed, and then one before the new database
+    // was created.
+    let removed = packed(&dir).with_extension("removed");
     fs::create_dir(&removed).unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     assert_eq!(keys(&families, PACKED).unwrap().len(), 2);
     assert!(!removed.exists());
     drop(families);
-    fs::rename(packed(&folder), &removed).unwrap();
-    let families = RocksFamilies::open(folder.path()).unwrap();
+    fs::rename(packed(&dir), &removed).unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
     assert_eq!(keys(&families, PACKED).unwrap().len(), 0);
     assert!(!removed.exists());
 }
 
 #[test]
-fn a_packed_family_that_is_gone_is_damage() {
-    let (folder, families) = damaged();
+fn missing_packed_family_is_corruption() {
+    let (dir, families) = with_corrupt_packed_run();
     drop(families);
-    fs::remove_dir_all(packed(&folder)).unwrap();
-    corrupt(RocksFamilies::open(folder.path()), "CURRENT");
+    fs::remove_dir_all(packed(&dir)).unwrap();
+    assert_corrupt(RocksColumnFamilies::open(dir.path()), "CURRENT");
 }
 
 #[test]
-fn damaged_files_are_told_at_open() {
+fn corrupt_files_are_reported_at_open() {
     let intact = TempDir::new().unwrap();
-    let families = RocksFamilies::open(intact.path()).unwrap();
+    let families = RocksColumnFamilies::open(intact.path()).unwrap();
     families.ingest(RECORDS, &mut run("a", 2)).unwrap();
     families.put(&[(b"row".to_vec(), Some(vec![1]))]).unwrap();
     drop(families);
-    let check = |damage: &dyn Fn(&Path), names: &str| {
-        let folder = TempDir::new().unwrap();
-        copy(intact.path(), folder.path());
-        damage(folder.path());
-        corrupt(RocksFamilies::open(folder.path()), names);
-        assert!(!files(folder.path(), "sst").is_empty());
+    let check = |corrupt_files: &dyn Fn(&Path), expected_text: &str| {
+        let dir = TempDir::new().unwrap();
+        copy(intact.path(), dir.path());
+        corrupt_files(dir.path());
+        assert_corrupt(RocksColumnFamilies::open(dir.path()), expected_text);
+        assert!(!files(dir.path(), "sst").is_empty());
     };
-    let manifest = |folder: &Path| {
-        let current = fs::read_to_string(folder.join("CURRENT")).unwrap();
-        folder.join(current.trim())
+    let manifest = |dir: &Path| {
+        let current = fs::read_to_string(dir.join("CURRENT")).unwrap();
+        dir.join(current.trim())
     };
     check(&|f| fs::remove_file(f.join("CURRENT")).unwrap(), "CURRENT");
     check(
@@ -418,38 +424,39 @@ fn damaged_files_are_told_at_open() {
     );
     check(&|f| fs::write(f.join("CURRENT"), "").unwrap(), "CURRENT");
     check(&|f| fs::remove_file(manifest(f)).unwrap(), "MANIFEST");
-    check(&|f| flip(&manifest(f), 200), "MANIFEST");
+    check(&|f| flip_bit(&manifest(f), 200), "MANIFEST");
     check(&|f| fs::remove_file(&files(f, "sst")[0]).unwrap(), ".sst");
-    let cut = |file: &Path| {
+    let truncate = |file: &Path| {
         let len = fs::metadata(file).unwrap().len();
         let file = fs::File::options().write(true).open(file).unwrap();
         file.set_len(len - 1).unwrap();
     };
-    check(&|f| cut(&files(f, "sst")[0]), ".sst");
+    check(&|f| truncate(&files(f, "sst")[0]), ".sst");
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Wherever a table file is hit, readers get what was written, or are told.
+    /// Wherever an SST file is corrupted, a read returns either the written data or a corruption
+    /// error.
     #[test]
     fn no_flipped_bit_changes_what_is_read(file in 0..3usize, at in 0.0..1.0f64) {
-        let folder = TempDir::new().unwrap();
+        let dir = TempDir::new().unwrap();
         let small = |n: u8| (vec![n], Bytes::from(vec![n; 900]));
-        let families = RocksFamilies::open(folder.path()).unwrap();
+        let families = RocksColumnFamilies::open(dir.path()).unwrap();
         families.ingest(RECORDS, &mut (0..9).map(small)).unwrap();
         families.ingest(PACKED, &mut (0..9).map(small)).unwrap();
         let changes: Vec<_> = (0..9).map(small).map(|(k, v)| (k, Some(v.to_vec()))).collect();
         families.put(&changes).unwrap();
         drop(families);
-        let mut tables = files(folder.path(), "sst");
-        tables.extend(files(&packed(&folder), "sst"));
-        let damaged = tables.swap_remove(file);
-        let len = fs::metadata(&damaged).unwrap().len();
-        flip(&damaged, (len as f64 * at) as u64);
-        match RocksFamilies::open(folder.path()) {
+        let mut tables = files(dir.path(), "sst");
+        tables.extend(files(&packed(&dir), "sst"));
+        let corrupt_file = tables.swap_remove(file);
+        let len = fs::metadata(&corrupt_file).unwrap().len();
+        flip_bit(&corrupt_file, (len as f64 * at) as u64);
+        match RocksColumnFamilies::open(dir.path()) {
             Err(error) => prop_assert!(matches!(error, Error::Corrupt { .. }), "{}", error),
-            Ok(families) => for family in [RECORDS, PACKED, Family::Rows] {
+            Ok(families) => for family in [RECORDS, PACKED, ColumnFamily::Rows] {
                 let mut rows = Vec::new();
                 let scanned = families.scan(family, &[0], &[99], 0, &mut |key, value| {
                     rows.push((key.to_vec(), Bytes::copy_from_slice(value)));

@@ -1,9 +1,12 @@
-//! Gives the space of dropped tables back bit by bit.
+//! Gradual deletion of dropped SST files.
 //!
-//! A disk that is told of 32 MiB at once syncs nothing else for 10 to 100 ms, and producers wait for syncs. So a table gets a second name in the
-//! trash before RocksDB unlinks it, and a thread shortens it there. (RocksDB's own `SstFileManager` is not offered by its crate.)
+//! Freeing 32 MiB at once blocks other syncs on the disk for 10 to 100 ms, and producers wait for
+//! those syncs. So a file is hard-linked into a trash directory before RocksDB unlinks it, and a
+//! background thread truncates it there in small steps. (The `rocksdb` crate does not expose
+//! RocksDB's `SstFileManager`.)
 //!
-//! **Invariant:** a file is shortened only when the trash has its last name. RocksDB keeps its own for as long as the manifest or a reader needs the table.
+//! **Invariant:** a file is truncated only when the trash holds its last link. RocksDB keeps its
+//! own link while the manifest or a reader needs the file.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,14 +17,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Below the database's folder.
-pub(super) const FOLDER: &str = "trash";
+/// The trash directory, inside the database directory.
+pub(super) const TRASH_DIR: &str = "trash";
 
-/// The least that goes with each step, and how often: 125 MiB a second.
-const STEP_BYTES: u64 = 256 << 10;
-const STEP: Duration = Duration::from_millis(2);
+/// The minimum size and the interval of truncation steps. Together they give 125 MiB per second.
+const MIN_STEP_BYTES: u64 = 256 << 10;
+const STEP_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Steps are larger where all that is there would take more of them: a minute's.
+/// Steps are made larger if emptying the trash would take more than this many, which is one
+/// minute's worth.
 const MAX_STEPS: u64 = 30_000;
 
 pub(super) struct Trash {
@@ -31,22 +35,23 @@ pub(super) struct Trash {
 
 struct Shared {
     database: PathBuf,
-    folder: PathBuf,
-    tight_bytes: u64,
-    /// Held while tables have both names that are about to lose the first.
-    filling: Mutex<()>,
+    dir: PathBuf,
+    low_space_bytes: u64,
+    /// Held from linking files into the trash until RocksDB has unlinked them.
+    linking: Mutex<()>,
     bytes: AtomicU64,
     stopping: AtomicBool,
 }
 
 impl Trash {
-    /// Goes on with what an earlier process has left. With less than `tight_bytes` free on the disk, nothing is kept for later.
-    pub fn open(database: &Path, tight_bytes: u64) -> io::Result<Trash> {
+    /// Starts the background thread, which also deletes files left by an earlier process. With less
+    /// than `low_space_bytes` free, files are deleted immediately.
+    pub fn open(database: &Path, low_space_bytes: u64) -> io::Result<Trash> {
         let shared = Arc::new(Shared {
             database: database.to_owned(),
-            folder: database.join(FOLDER),
-            tight_bytes,
-            filling: Mutex::default(),
+            dir: database.join(TRASH_DIR),
+            low_space_bytes,
+            linking: Mutex::default(),
             bytes: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
         });
@@ -60,18 +65,20 @@ impl Trash {
         })
     }
 
-    /// Catches the tables of these names and sizes when `unlink` lets go of them. What cannot be caught is gone at once.
-    pub fn catch<T>(&self, tables: &[(String, u64)], unlink: impl FnOnce() -> T) -> T {
+    /// Links the given files (name and size) into the trash, then calls `unlink`. A file that
+    /// cannot be linked is freed immediately by `unlink`.
+    pub fn defer_deletion<T>(&self, tables: &[(String, u64)], unlink: impl FnOnce() -> T) -> T {
         let shared = &self.shared;
-        if tables.is_empty() || shared.is_tight() || fs::create_dir_all(&shared.folder).is_err() {
+        if tables.is_empty() || shared.is_low_on_space() || fs::create_dir_all(&shared.dir).is_err()
+        {
             return unlink();
         }
-        let _filling = shared
-            .filling
+        let _linking = shared
+            .linking
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         for (name, bytes) in tables {
-            if fs::hard_link(shared.database.join(name), shared.folder.join(name)).is_ok() {
+            if fs::hard_link(shared.database.join(name), shared.dir.join(name)).is_ok() {
                 shared.bytes.fetch_add(*bytes, Ordering::Relaxed);
             }
         }
@@ -79,7 +86,7 @@ impl Trash {
         unlink()
     }
 
-    /// What is yet to be given back.
+    /// Returns the bytes not yet reclaimed.
     pub fn bytes(&self) -> u64 {
         self.shared.bytes.load(Ordering::Relaxed)
     }
@@ -104,16 +111,17 @@ impl Drop for Trash {
 impl Shared {
     fn run(&self) {
         while !self.is_stopping() {
-            // It does not shrink with what is left, or the last of much would take as long as the first.
-            let mut step_bytes = STEP_BYTES;
+            // The step size never shrinks within a pass. Otherwise deletion would slow down as the
+            // trash empties.
+            let mut step_bytes = MIN_STEP_BYTES;
             for (entry, bytes) in self.list() {
                 if self.is_stopping() {
                     return;
                 }
                 step_bytes = step_bytes.max(self.bytes.load(Ordering::Relaxed) / MAX_STEPS);
-                match self.give_back(&entry, step_bytes) {
+                match self.delete_gradually(&entry, step_bytes) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                        tracing::warn!(file = %entry.path().display(), %error, "cannot remove deleted records, their space stays taken");
+                        tracing::warn!(file = %entry.path().display(), %error, "cannot remove a file of deleted records; its space is not reclaimed");
                     }
                     _ => _ = self.bytes.fetch_sub(bytes, Ordering::Relaxed),
                 }
@@ -122,11 +130,11 @@ impl Shared {
         }
     }
 
-    /// What is there, with its sizes.
+    /// Lists the files in the trash with their sizes.
     fn list(&self) -> Vec<(fs::DirEntry, u64)> {
-        let _filling = self.filling.lock().unwrap_or_else(PoisonError::into_inner);
-        // There is no folder before the first table is caught.
-        let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        let _linking = self.linking.lock().unwrap_or_else(PoisonError::into_inner);
+        // The directory does not exist until the first file is trashed.
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let sized = |entry: fs::DirEntry| {
             let found = entry.metadata().ok().filter(fs::Metadata::is_file)?;
             Some((entry, found.len()))
@@ -139,19 +147,21 @@ impl Shared {
         files
     }
 
-    fn give_back(&self, entry: &fs::DirEntry, step_bytes: u64) -> io::Result<()> {
+    fn delete_gradually(&self, entry: &fs::DirEntry, step_bytes: u64) -> io::Result<()> {
         let file = File::options().write(true).open(entry.path())?;
         let found = file.metadata()?;
-        // Another name may be a backup's; and not all file systems count them.
-        let is_last = found.nlink() == 1 && !self.database.join(entry.file_name()).try_exists()?;
+        // Another link may belong to a backup. Also check the database directory, because not all
+        // file systems report link counts.
+        let is_last_link =
+            found.nlink() == 1 && !self.database.join(entry.file_name()).try_exists()?;
         let mut left = found.len();
-        while is_last && left > 0 && !self.is_stopping() && !self.is_tight() {
-            let began = Instant::now();
-            left = left.saturating_sub(step_bytes) / STEP_BYTES * STEP_BYTES;
+        while is_last_link && left > 0 && !self.is_stopping() && !self.is_low_on_space() {
+            let started = Instant::now();
+            left = left.saturating_sub(step_bytes) / MIN_STEP_BYTES * MIN_STEP_BYTES;
             if file.set_len(left).is_err() {
                 break;
             }
-            thread::sleep(STEP.saturating_sub(began.elapsed()));
+            thread::sleep(STEP_INTERVAL.saturating_sub(started.elapsed()));
         }
         fs::remove_file(entry.path())
     }
@@ -160,7 +170,7 @@ impl Shared {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    fn is_tight(&self) -> bool {
-        !super::database::free_bytes(&self.database).is_ok_and(|free| free >= self.tight_bytes)
+    fn is_low_on_space(&self) -> bool {
+        !super::database::free_bytes(&self.database).is_ok_and(|free| free >= self.low_space_bytes)
     }
 }

@@ -1,4 +1,4 @@
-//! Connections that other brokers dialed: who they are, and what they say.
+//! Inbound connections: authenticates the dialing broker and dispatches its frames.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,202 +10,224 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::ask::Answer;
-use super::cursor::Malformed;
-use super::frame::{self, Kind, OVERHEAD_BYTES};
+use super::context::PeerContext;
+use super::cursor::DecodeError;
+use super::frame::{self, FrameKind, OVERHEAD_BYTES};
 use super::handshake::{self, HandshakeError};
-use super::hello::{Errand, Hello};
-use super::hub::Hub;
+use super::hello::{DialTarget, Hello};
+use super::mac::FrameMac;
 use super::messages;
-use super::peer::{Counters, Inbound, Obstacle, Peer};
-use super::reader::{Incoming, ReadError, Reader};
-use super::seal::Sealer;
-use super::secure::{self, Stream};
-use super::settings::Address;
+use super::peer::{ConnectionConflict, InboundConnection, Peer, PeerCounters};
+use super::reader::{FrameReader, IncomingFrame, ReadError};
+use super::rpc::RpcResponder;
+use super::secure::{self, PeerStream};
+use super::settings::PeerAddress;
 use super::{BrokerId, Lane};
 
-/// Connections of whom it is not known who they are. One more is closed at once; who knows the secret dials again.
-const MAX_UNPROVEN: usize = 512;
-/// After a failed accept, most likely for want of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of connections that have not authenticated yet. Further connections are closed
+/// immediately, and a real broker will dial again.
+const MAX_UNAUTHENTICATED: usize = 512;
+/// Backoff after a failed accept, which usually means that file descriptors ran out.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What is told to who has proved that it knows the secret.
+/// The reason for rejecting an authenticated broker. It is sent to that broker.
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
-    #[error("this is cluster {ours}, and broker {broker} is one of cluster {theirs}")]
+enum ConnectionRejection {
+    #[error(
+        "cluster ID mismatch: the listening broker is in cluster {ours}, but broker {broker} is in cluster {theirs}"
+    )]
     WrongCluster {
         ours: String,
         theirs: String,
         broker: BrokerId,
     },
-    #[error("this is broker {ours}, and broker {wanted} is looked for")]
+    #[error(
+        "broker ID mismatch: expected broker {wanted} at this address, but found broker {ours}"
+    )]
     WrongBroker { ours: BrokerId, wanted: BrokerId },
-    #[error("broker id {0} is in use by another process, which is connected")]
+    #[error("broker ID {0} is in use by another connected process")]
     InUse(BrokerId),
-    #[error("broker id {0} is this broker's own")]
-    Own(BrokerId),
-    #[error("too many brokers are known here")]
-    TooMany,
-    #[error("as broker {broker}: {reason}")]
+    #[error("broker ID {0} is the listening broker's own ID")]
+    OwnId(BrokerId),
+    #[error("the listening broker already knows the maximum number of brokers")]
+    TooManyBrokers,
+    #[error("cannot authenticate as broker {broker}: {reason}")]
     Certificate { broker: BrokerId, reason: String },
     #[error("{0}")]
     NotAdmitted(String),
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Dropped {
+enum AcceptError {
     #[error("{0}")]
     Handshake(#[from] HandshakeError),
-    #[error("refused: {0}")]
-    Refused(#[from] Refusal),
+    #[error("rejected: {0}")]
+    Rejected(#[from] ConnectionRejection),
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("this broker stops")]
+    #[error("this broker is shutting down")]
     Stopped,
-    #[error("it wanted to know who is here")]
-    Curious,
+    #[error("the connection was only a discovery probe")]
+    Probe,
 }
 
-pub(super) async fn keep_accepting(hub: Arc<Hub>, listener: TcpListener) {
-    let unproven = Arc::new(Semaphore::new(MAX_UNPROVEN));
+pub(super) async fn accept_loop(context: Arc<PeerContext>, listener: TcpListener) {
+    let unauthenticated = Arc::new(Semaphore::new(MAX_UNAUTHENTICATED));
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            () = hub.stop.cancelled() => return,
+            () = context.stop.cancelled() => return,
         };
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                hub.complain(|| tracing::warn!(%error, "cannot accept a broker's connection"));
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                context.log_limited(
+                    || tracing::warn!(%error, "cannot accept an inter-broker connection"),
+                );
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let Ok(permit) = unproven.clone().try_acquire_owned() else {
-            hub.complain(|| tracing::warn!(%from, "too many connections of unknown brokers"));
+        let Ok(permit) = unauthenticated.clone().try_acquire_owned() else {
+            context.log_limited(
+                || tracing::warn!(%from, "too many unauthenticated inter-broker connections"),
+            );
             continue;
         };
-        let of = hub.clone();
-        hub.tasks.spawn(async move {
-            let welcomed = welcome(&of, stream).await;
+        let task_context = context.clone();
+        context.tasks.spawn(async move {
+            let result = establish(&task_context, stream).await;
             drop(permit);
-            match welcomed {
-                Ok((link, reader)) => listen(link, reader).await,
-                Err(Dropped::Stopped | Dropped::Curious) => {}
-                // It knows why and says so in its own log: most likely, it has waited for long enough while this broker started.
-                Err(Dropped::Handshake(HandshakeError::HungUp)) => {
-                    tracing::debug!(%from, "a connection ended before it was known whose it is");
+            match result {
+                Ok((connection, reader)) => serve_connection(connection, reader).await,
+                Err(AcceptError::Stopped | AcceptError::Probe) => {}
+                // The dialer logs its own reason. Most likely it timed out while this broker was
+                // starting.
+                Err(AcceptError::Handshake(HandshakeError::Closed)) => {
+                    tracing::debug!(%from, "inter-broker connection closed before authentication");
                 }
-                Err(error) if of.told.is_news(format!("{} {error}", from.ip())) => {
-                    of.complain(|| tracing::warn!(%from, %error, "broker's connection is dropped"));
+                Err(error) if task_context.logged_errors.should_log(format!("{} {error}", from.ip())) => {
+                    task_context.log_limited(|| tracing::warn!(%from, %error, "closing inter-broker connection after a failed handshake"));
                 }
-                Err(error) => tracing::debug!(%from, %error, "broker's connection is dropped"),
+                Err(error) => tracing::debug!(%from, %error, "closing inter-broker connection after a failed handshake"),
             }
         });
     }
 }
 
-/// A link that others see. Dropped, it has ended.
-struct Link {
-    hub: Arc<Hub>,
+/// An inbound connection registered with its `Peer`. Dropping it unregisters the connection.
+struct InboundGuard {
+    context: Arc<PeerContext>,
     peer: Arc<Peer>,
     lane: Lane,
-    inbound: Inbound,
+    inbound: InboundConnection,
 }
 
-impl Drop for Link {
+impl Drop for InboundGuard {
     fn drop(&mut self) {
-        self.peer.dismiss(self.lane, self.inbound.serial);
+        self.peer.remove_inbound(self.lane, self.inbound.serial);
         self.inbound.ended.cancel();
         if self.lane == Lane::Urgent {
-            self.peer.settle(&*self.hub.handler);
+            self.peer.report_liveness(&*self.context.handler);
         }
     }
 }
 
-type Frames = Reader<Stream>;
+type InboundReader = FrameReader<PeerStream>;
 
-async fn welcome(hub: &Arc<Hub>, stream: TcpStream) -> Result<(Link, Frames), Dropped> {
+async fn establish(
+    context: &Arc<PeerContext>,
+    stream: TcpStream,
+) -> Result<(InboundGuard, InboundReader), AcceptError> {
     tokio::select! {
-        welcomed = timeout(hub.settings.silence, introduce(hub, stream)) => {
-            let (link, stream, sealer) = welcomed.unwrap_or(Err(HandshakeError::TimedOut.into()))?;
-            let reader = Reader::new(stream, sealer, hub.settings.max_frame_bytes);
-            Ok((link, reader))
+        result = timeout(context.settings.idle_timeout, run_handshake(context, stream)) => {
+            let (connection, stream, frame_mac) = result.unwrap_or(Err(HandshakeError::TimedOut.into()))?;
+            let reader = FrameReader::new(stream, frame_mac, context.settings.max_frame_bytes);
+            Ok((connection, reader))
         }
-        () = hub.stop.cancelled() => Err(Dropped::Stopped),
+        () = context.stop.cancelled() => Err(AcceptError::Stopped),
     }
 }
 
-async fn introduce(hub: &Arc<Hub>, stream: TcpStream) -> Result<(Link, Stream, Sealer), Dropped> {
+async fn run_handshake(
+    context: &Arc<PeerContext>,
+    stream: TcpStream,
+) -> Result<(InboundGuard, PeerStream, FrameMac), AcceptError> {
     stream.set_nodelay(true)?;
     let from = stream.peer_addr().ok();
-    let mut stream = match &hub.settings.tls {
+    let mut stream = match &context.settings.tls {
         Some(tls) => secure::accept(tls, stream).await?,
-        None => Stream::Plain(stream),
+        None => PeerStream::Plain(stream),
     };
     let binding = stream.binding()?;
-    let claim = handshake::accept(&mut stream, binding, &hub.settings.secrets).await?;
-    let checked = check_certificate(hub, &stream, claim.hello.broker)
-        .and_then(|()| check_cluster(hub, &claim.hello));
-    let admitted = match (checked, claim.hello.errand) {
-        (Err(refusal), _) => Err(refusal),
-        (Ok(()), Some(errand)) => admit(hub, &claim.hello, errand).await,
+    let dialer = handshake::accept(&mut stream, binding, &context.settings.secrets).await?;
+    let checked = check_certificate(context, &stream, dialer.hello.broker)
+        .and_then(|()| check_cluster(context, &dialer.hello));
+    let admitted = match (checked, dialer.hello.target) {
+        (Err(rejection), _) => Err(rejection),
+        (Ok(()), Some(target)) => admit(context, &dialer.hello, target).await,
         (Ok(()), None) => {
-            claim.welcome(&mut stream, &hub.hello(None)).await?;
-            return Err(Dropped::Curious);
+            dialer.accept(&mut stream, &context.hello(None)).await?;
+            return Err(AcceptError::Probe);
         }
     };
     match admitted {
-        Ok(link) => {
-            let met = addresses_of(&claim.hello, from);
-            let sealer = claim.welcome(&mut stream, &hub.hello(None)).await?;
-            if !met.is_empty() {
-                hub.handler.met(link.peer.id, met);
+        Ok(connection) => {
+            let addresses = addresses_of(&dialer.hello, from);
+            let frame_mac = dialer.accept(&mut stream, &context.hello(None)).await?;
+            if !addresses.is_empty() {
+                context.handler.on_discovered(connection.peer.id, addresses);
             }
-            if link.lane == Lane::Urgent {
-                link.peer.settle(&*hub.handler);
+            if connection.lane == Lane::Urgent {
+                connection.peer.report_liveness(&*context.handler);
             }
-            Ok((link, stream, sealer))
+            Ok((connection, stream, frame_mac))
         }
-        Err(refusal) => {
-            claim.refuse(&mut stream, &refusal.to_string()).await?;
-            Err(refusal.into())
+        Err(rejection) => {
+            dialer.reject(&mut stream, &rejection.to_string()).await?;
+            Err(rejection.into())
         }
     }
 }
 
-/// The secret, and an authority's signature, are many brokers'. A certificate is for the hosts of one.
-fn check_certificate(hub: &Hub, stream: &Stream, broker: BrokerId) -> Result<(), Refusal> {
-    let (Some(tls), Some(shown)) = (&hub.settings.tls, stream.shown()) else {
+/// Checks that the certificate is valid for the hosts of the claimed broker. The secret and the CA
+/// are shared by many brokers, so they do not identify one.
+fn check_certificate(
+    context: &PeerContext,
+    stream: &PeerStream,
+    broker: BrokerId,
+) -> Result<(), ConnectionRejection> {
+    let (Some(tls), Some(chain)) = (&context.settings.tls, stream.peer_certificates()) else {
         return Ok(());
     };
     let authorities = tls.certificates.authorities();
     authorities
-        .check_broker(shown, &hub.hosts(broker))
-        .map_err(|error| Refusal::Certificate {
+        .check_broker(chain, &context.hosts(broker))
+        .map_err(|error| ConnectionRejection::Certificate {
             broker,
             reason: millrace_tls::explain_certificate(&error),
         })
 }
 
-/// Where it says that it is reached; and, in case that name means nothing here, at the address that it came from.
-fn addresses_of(hello: &Hello, from: Option<SocketAddr>) -> Vec<Address> {
-    let Some(told) = hello.reached_at.clone() else {
+/// Returns the dialer's advertised address, followed by the connection's source IP address as a
+/// fallback in case the name does not resolve here.
+fn addresses_of(hello: &Hello, from: Option<SocketAddr>) -> Vec<PeerAddress> {
+    let Some(advertised) = hello.advertised_address.clone() else {
         return Vec::new();
     };
-    let seen = from.map(|from| Address {
+    let observed = from.map(|from| PeerAddress {
         host: from.ip().to_canonical().to_string(),
-        port: told.port,
+        port: advertised.port,
     });
-    let seen = seen.filter(|seen| *seen != told);
-    std::iter::once(told).chain(seen).collect()
+    let observed = observed.filter(|observed| *observed != advertised);
+    std::iter::once(advertised).chain(observed).collect()
 }
 
-fn check_cluster(hub: &Hub, hello: &Hello) -> Result<(), Refusal> {
-    let ours = &hub.settings.cluster_id;
+fn check_cluster(context: &PeerContext, hello: &Hello) -> Result<(), ConnectionRejection> {
+    let ours = &context.settings.cluster_id;
     match hello.cluster_id == *ours {
         true => Ok(()),
-        false => Err(Refusal::WrongCluster {
+        false => Err(ConnectionRejection::WrongCluster {
             ours: ours.clone(),
             theirs: hello.cluster_id.clone(),
             broker: hello.broker,
@@ -213,37 +235,49 @@ fn check_cluster(hub: &Hub, hello: &Hello) -> Result<(), Refusal> {
     }
 }
 
-async fn admit(hub: &Arc<Hub>, hello: &Hello, errand: Errand) -> Result<Link, Refusal> {
-    let ours = &hub.settings;
-    let Errand { wanted, lane } = errand;
-    if wanted != ours.broker {
-        return Err(Refusal::WrongBroker {
+async fn admit(
+    context: &Arc<PeerContext>,
+    hello: &Hello,
+    target: DialTarget,
+) -> Result<InboundGuard, ConnectionRejection> {
+    let ours = &context.settings;
+    let DialTarget {
+        target_broker,
+        lane,
+    } = target;
+    if target_broker != ours.broker {
+        return Err(ConnectionRejection::WrongBroker {
             ours: ours.broker,
-            wanted,
+            wanted: target_broker,
         });
     }
     if hello.broker == ours.broker {
-        return Err(Refusal::Own(hello.broker));
+        return Err(ConnectionRejection::OwnId(hello.broker));
     }
-    hub.handler
-        .admits(hello.broker, &hello.about)
-        .map_err(Refusal::NotAdmitted)?;
-    let peer = hub.introduce(hello.broker).ok_or(Refusal::TooMany)?;
+    context
+        .handler
+        .check_admission(hello.broker, &hello.broker_info)
+        .map_err(ConnectionRejection::NotAdmitted)?;
+    let peer = context
+        .get_or_add_peer(hello.broker)
+        .ok_or(ConnectionRejection::TooManyBrokers)?;
     let stop = CancellationToken::new();
-    let inbound = Inbound::new(hub.serial(), hello, stop);
+    let inbound = InboundConnection::new(context.next_serial(), hello, stop);
     loop {
-        match peer.admit(lane, &inbound) {
+        match peer.add_inbound(lane, &inbound) {
             Ok(()) => {
-                return Ok(Link {
-                    hub: hub.clone(),
+                return Ok(InboundGuard {
+                    context: context.clone(),
                     peer,
                     lane,
                     inbound,
                 });
             }
-            Err(Obstacle::Rival) => return Err(Refusal::InUse(hello.broker)),
-            // Ended before the new one begins, so that frames of both do not mix.
-            Err(Obstacle::Older(older)) => {
+            Err(ConnectionConflict::DuplicateId) => {
+                return Err(ConnectionRejection::InUse(hello.broker));
+            }
+            // Close the old connection first, so that frames from the two never interleave.
+            Err(ConnectionConflict::Older(older)) => {
                 older.stop.cancel();
                 older.ended.cancelled().await;
             }
@@ -251,64 +285,72 @@ async fn admit(hub: &Arc<Hub>, hello: &Hello, errand: Errand) -> Result<Link, Re
     }
 }
 
-async fn listen(link: Link, mut reader: Frames) {
-    let (broker, lane) = (link.peer.id, link.lane);
-    let silence = link.hub.settings.silence;
+async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
+    let (broker, lane) = (connection.peer.id, connection.lane);
+    let idle_timeout = connection.context.settings.idle_timeout;
     tokio::select! {
-        ended = hear(&link, &mut reader) => match ended {
-            Ok(()) => tracing::info!(broker, ?lane, "broker hung up"),
-            Err(error) => link.hub.complain(|| {
-                tracing::warn!(broker, ?lane, ?silence, %error, "link from broker ended");
+        ended = read_frames(&connection, &mut reader) => match ended {
+            Ok(()) => tracing::info!(broker, ?lane, "broker closed its connection"),
+            Err(error) => connection.context.log_limited(|| {
+                tracing::warn!(broker, ?lane, ?idle_timeout, %error, "inbound connection from broker failed");
             }),
         },
-        () = link.inbound.stop.cancelled() => {}
-        () = link.hub.stop.cancelled() => {}
+        () = connection.inbound.stop.cancelled() => {}
+        () = connection.context.stop.cancelled() => {}
     }
 }
 
-async fn hear(link: &Link, reader: &mut Frames) -> Result<(), ReadError> {
-    while let Some(frame) = reader.next(link.hub.settings.silence).await? {
-        let counters = &link.peer.counters;
-        Counters::add(&counters.received_frames, 1);
-        Counters::add(
+async fn read_frames(
+    connection: &InboundGuard,
+    reader: &mut InboundReader,
+) -> Result<(), ReadError> {
+    while let Some(frame) = reader
+        .next(connection.context.settings.idle_timeout)
+        .await?
+    {
+        let counters = &connection.peer.counters;
+        PeerCounters::add(&counters.received_frames, 1);
+        PeerCounters::add(
             &counters.received_bytes,
             (frame.body.len() + OVERHEAD_BYTES) as u64,
         );
-        take(link, &frame)?;
+        dispatch_frame(connection, &frame)?;
     }
     Ok(())
 }
 
-fn take(link: &Link, frame: &Incoming) -> Result<(), Malformed> {
-    let (handler, from) = (&link.hub.handler, link.peer.id);
+fn dispatch_frame(connection: &InboundGuard, frame: &IncomingFrame) -> Result<(), DecodeError> {
+    let (handler, from) = (&connection.context.handler, connection.peer.id);
     let body = &frame.body;
     match frame.kind {
-        Kind::Pulse => {
-            let (pulse, body) = frame::read_pulse(body)?;
-            if link.lane == Lane::Urgent {
-                link.peer.pulsed(pulse, link.hub.now());
-                handler.pulsed(from, body);
+        FrameKind::Keepalive => {
+            let (clocks, body) = frame::read_keepalive(body)?;
+            if connection.lane == Lane::Urgent {
+                connection
+                    .peer
+                    .record_keepalive(clocks, connection.context.now());
+                handler.on_keepalive(from, body);
             }
         }
-        Kind::Raft => handler.raft(from, messages::decode(body)?),
-        Kind::Note => {
-            let (kind, body) = frame::read_note(body)?;
-            handler.note(from, kind, body);
+        FrameKind::Raft => handler.on_raft_messages(from, messages::decode(body)?),
+        FrameKind::Notification => {
+            let (kind, body) = frame::read_notification(body)?;
+            handler.on_notification(from, kind, body);
         }
-        Kind::Ask => {
-            let (id, kind, body) = frame::read_ask(body)?;
-            let answer = Answer {
-                hub: Arc::downgrade(&link.hub),
+        FrameKind::Request => {
+            let (id, kind, body) = frame::read_request(body)?;
+            let responder = RpcResponder {
+                context: Arc::downgrade(&connection.context),
                 to: from,
-                instance: link.inbound.instance,
+                instance: connection.inbound.instance,
                 id,
             };
-            handler.asked(from, kind, body, answer);
+            handler.on_request(from, kind, body, responder);
         }
-        Kind::Answer => {
-            let (id, body) = frame::read_answer(body)?;
-            let asks = &link.peer.asks;
-            asks.answered(link.inbound.instance, id, body);
+        FrameKind::Response => {
+            let (id, body) = frame::read_response(body)?;
+            let pending = &connection.peer.pending_requests;
+            pending.complete(connection.inbound.instance, id, body);
         }
     }
     Ok(())

@@ -1,16 +1,17 @@
-//! Bytes from another broker, read from the front. Nothing is believed of a length but that so many bytes are there.
+//! A bounds-checked reader for bytes received from another broker. Every length is validated
+//! against the remaining input.
 
 use bytes::Bytes;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{what}: {problem}")]
-pub struct Malformed {
-    pub what: &'static str,
+#[error("{field}: {problem}")]
+pub struct DecodeError {
+    pub field: &'static str,
     pub problem: &'static str,
 }
 
-pub(super) fn malformed<T>(what: &'static str, problem: &'static str) -> Result<T, Malformed> {
-    Err(Malformed { what, problem })
+pub(super) fn malformed<T>(field: &'static str, problem: &'static str) -> Result<T, DecodeError> {
+    Err(DecodeError { field, problem })
 }
 
 pub(super) struct Cursor<'a> {
@@ -30,46 +31,50 @@ impl<'a> Cursor<'a> {
         self.rest
     }
 
-    pub(super) fn take(&mut self, count: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
+    pub(super) fn take(
+        &mut self,
+        count: usize,
+        field: &'static str,
+    ) -> Result<&'a [u8], DecodeError> {
         match self.rest.split_at_checked(count) {
             Some((taken, rest)) => {
                 self.rest = rest;
                 Ok(taken)
             }
-            None => malformed(what, "ends early"),
+            None => malformed(field, "is truncated"),
         }
     }
 
     pub(super) fn array<const N: usize>(
         &mut self,
-        what: &'static str,
-    ) -> Result<[u8; N], Malformed> {
+        field: &'static str,
+    ) -> Result<[u8; N], DecodeError> {
         let mut array = [0; N];
-        array.copy_from_slice(self.take(N, what)?);
+        array.copy_from_slice(self.take(N, field)?);
         Ok(array)
     }
 
-    pub(super) fn u8(&mut self, what: &'static str) -> Result<u8, Malformed> {
-        Ok(self.array::<1>(what)?[0])
+    pub(super) fn u8(&mut self, field: &'static str) -> Result<u8, DecodeError> {
+        Ok(self.array::<1>(field)?[0])
     }
 
-    pub(super) fn u16(&mut self, what: &'static str) -> Result<u16, Malformed> {
-        Ok(u16::from_be_bytes(self.array(what)?))
+    pub(super) fn u16(&mut self, field: &'static str) -> Result<u16, DecodeError> {
+        Ok(u16::from_be_bytes(self.array(field)?))
     }
 
-    pub(super) fn u32(&mut self, what: &'static str) -> Result<u32, Malformed> {
-        Ok(u32::from_be_bytes(self.array(what)?))
+    pub(super) fn u32(&mut self, field: &'static str) -> Result<u32, DecodeError> {
+        Ok(u32::from_be_bytes(self.array(field)?))
     }
 
-    pub(super) fn u64(&mut self, what: &'static str) -> Result<u64, Malformed> {
-        Ok(u64::from_be_bytes(self.array(what)?))
+    pub(super) fn u64(&mut self, field: &'static str) -> Result<u64, DecodeError> {
+        Ok(u64::from_be_bytes(self.array(field)?))
     }
 
-    /// Seven bits a byte, the lowest first.
-    pub(super) fn varint(&mut self, what: &'static str) -> Result<u64, Malformed> {
+    /// Reads an unsigned LEB128 varint.
+    pub(super) fn varint(&mut self, field: &'static str) -> Result<u64, DecodeError> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
-            let byte = self.u8(what)?;
+            let byte = self.u8(field)?;
             let bits = u64::from(byte & 0x7f);
             if shift == 63 && bits > 1 {
                 break;
@@ -79,14 +84,15 @@ impl<'a> Cursor<'a> {
                 return Ok(value);
             }
         }
-        malformed(what, "is longer than 64 bits")
+        malformed(field, "is longer than 64 bits")
     }
 
-    /// A varint that counts things of at least `unit` bytes each, all of which are still to come.
-    pub(super) fn count(&mut self, unit: usize, what: &'static str) -> Result<usize, Malformed> {
-        let count = usize::try_from(self.varint(what)?).unwrap_or(usize::MAX);
+    /// Reads a varint count of items that take at least `unit` bytes each, and checks that the
+    /// remaining input can hold them.
+    pub(super) fn count(&mut self, unit: usize, field: &'static str) -> Result<usize, DecodeError> {
+        let count = usize::try_from(self.varint(field)?).unwrap_or(usize::MAX);
         match count > self.rest.len() / unit.max(1) {
-            true => malformed(what, "are more than there are bytes for"),
+            true => malformed(field, "count exceeds the remaining bytes"),
             false => Ok(count),
         }
     }
@@ -100,9 +106,9 @@ pub(super) fn put_varint(out: &mut impl bytes::BufMut, mut value: u64) {
     out.put_u8(value as u8);
 }
 
-/// A part of a frame that may be kept for long. It shares the frame's memory only if it is most of it: else who keeps a
-/// few bytes would keep the whole frame, and nobody would know.
-pub(super) fn keep(frame: &Bytes, part: &[u8]) -> Bytes {
+/// Returns a part of a frame for long-term use. It shares the frame's buffer only if it is at least
+/// half of it. Otherwise it is copied, so that a few bytes do not invisibly pin a large frame.
+pub(super) fn share_or_copy(frame: &Bytes, part: &[u8]) -> Bytes {
     match part.len() >= frame.len() / 2 && !part.is_empty() {
         true => frame.slice_ref(part),
         false => Bytes::copy_from_slice(part),

@@ -1,4 +1,5 @@
-//! Dials one broker on one lane for as long as it is one of ours.
+//! Outbound connections: keeps one lane to one broker connected for as long as that broker is
+//! known.
 
 use std::io;
 use std::sync::Arc;
@@ -10,43 +11,43 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::Lane;
+use super::context::PeerContext;
 use super::handshake::{self, HandshakeError};
-use super::hello::{Errand, Hello};
-use super::hub::Hub;
+use super::hello::{DialTarget, Hello};
+use super::mac::FrameMac;
 use super::peer::Peer;
-use super::seal::Sealer;
-use super::secure::{self, Stream};
-use super::send::{Ended, send};
-use super::settings::Address;
+use super::secure::{self, PeerStream};
+use super::send::{CloseReason, send};
+use super::settings::PeerAddress;
 
-/// From one dial to the next, doubled each time.
-const MIN_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// A link that lasted so long was a good one: the next dial comes soon.
-const LASTED: Duration = Duration::from_secs(1);
+/// Initial reconnect backoff, doubled after each attempt.
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// A connection that lasted this long resets the backoff.
+const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
-struct Connected {
-    stream: Stream,
+struct OutboundConnection {
+    stream: PeerStream,
     hello: Hello,
-    sealer: Sealer,
+    frame_mac: FrameMac,
 }
 
-pub(super) async fn keep_dialing(
-    hub: Arc<Hub>,
+pub(super) async fn dial_loop(
+    context: Arc<PeerContext>,
     peer: Arc<Peer>,
     lane: Lane,
-    mut addresses: watch::Receiver<Vec<Address>>,
+    mut addresses: watch::Receiver<Vec<PeerAddress>>,
     stop: CancellationToken,
 ) {
-    let _turn = peer.turns[lane as usize].lock().await;
+    let _dial_lock = peer.dial_locks[lane as usize].lock().await;
     let mut dialer = Dialer {
-        hub: &hub,
+        context: &context,
         peer: &peer,
         lane,
         attempt: 0,
-        tried: Vec::new(),
+        address_states: Vec::new(),
     };
-    let mut pause = MIN_PAUSE;
+    let mut backoff = MIN_BACKOFF;
     loop {
         let to = addresses.borrow_and_update().clone();
         let connected = tokio::select! {
@@ -56,69 +57,75 @@ pub(super) async fn keep_dialing(
         if let Some(connected) = connected {
             let since = Instant::now();
             let ended = dialer.send(connected, &stop).await;
-            if matches!(ended, Ended::Stopped) {
+            if matches!(ended, CloseReason::Stopped) {
                 return;
             }
-            tracing::info!(broker = peer.id, ?lane, %ended, "link to broker ended");
-            if since.elapsed() >= LASTED {
-                pause = MIN_PAUSE;
+            tracing::info!(broker = peer.id, ?lane, %ended, "outbound connection to broker closed");
+            if since.elapsed() >= STABLE_CONNECTION_AGE {
+                backoff = MIN_BACKOFF;
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(jittered(pause)) => {}
+            () = tokio::time::sleep(jittered(backoff)) => {}
             () = stop.cancelled() => return,
             changed = addresses.changed() => match changed {
-                Ok(()) => pause = MIN_PAUSE,
-                // The broker was forgotten.
+                Ok(()) => backoff = MIN_BACKOFF,
+                // The broker was removed.
                 Err(_) => return,
             },
         }
-        pause = (pause * 2).min(MAX_PAUSE);
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
 struct Dialer<'a> {
-    hub: &'a Arc<Hub>,
+    context: &'a Arc<PeerContext>,
     peer: &'a Arc<Peer>,
     lane: Lane,
-    /// Which of the secrets is tried; the one that served stays.
+    /// Selects the secret to try. It only advances when the peer does not know the current one.
     attempt: usize,
-    /// Of each address, until one of them answers.
-    tried: Vec<Tried>,
+    /// Per-address state, reset when any address connects.
+    address_states: Vec<AddressState>,
 }
 
 #[derive(Clone, Default)]
-struct Tried {
-    /// Who is there hung up on TLS, and may do without.
-    goes_plain: bool,
-    complained_of: String,
+struct AddressState {
+    /// Whether to try plaintext next, because the peer closed the connection during the TLS
+    /// handshake.
+    use_plaintext: bool,
+    last_error: String,
 }
 
 impl Dialer<'_> {
-    async fn send(&self, connected: Connected, stop: &CancellationToken) -> Ended {
+    async fn send(&self, connected: OutboundConnection, stop: &CancellationToken) -> CloseReason {
         send(
-            self.hub,
+            self.context,
             self.peer,
             self.lane,
             connected.stream,
             connected.hello.instance,
-            connected.sealer,
+            connected.frame_mac,
             stop,
         )
         .await
     }
 
-    /// Tries the addresses one after the other.
-    async fn dial(&mut self, addresses: &[Address]) -> Option<Connected> {
-        self.tried.resize(addresses.len(), Tried::default());
-        for (at, address) in addresses.iter().enumerate() {
-            match self.try_address(address, self.tried[at].goes_plain).await {
+    /// Tries each address in order.
+    async fn dial(&mut self, addresses: &[PeerAddress]) -> Option<OutboundConnection> {
+        self.address_states
+            .resize(addresses.len(), AddressState::default());
+        for (index, address) in addresses.iter().enumerate() {
+            match self
+                .try_address(address, self.address_states[index].use_plaintext)
+                .await
+            {
                 Ok(connected) => {
-                    // The next one may be another release, or have other settings.
-                    self.tried.clear();
+                    // The next process at this address may run another release or have other
+                    // settings.
+                    self.address_states.clear();
                     return Some(connected);
                 }
-                Err(error) => self.failed(at, address, &error),
+                Err(error) => self.record_failure(index, address, &error),
             }
         }
         None
@@ -126,101 +133,109 @@ impl Dialer<'_> {
 
     async fn try_address(
         &self,
-        to: &Address,
-        goes_plain: bool,
-    ) -> Result<Connected, HandshakeError> {
-        let patience = self.hub.settings.silence;
-        let resolved = timeout(patience, lookup_host((to.host.as_str(), to.port)))
+        to: &PeerAddress,
+        use_plaintext: bool,
+    ) -> Result<OutboundConnection, HandshakeError> {
+        let time_limit = self.context.settings.idle_timeout;
+        let resolved = timeout(time_limit, lookup_host((to.host.as_str(), to.port)))
             .await
             .map_err(|_| HandshakeError::TimedOut)?
             .map_err(HandshakeError::Io)?;
-        let mut last = HandshakeError::Io(io::Error::other("the name has no address"));
+        let mut last =
+            HandshakeError::Io(io::Error::other("the host name resolved to no addresses"));
         for address in resolved {
-            match timeout(patience, TcpStream::connect(address)).await {
+            match timeout(time_limit, TcpStream::connect(address)).await {
                 Err(_) => last = HandshakeError::TimedOut,
                 Ok(Err(error)) => last = HandshakeError::Io(error),
                 Ok(Ok(stream)) => {
-                    return timeout(patience, self.introduce(stream, &to.host, goes_plain))
-                        .await
-                        .unwrap_or(Err(HandshakeError::TimedOut));
+                    return timeout(
+                        time_limit,
+                        self.run_handshake(stream, &to.host, use_plaintext),
+                    )
+                    .await
+                    .unwrap_or(Err(HandshakeError::TimedOut));
                 }
             }
         }
         Err(last)
     }
 
-    async fn introduce(
+    async fn run_handshake(
         &self,
         stream: TcpStream,
         host: &str,
-        goes_plain: bool,
-    ) -> Result<Connected, HandshakeError> {
+        use_plaintext: bool,
+    ) -> Result<OutboundConnection, HandshakeError> {
         stream.set_nodelay(true)?;
-        // A machine that is gone acknowledges nothing; there is always a pulse that it should have.
+        // Detects a dead host through missing TCP acknowledgements. Keepalives ensure that there is
+        // always data to acknowledge.
         #[cfg(target_os = "linux")]
         {
-            let patience = self.hub.settings.silence.as_millis();
-            let patience = u32::try_from(patience).unwrap_or(u32::MAX);
-            rustix::net::sockopt::set_tcp_user_timeout(&stream, patience)
+            let time_limit = self.context.settings.idle_timeout.as_millis();
+            let time_limit = u32::try_from(time_limit).unwrap_or(u32::MAX);
+            rustix::net::sockopt::set_tcp_user_timeout(&stream, time_limit)
                 .map_err(|error| HandshakeError::Io(error.into()))?;
         }
-        let errand = Errand {
-            wanted: self.peer.id,
+        let target = DialTarget {
+            target_broker: self.peer.id,
             lane: self.lane,
         };
-        let tls = self.hub.settings.tls.as_ref();
-        let mut stream = match tls.filter(|_| !goes_plain) {
+        let tls = self.context.settings.tls.as_ref();
+        let mut stream = match tls.filter(|_| !use_plaintext) {
             Some(tls) => secure::dial(tls, stream, host).await?,
-            None => Stream::Plain(stream),
+            None => PeerStream::Plain(stream),
         };
-        let secret = self.hub.settings.secrets.at(self.attempt);
-        let hello = self.hub.hello(Some(errand));
+        let secret = self.context.settings.secrets.at(self.attempt);
+        let hello = self.context.hello(Some(target));
         let binding = stream.binding()?;
-        let (hello, sealer) = handshake::dial(&mut stream, binding, secret, &hello).await?;
-        // It proved that it knows the secret, and so it would have refused. Whoever sends records makes sure.
-        let is_the_one = hello.broker == self.peer.id
-            && hello.cluster_id == self.hub.settings.cluster_id
-            && hello.instance != self.hub.instance;
-        match is_the_one {
-            true => Ok(Connected {
+        let (hello, frame_mac) = handshake::dial(&mut stream, binding, secret, &hello).await?;
+        // An authenticated acceptor should already have rejected a mismatch. Check anyway, since
+        // records are about to be sent to it.
+        let is_expected_broker = hello.broker == self.peer.id
+            && hello.cluster_id == self.context.settings.cluster_id
+            && hello.instance != self.context.instance;
+        match is_expected_broker {
+            true => Ok(OutboundConnection {
                 stream,
                 hello,
-                sealer,
+                frame_mac,
             }),
-            false => Err(HandshakeError::Refused(format!(
-                "broker {} of cluster {} answered",
+            false => Err(HandshakeError::Rejected(format!(
+                "unexpectedly reached broker {} of cluster {}",
                 hello.broker, hello.cluster_id
             ))),
         }
     }
 
-    /// The same reason is told once of each address.
-    fn failed(&mut self, at: usize, address: &Address, error: &HandshakeError) {
+    /// Records a failed attempt. A repeated error for the same address is only logged at debug
+    /// level.
+    fn record_failure(&mut self, index: usize, address: &PeerAddress, error: &HandshakeError) {
         if let HandshakeError::UnknownSecret = error {
             self.attempt += 1;
         }
-        let tls = self.hub.settings.tls.as_ref();
-        let may_go_plain = tls.is_some_and(|tls| tls.allows_plaintext);
-        let hung_up = matches!(error, HandshakeError::HungUpOnTls);
-        let tried = &mut self.tried[at];
-        tried.goes_plain = may_go_plain && hung_up;
+        let tls = self.context.settings.tls.as_ref();
+        let allows_plaintext = tls.is_some_and(|tls| tls.allows_plaintext);
+        let closed_during_tls = matches!(error, HandshakeError::ClosedDuringTls);
+        let state = &mut self.address_states[index];
+        state.use_plaintext = allows_plaintext && closed_during_tls;
         let (broker, lane) = (self.peer.id, self.lane);
         let reason = error.to_string();
-        if reason == tried.complained_of {
+        if reason == state.last_error {
             tracing::debug!(broker, ?lane, %address, error = reason, "cannot reach broker");
             return;
         }
-        self.hub.complain(|| {
+        self.context.log_limited(|| {
             tracing::warn!(broker, ?lane, %address, error = reason, "cannot reach broker");
         });
-        self.tried[at].complained_of = reason;
+        self.address_states[index].last_error = reason;
     }
 }
 
-/// Half of it to all of it: brokers that lost each other at once do not come back at once.
-fn jittered(pause: Duration) -> Duration {
+/// Returns a random duration between half and all of `backoff`, so that brokers do not reconnect in
+/// lockstep.
+fn jittered(backoff: Duration) -> Duration {
     let mut byte = [0; 1];
-    // Without randomness the pause is the shortest.
+    // If no randomness is available, use the shortest backoff.
     let _ = getrandom::fill(&mut byte);
-    pause / 2 + pause / 2 * u32::from(byte[0]) / 255
+    backoff / 2 + backoff / 2 * u32::from(byte[0]) / 255
 }

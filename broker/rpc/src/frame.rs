@@ -1,60 +1,68 @@
-//! A frame: length (`u32`, of all that follows it), kind (`u8`), body, seal. Its number is not sent.
+//! Frame encoding. A frame is a `u32` length of the rest, a `u8` kind, the body and a MAC. Its
+//! sequence number is implicit and not sent.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
-use super::cursor::{Cursor, Malformed};
-use super::seal::{SEAL_BYTES, Sealer};
+use super::cursor::{Cursor, DecodeError};
+use super::mac::{FrameMac, MAC_BYTES};
 use millrace_common::ports::{GroupId, PeerId};
 
-/// Length and kind.
-pub(super) const HEAD_BYTES: usize = 5;
-/// What a frame takes beside its body.
-pub(super) const OVERHEAD_BYTES: usize = HEAD_BYTES + SEAL_BYTES;
-/// A part of a body that is not shorter is sent from where it is instead of being copied.
-const SHARED_FROM: usize = 8 << 10;
+/// The length and the kind.
+pub(super) const HEADER_BYTES: usize = 5;
+/// The size of a frame excluding its body.
+pub(super) const OVERHEAD_BYTES: usize = HEADER_BYTES + MAC_BYTES;
+/// Body parts of at least this size are sent by reference instead of being copied.
+const MIN_ZERO_COPY_BYTES: usize = 8 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Pulse,
+pub enum FrameKind {
+    Keepalive,
     Raft,
-    Note,
-    Ask,
-    Answer,
+    Notification,
+    Request,
+    Response,
 }
 
-impl Kind {
+impl FrameKind {
     fn code(self) -> u8 {
         match self {
-            Kind::Pulse => 1,
-            Kind::Raft => 2,
-            Kind::Note => 3,
-            Kind::Ask => 4,
-            Kind::Answer => 5,
+            FrameKind::Keepalive => 1,
+            FrameKind::Raft => 2,
+            FrameKind::Notification => 3,
+            FrameKind::Request => 4,
+            FrameKind::Response => 5,
         }
     }
 
-    pub(super) fn from_code(code: u8) -> Option<Kind> {
-        [Kind::Pulse, Kind::Raft, Kind::Note, Kind::Ask, Kind::Answer]
-            .into_iter()
-            .find(|kind| kind.code() == code)
+    pub(super) fn from_code(code: u8) -> Option<FrameKind> {
+        [
+            FrameKind::Keepalive,
+            FrameKind::Raft,
+            FrameKind::Notification,
+            FrameKind::Request,
+            FrameKind::Response,
+        ]
+        .into_iter()
+        .find(|kind| kind.code() == code)
     }
 }
 
-/// A body in the making: short parts side by side, long ones as they are.
+/// A frame body under construction. Small parts are copied into a buffer, and large parts are kept
+/// by reference.
 #[derive(Debug, Default)]
-pub(super) struct Body {
+pub(super) struct FrameBody {
     closed: Vec<Bytes>,
     open: BytesMut,
     closed_bytes: usize,
 }
 
-impl Body {
+impl FrameBody {
     pub(super) fn open(&mut self) -> &mut BytesMut {
         &mut self.open
     }
 
     pub(super) fn put(&mut self, bytes: &Bytes) {
-        if bytes.len() < SHARED_FROM {
+        if bytes.len() < MIN_ZERO_COPY_BYTES {
             self.open.extend_from_slice(bytes);
             return;
         }
@@ -80,22 +88,22 @@ impl Body {
     }
 }
 
-/// A frame that waits to be sent, and who must hear what became of it.
+/// A frame waiting to be sent, with what is needed to report its outcome.
 #[derive(Debug)]
-pub(super) struct Outgoing {
-    kind: Kind,
+pub(super) struct OutgoingFrame {
+    kind: FrameKind,
     parts: Vec<Bytes>,
     body_bytes: usize,
-    /// Raft messages in it.
+    /// The number of raft messages in the frame.
     pub(super) messages: u64,
-    /// Those of them that carry snapshots, and whom they are for.
+    /// The group and recipient of each snapshot message in the frame.
     pub(super) snapshots: Vec<(GroupId, PeerId)>,
 }
 
-impl Outgoing {
-    pub(super) fn new(kind: Kind, body: Body) -> Outgoing {
+impl OutgoingFrame {
+    pub(super) fn new(kind: FrameKind, body: FrameBody) -> OutgoingFrame {
         let body_bytes = body.len();
-        Outgoing {
+        OutgoingFrame {
             kind,
             parts: body.into_parts(),
             body_bytes,
@@ -104,101 +112,106 @@ impl Outgoing {
         }
     }
 
-    pub(super) fn raft(body: Body, messages: u64, snapshots: Vec<(GroupId, PeerId)>) -> Outgoing {
-        Outgoing {
+    pub(super) fn raft(
+        body: FrameBody,
+        messages: u64,
+        snapshots: Vec<(GroupId, PeerId)>,
+    ) -> OutgoingFrame {
+        OutgoingFrame {
             messages,
             snapshots,
-            ..Outgoing::new(Kind::Raft, body)
+            ..OutgoingFrame::new(FrameKind::Raft, body)
         }
     }
 
-    pub(super) fn note(kind: u16, bytes: &Bytes) -> Outgoing {
-        let mut body = Body::default();
+    pub(super) fn notification(kind: u16, bytes: &Bytes) -> OutgoingFrame {
+        let mut body = FrameBody::default();
         body.open().put_u16(kind);
         body.put(bytes);
-        Outgoing::new(Kind::Note, body)
+        OutgoingFrame::new(FrameKind::Notification, body)
     }
 
-    pub(super) fn ask(id: u64, kind: u16, bytes: &Bytes) -> Outgoing {
-        let mut body = Body::default();
+    pub(super) fn request(id: u64, kind: u16, bytes: &Bytes) -> OutgoingFrame {
+        let mut body = FrameBody::default();
         body.open().put_u64(id);
         body.open().put_u16(kind);
         body.put(bytes);
-        Outgoing::new(Kind::Ask, body)
+        OutgoingFrame::new(FrameKind::Request, body)
     }
 
-    pub(super) fn answer(id: u64, bytes: &Bytes) -> Outgoing {
-        let mut body = Body::default();
+    pub(super) fn response(id: u64, bytes: &Bytes) -> OutgoingFrame {
+        let mut body = FrameBody::default();
         body.open().put_u64(id);
         body.put(bytes);
-        Outgoing::new(Kind::Answer, body)
+        OutgoingFrame::new(FrameKind::Response, body)
     }
 
-    pub(super) fn pulse(pulse: Pulse, bytes: &Bytes) -> Outgoing {
-        let mut body = Body::default();
-        body.open().put_u64(pulse.sent_at);
-        body.open().put_u64(pulse.echo);
-        body.open().put_u64(pulse.held);
+    pub(super) fn keepalive(keepalive: KeepaliveClocks, bytes: &Bytes) -> OutgoingFrame {
+        let mut body = FrameBody::default();
+        body.open().put_u64(keepalive.sent_at);
+        body.open().put_u64(keepalive.echo);
+        body.open().put_u64(keepalive.echo_delay);
         body.put(bytes);
-        Outgoing::new(Kind::Pulse, body)
+        OutgoingFrame::new(FrameKind::Keepalive, body)
     }
 
-    /// On the wire.
+    /// Returns the frame's size on the wire.
     pub(super) fn len(&self) -> usize {
         self.body_bytes + OVERHEAD_BYTES
     }
 
-    /// Seals the frame and adds it to what is written next.
-    pub(super) fn write(&self, sealer: &mut Sealer, out: &mut Body) {
+    /// Computes the frame's MAC and appends the encoded frame to `out`.
+    pub(super) fn write(&self, frame_mac: &mut FrameMac, out: &mut FrameBody) {
         let length = self.body_bytes + OVERHEAD_BYTES - 4;
-        let mut head = [0; HEAD_BYTES];
-        // The queue takes no frame longer than `max_frame_bytes`, which fits in 32 bits.
-        head[..4].copy_from_slice(&(length as u32).to_be_bytes());
-        head[4] = self.kind.code();
+        let mut header = [0; HEADER_BYTES];
+        // The queue rejects frames longer than `max_frame_bytes`, which fits in 32 bits.
+        header[..4].copy_from_slice(&(length as u32).to_be_bytes());
+        header[4] = self.kind.code();
         let parts = self.parts.iter().map(|part| &part[..]);
-        let seal = sealer.seal(std::iter::once(&head[..]).chain(parts));
-        out.open().put_slice(&head);
+        let mac = frame_mac.sign(std::iter::once(&header[..]).chain(parts));
+        out.open().put_slice(&header);
         for part in &self.parts {
             out.put(part);
         }
-        out.open().put_slice(&seal);
+        out.open().put_slice(&mac);
     }
 }
 
-/// The clocks in a pulse, by which the round trip is known: nanoseconds of the sender's clock, the newest `sent_at` that it
-/// had from the receiver (0: none), and how long ago that was.
+/// The timestamps in a keepalive, used to measure the round-trip time. In nanoseconds, they are the
+/// sender's clock, the latest `sent_at` that it received from the recipient (0 if none), and how
+/// long ago it received that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Pulse {
+pub(super) struct KeepaliveClocks {
     pub(super) sent_at: u64,
     pub(super) echo: u64,
-    pub(super) held: u64,
+    pub(super) echo_delay: u64,
 }
 
-pub(super) fn read_pulse(body: &Bytes) -> Result<(Pulse, Bytes), Malformed> {
+pub(super) fn read_keepalive(body: &Bytes) -> Result<(KeepaliveClocks, Bytes), DecodeError> {
     let mut cursor = Cursor::new(body);
-    let pulse = Pulse {
-        sent_at: cursor.u64("clocks of a pulse")?,
-        echo: cursor.u64("clocks of a pulse")?,
-        held: cursor.u64("clocks of a pulse")?,
+    let keepalive = KeepaliveClocks {
+        sent_at: cursor.u64("keepalive timestamps")?,
+        echo: cursor.u64("keepalive timestamps")?,
+        echo_delay: cursor.u64("keepalive timestamps")?,
     };
-    Ok((pulse, body.slice_ref(cursor.rest())))
+    Ok((keepalive, body.slice_ref(cursor.rest())))
 }
 
-pub(super) fn read_note(body: &Bytes) -> Result<(u16, Bytes), Malformed> {
+pub(super) fn read_notification(body: &Bytes) -> Result<(u16, Bytes), DecodeError> {
     let mut cursor = Cursor::new(body);
-    let kind = cursor.u16("kind of a note")?;
+    let kind = cursor.u16("notification kind")?;
     Ok((kind, body.slice_ref(cursor.rest())))
 }
 
-pub(super) fn read_ask(body: &Bytes) -> Result<(u64, u16, Bytes), Malformed> {
+pub(super) fn read_request(body: &Bytes) -> Result<(u64, u16, Bytes), DecodeError> {
     let mut cursor = Cursor::new(body);
-    let id = cursor.u64("id of a question")?;
-    let kind = cursor.u16("kind of a question")?;
+    let id = cursor.u64("request ID")?;
+    let kind = cursor.u16("request kind")?;
     Ok((id, kind, body.slice_ref(cursor.rest())))
 }
 
-pub(super) fn read_answer(body: &Bytes) -> Result<(u64, Bytes), Malformed> {
+pub(super) fn read_response(body: &Bytes) -> Result<(u64, Bytes), DecodeError> {
     let mut cursor = Cursor::new(body);
-    let id = cursor.u64("id of an answer")?;
+    let id = cursor.u64("response ID")?;
     Ok((id, body.slice_ref(cursor.rest())))
 }

@@ -1,21 +1,22 @@
-//! The first bytes of a connection: versions, names, proofs. `mod.rs` has the picture.
+//! The connection handshake: version negotiation and mutual authentication. See `mod.rs` for the
+//! message sequence.
 
 use std::io;
 
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::cursor::{Cursor, Malformed};
+use super::cursor::{Cursor, DecodeError};
 use super::hello::Hello;
-use super::seal::Sealer;
-use super::secrets::{Secret, Secrets, Use};
-use super::secure::{self, Binding};
-use super::{PROTOCOL_VERSIONS, Versions};
+use super::mac::FrameMac;
+use super::secrets::{KeyPurpose, Secret, Secrets};
+use super::secure::{self, ChannelBinding};
+use super::{PROTOCOL_VERSIONS, VersionRange};
 use millrace_tls as tls;
 
-/// No Kafka request begins with it: it would be 1.3 GB long.
+/// No Kafka request starts with these bytes, because as a length they would mean 1.3 GB.
 pub(super) const MAGIC: [u8; 4] = *b"MLRC";
-/// Of what is read from somebody who has not proved anything.
+/// Maximum size of a handshake part, which bounds the memory that an unauthenticated peer can use.
 const MAX_PART_BYTES: usize = 32 << 10;
 const MAX_REASON_BYTES: usize = 1 << 10;
 const NONCE_BYTES: usize = 32;
@@ -25,47 +26,50 @@ const PROOF_BYTES: usize = 32;
 pub enum HandshakeError {
     #[error("{0}")]
     Io(io::Error),
-    #[error("the other side hung up")]
-    HungUp,
-    #[error("no answer in time")]
+    #[error("the peer closed the connection")]
+    Closed,
+    #[error("the connection attempt timed out")]
     TimedOut,
-    #[error("it does not speak as a broker to brokers: its first bytes are {0:02x?}")]
+    #[error("the peer does not speak the inter-broker protocol: its first bytes are {0:02x?}")]
     NotABroker([u8; 4]),
-    #[error("a part of {0} bytes: {MAX_PART_BYTES} are the most before it has proved who it is")]
+    #[error("handshake part of {0} bytes exceeds the limit of {MAX_PART_BYTES}")]
     TooLong(usize),
     #[error("{0}")]
-    Malformed(#[from] Malformed),
-    #[error("no version in common: here {ours}, there {theirs}")]
-    NoCommonVersion { ours: Versions, theirs: Versions },
-    #[error("an answer of kind {0}, which does not exist")]
+    Malformed(#[from] DecodeError),
+    #[error("no common protocol version: this broker supports {ours}, the peer supports {theirs}")]
+    NoCommonVersion {
+        ours: VersionRange,
+        theirs: VersionRange,
+    },
+    #[error("unknown handshake outcome {0}")]
     UnknownOutcome(u8),
-    #[error("version {chosen} was chosen, but this broker speaks {ours}")]
-    ForeignVersion { ours: Versions, chosen: u16 },
-    #[error("the other side does not know the secret that this one uses")]
+    #[error("the peer chose protocol version {chosen}, but this broker supports {ours}")]
+    UnsupportedVersion { ours: VersionRange, chosen: u16 },
+    #[error("the peer does not have the same shared secret as this broker")]
     UnknownSecret,
-    #[error("the other side did not prove that it knows the secret")]
-    NotProved,
-    #[error("refused: {0}")]
-    Refused(String),
-    #[error("no random bytes: {0}")]
+    #[error("the peer failed to prove that it knows the shared secret")]
+    InvalidProof,
+    #[error("rejected: {0}")]
+    Rejected(String),
+    #[error("cannot generate random bytes: {0}")]
     NoRandomness(String),
-    /// As it is to be told.
+    /// A TLS failure, already formatted for the log.
     #[error("{0}")]
     Tls(String),
     #[error(
-        "it speaks TLS, and this broker does not: give this one certificates, too, as docs/cluster.md says"
+        "the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)"
     )]
-    OnlyTls,
+    PeerRequiresTls,
     #[error(
-        "it does not speak TLS, and this broker does: give that one certificates, too, or set millrace.peer.allow.plaintext here while the cluster goes over"
+        "the peer does not use TLS, but this broker does: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS"
     )]
-    NoTls,
+    PeerLacksTls,
     #[error(
-        "it hung up on TLS, and most likely does not speak it: give that one certificates, too, or set millrace.peer.allow.plaintext here while the cluster goes over"
+        "the peer closed the connection during the TLS handshake and probably does not use TLS: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS"
     )]
-    HungUpOnTls,
-    #[error("{0:?} is no host that a certificate can be for")]
-    NoHost(String),
+    ClosedDuringTls,
+    #[error("{0:?} is not a valid host name for a certificate")]
+    InvalidHost(String),
 }
 
 impl From<io::Error> for HandshakeError {
@@ -76,40 +80,42 @@ impl From<io::Error> for HandshakeError {
         match error.kind() {
             io::ErrorKind::UnexpectedEof
             | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::BrokenPipe => HandshakeError::HungUp,
+            | io::ErrorKind::BrokenPipe => HandshakeError::Closed,
             _ => HandshakeError::Io(error),
         }
     }
 }
 
-/// What the acceptor says to the opening.
+/// The acceptor's response to the opening message.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reply {
+enum OpeningOutcome {
     Version,
     NoCommonVersion,
     UnknownSecret,
 }
 
-impl Reply {
+impl OpeningOutcome {
     fn code(self) -> u8 {
         match self {
-            Reply::Version => 0,
-            Reply::NoCommonVersion => 1,
-            Reply::UnknownSecret => 2,
+            OpeningOutcome::Version => 0,
+            OpeningOutcome::NoCommonVersion => 1,
+            OpeningOutcome::UnknownSecret => 2,
         }
     }
 }
 
-/// How the acceptor ends the handshake.
-const WELCOME: u8 = 0;
-const REFUSED: u8 = 1;
+/// Outcome codes of the acceptor's final message.
+const ACCEPTED: u8 = 0;
+const REJECTED: u8 = 1;
 
-/// All that was said on this connection, in order. Each part's length is part of it, so no two dialogues look alike.
+/// A running hash of all handshake bytes. Part lengths are included, so different exchanges cannot
+/// produce the same input.
 struct Transcript(Sha256);
 
 impl Transcript {
-    /// Begins with what only the two ends of a TLS session know, so that nobody between them can pass proofs on.
-    fn new(binding: Binding) -> Transcript {
+    /// Starts with the TLS channel binding, if any, so that a man in the middle cannot relay
+    /// proofs.
+    fn new(binding: ChannelBinding) -> Transcript {
         let mut transcript = Transcript(Sha256::new());
         if let Some(binding) = binding {
             transcript.add(&binding);
@@ -121,191 +127,194 @@ impl Transcript {
         self.0.update(bytes);
     }
 
-    fn so_far(&self) -> [u8; 32] {
+    fn digest(&self) -> [u8; 32] {
         self.0.clone().finalize().into()
     }
 }
 
-/// The dialer's side. What comes back are the acceptor's hello and the seal of the frames that may now be sent.
+/// Runs the dialer's side of the handshake. Returns the acceptor's hello and the MAC state for
+/// sending frames.
 pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
-    binding: Binding,
+    binding: ChannelBinding,
     secret: &Secret,
     hello: &Hello,
-) -> Result<(Hello, Sealer), HandshakeError> {
+) -> Result<(Hello, FrameMac), HandshakeError> {
     let mut transcript = Transcript::new(binding);
     let mut opening = Vec::new();
     opening.extend(MAGIC);
     opening.extend(PROTOCOL_VERSIONS.min.to_be_bytes());
     opening.extend(PROTOCOL_VERSIONS.max.to_be_bytes());
     put_part(&mut opening, &[&secret.id, &nonce()?]);
-    say(stream, &mut transcript, &opening).await?;
+    write_recorded(stream, &mut transcript, &opening).await?;
 
     expect_magic(stream, &mut transcript).await?;
-    let [outcome, a, b, c, d] = hear(stream, &mut transcript).await?;
+    let [outcome, a, b, c, d] = read_recorded(stream, &mut transcript).await?;
     let (first, second) = (u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d]));
-    let _nonce = hear_part(stream, &mut transcript).await?;
+    let _nonce = read_part(stream, &mut transcript).await?;
     match outcome {
-        code if code == Reply::Version.code() => {}
-        code if code == Reply::NoCommonVersion.code() => {
+        code if code == OpeningOutcome::Version.code() => {}
+        code if code == OpeningOutcome::NoCommonVersion.code() => {
             return Err(HandshakeError::NoCommonVersion {
                 ours: PROTOCOL_VERSIONS,
-                theirs: Versions {
+                theirs: VersionRange {
                     min: first,
                     max: second,
                 },
             });
         }
-        code if code == Reply::UnknownSecret.code() => return Err(HandshakeError::UnknownSecret),
+        code if code == OpeningOutcome::UnknownSecret.code() => {
+            return Err(HandshakeError::UnknownSecret);
+        }
         code => return Err(HandshakeError::UnknownOutcome(code)),
     }
     if !PROTOCOL_VERSIONS.contains(first) {
-        return Err(HandshakeError::ForeignVersion {
+        return Err(HandshakeError::UnsupportedVersion {
             ours: PROTOCOL_VERSIONS,
             chosen: first,
         });
     }
 
-    let mut claim = Vec::new();
-    put_part(&mut claim, &[&hello.encode()]);
-    transcript.add(&claim);
-    let proof = secret.derive(Use::DialersProof, &transcript.so_far());
-    claim.extend(proof);
+    let mut hello_bytes = Vec::new();
+    put_part(&mut hello_bytes, &[&hello.encode()]);
+    transcript.add(&hello_bytes);
+    let proof = secret.derive(KeyPurpose::DialerProof, &transcript.digest());
+    hello_bytes.extend(proof);
     transcript.add(&proof);
-    stream.write_all(&claim).await?;
+    stream.write_all(&hello_bytes).await?;
     stream.flush().await?;
 
-    let [outcome] = hear(stream, &mut transcript).await?;
-    let verdict = hear_part(stream, &mut transcript).await?;
+    let [outcome] = read_recorded(stream, &mut transcript).await?;
+    let payload = read_part(stream, &mut transcript).await?;
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
-    if !secret.is_proof(Use::AcceptorsProof, &transcript.so_far(), &proof) {
-        return Err(HandshakeError::NotProved);
+    if !secret.verify_proof(KeyPurpose::AcceptorProof, &transcript.digest(), &proof) {
+        return Err(HandshakeError::InvalidProof);
     }
     match outcome {
-        WELCOME => {
-            let hello = Hello::decode(&verdict)?;
+        ACCEPTED => {
+            let hello = Hello::decode(&payload)?;
             transcript.add(&proof);
-            Ok((hello, sealer(binding, secret, &transcript)))
+            Ok((hello, frame_mac(binding, secret, &transcript)))
         }
-        REFUSED => {
-            let reason = String::from_utf8_lossy(&verdict[..verdict.len().min(MAX_REASON_BYTES)]);
-            Err(HandshakeError::Refused(reason.into_owned()))
+        REJECTED => {
+            let reason = String::from_utf8_lossy(&payload[..payload.len().min(MAX_REASON_BYTES)]);
+            Err(HandshakeError::Rejected(reason.into_owned()))
         }
         code => Err(HandshakeError::UnknownOutcome(code)),
     }
 }
 
-/// A dialer that has proved that it knows the secret, and waits for the verdict.
-pub(super) struct Claim<'a> {
+/// A dialer that has proved it knows the secret and is waiting to be accepted or rejected.
+pub(super) struct AuthenticatedDialer<'a> {
     pub(super) hello: Hello,
-    binding: Binding,
+    binding: ChannelBinding,
     secret: &'a Secret,
     transcript: Transcript,
 }
 
-/// The acceptor's side, up to the dialer's proof.
+/// Runs the acceptor's side of the handshake, up to and including the dialer's proof.
 pub(super) async fn accept<'a, S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
-    binding: Binding,
+    binding: ChannelBinding,
     secrets: &'a Secrets,
-) -> Result<Claim<'a>, HandshakeError> {
+) -> Result<AuthenticatedDialer<'a>, HandshakeError> {
     let mut transcript = Transcript::new(binding);
     expect_magic(stream, &mut transcript).await?;
-    let [a, b, c, d] = hear(stream, &mut transcript).await?;
-    let theirs = Versions {
+    let [a, b, c, d] = read_recorded(stream, &mut transcript).await?;
+    let theirs = VersionRange {
         min: u16::from_be_bytes([a, b]),
         max: u16::from_be_bytes([c, d]),
     };
-    let opening = hear_part(stream, &mut transcript).await?;
+    let opening = read_part(stream, &mut transcript).await?;
     let Some(version) = PROTOCOL_VERSIONS.highest_common(theirs) else {
         let ours = PROTOCOL_VERSIONS;
-        let said = reply(Reply::NoCommonVersion, [ours.min, ours.max], &[]);
-        say(stream, &mut transcript, &said).await?;
+        let message = opening_response(OpeningOutcome::NoCommonVersion, [ours.min, ours.max], &[]);
+        write_recorded(stream, &mut transcript, &message).await?;
         return Err(HandshakeError::NoCommonVersion { ours, theirs });
     };
     let mut cursor = Cursor::new(&opening);
-    let id = cursor.array("name of a secret")?;
+    let id = cursor.array("secret ID")?;
     cursor.take(NONCE_BYTES, "nonce")?;
-    let Some(secret) = secrets.named(id) else {
-        let said = reply(Reply::UnknownSecret, [version, 0], &[]);
-        say(stream, &mut transcript, &said).await?;
+    let Some(secret) = secrets.by_id(id) else {
+        let message = opening_response(OpeningOutcome::UnknownSecret, [version, 0], &[]);
+        write_recorded(stream, &mut transcript, &message).await?;
         return Err(HandshakeError::UnknownSecret);
     };
-    let said = reply(Reply::Version, [version, 0], &nonce()?);
-    say(stream, &mut transcript, &said).await?;
+    let message = opening_response(OpeningOutcome::Version, [version, 0], &nonce()?);
+    write_recorded(stream, &mut transcript, &message).await?;
 
-    let claim = hear_part(stream, &mut transcript).await?;
+    let hello_bytes = read_part(stream, &mut transcript).await?;
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
-    if !secret.is_proof(Use::DialersProof, &transcript.so_far(), &proof) {
-        return Err(HandshakeError::NotProved);
+    if !secret.verify_proof(KeyPurpose::DialerProof, &transcript.digest(), &proof) {
+        return Err(HandshakeError::InvalidProof);
     }
     transcript.add(&proof);
-    Ok(Claim {
-        hello: Hello::decode(&claim)?,
+    Ok(AuthenticatedDialer {
+        hello: Hello::decode(&hello_bytes)?,
         binding,
         secret,
         transcript,
     })
 }
 
-impl Claim<'_> {
-    pub(super) async fn welcome<S: AsyncWrite + Unpin>(
+impl AuthenticatedDialer<'_> {
+    pub(super) async fn accept<S: AsyncWrite + Unpin>(
         self,
         stream: &mut S,
         hello: &Hello,
-    ) -> io::Result<Sealer> {
+    ) -> io::Result<FrameMac> {
         let (binding, secret) = (self.binding, self.secret);
-        let transcript = self.conclude(stream, WELCOME, &hello.encode()).await?;
-        Ok(sealer(binding, secret, &transcript))
+        let transcript = self.finish(stream, ACCEPTED, &hello.encode()).await?;
+        Ok(frame_mac(binding, secret, &transcript))
     }
 
-    pub(super) async fn refuse<S: AsyncWrite + Unpin>(
+    pub(super) async fn reject<S: AsyncWrite + Unpin>(
         self,
         stream: &mut S,
         reason: &str,
     ) -> io::Result<()> {
-        self.conclude(stream, REFUSED, reason.as_bytes()).await?;
+        self.finish(stream, REJECTED, reason.as_bytes()).await?;
         Ok(())
     }
 
-    async fn conclude<S: AsyncWrite + Unpin>(
+    async fn finish<S: AsyncWrite + Unpin>(
         self,
         stream: &mut S,
         outcome: u8,
-        verdict: &[u8],
+        payload: &[u8],
     ) -> io::Result<Transcript> {
         let mut transcript = self.transcript;
-        let mut said = vec![outcome];
-        put_part(&mut said, &[verdict]);
-        transcript.add(&said);
+        let mut message = vec![outcome];
+        put_part(&mut message, &[payload]);
+        transcript.add(&message);
         let proof = self
             .secret
-            .derive(Use::AcceptorsProof, &transcript.so_far());
-        said.extend(proof);
+            .derive(KeyPurpose::AcceptorProof, &transcript.digest());
+        message.extend(proof);
         transcript.add(&proof);
-        stream.write_all(&said).await?;
+        stream.write_all(&message).await?;
         stream.flush().await?;
         Ok(transcript)
     }
 }
 
-fn sealer(binding: Binding, secret: &Secret, transcript: &Transcript) -> Sealer {
+fn frame_mac(binding: ChannelBinding, secret: &Secret, transcript: &Transcript) -> FrameMac {
     match binding {
-        Some(_) => Sealer::within_tls(),
-        None => Sealer::new(secret.derive(Use::FrameKey, &transcript.so_far())),
+        Some(_) => FrameMac::for_tls(),
+        None => FrameMac::new(secret.derive(KeyPurpose::FrameKey, &transcript.digest())),
     }
 }
 
-fn reply(outcome: Reply, numbers: [u16; 2], nonce: &[u8]) -> Vec<u8> {
-    let mut said = MAGIC.to_vec();
-    said.push(outcome.code());
+fn opening_response(outcome: OpeningOutcome, numbers: [u16; 2], nonce: &[u8]) -> Vec<u8> {
+    let mut message = MAGIC.to_vec();
+    message.push(outcome.code());
     for number in numbers {
-        said.extend(number.to_be_bytes());
+        message.extend(number.to_be_bytes());
     }
-    put_part(&mut said, &[nonce]);
-    said
+    put_part(&mut message, &[nonce]);
+    message
 }
 
 fn nonce() -> Result<[u8; NONCE_BYTES], HandshakeError> {
@@ -322,7 +331,7 @@ fn put_part(out: &mut Vec<u8>, pieces: &[&[u8]]) {
     }
 }
 
-async fn say<S: AsyncWrite + Unpin>(
+async fn write_recorded<S: AsyncWrite + Unpin>(
     stream: &mut S,
     transcript: &mut Transcript,
     bytes: &[u8],
@@ -332,7 +341,7 @@ async fn say<S: AsyncWrite + Unpin>(
     stream.flush().await
 }
 
-async fn hear<const N: usize, S: AsyncRead + Unpin>(
+async fn read_recorded<const N: usize, S: AsyncRead + Unpin>(
     stream: &mut S,
     transcript: &mut Transcript,
 ) -> io::Result<[u8; N]> {
@@ -346,20 +355,20 @@ async fn expect_magic<S: AsyncRead + Unpin>(
     stream: &mut S,
     transcript: &mut Transcript,
 ) -> Result<(), HandshakeError> {
-    match hear(stream, transcript).await? {
+    match read_recorded(stream, transcript).await? {
         MAGIC => Ok(()),
         [secure::HANDSHAKE | secure::ALERT, secure::MAJOR_VERSION, ..] => {
-            Err(HandshakeError::OnlyTls)
+            Err(HandshakeError::PeerRequiresTls)
         }
         other => Err(HandshakeError::NotABroker(other)),
     }
 }
 
-async fn hear_part<S: AsyncRead + Unpin>(
+async fn read_part<S: AsyncRead + Unpin>(
     stream: &mut S,
     transcript: &mut Transcript,
 ) -> Result<Vec<u8>, HandshakeError> {
-    let length = u32::from_be_bytes(hear(stream, transcript).await?) as usize;
+    let length = u32::from_be_bytes(read_recorded(stream, transcript).await?) as usize;
     if length > MAX_PART_BYTES {
         return Err(HandshakeError::TooLong(length));
     }

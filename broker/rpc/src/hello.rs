@@ -1,44 +1,45 @@
-//! What the two sides of a new connection tell each other of themselves: fields of a tag (`u16`), a length (`u32`) and so many
-//! bytes. Tags that are not known are passed over, so that a later release may add some.
+//! The hello message, in which each side of a new connection identifies itself. It is a sequence of
+//! fields, each with a `u16` tag, a `u32` length and a value. Unknown tags are skipped, so later
+//! releases can add fields.
 
 use bytes::{BufMut as _, Bytes};
 
-use super::cursor::{Cursor, Malformed, malformed};
-use super::settings::Address;
+use super::cursor::{Cursor, DecodeError, malformed};
+use super::settings::PeerAddress;
 use super::{BrokerId, Lane};
 
-/// The layer above may say so much of itself.
-pub const MAX_ABOUT_BYTES: usize = 16 << 10;
+/// Maximum size of the opaque broker description supplied by the handler.
+pub const MAX_BROKER_INFO_BYTES: usize = 16 << 10;
 const MAX_CLUSTER_ID_BYTES: usize = 256;
-/// Longer than any name that can be resolved.
+/// Longer than any resolvable host name.
 const MAX_HOST_BYTES: usize = 512;
 
 const CLUSTER_ID: u16 = 1;
 const BROKER: u16 = 2;
 const INSTANCE: u16 = 3;
-const WANTED: u16 = 4;
+const TARGET_BROKER: u16 = 4;
 const LANE: u16 = 5;
-const ABOUT: u16 = 6;
-const REACHED_AT: u16 = 7;
+const BROKER_INFO: u16 = 6;
+const ADVERTISED_ADDRESS: u16 = 7;
 
-/// Who speaks: one process of a broker.
+/// The identity of one broker process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     pub cluster_id: String,
     pub broker: BrokerId,
-    /// Of the process, by chance: a broker that started again has another one.
+    /// A random ID of the process, which changes when the broker restarts.
     pub instance: u128,
-    pub about: Bytes,
-    /// Where it listens to other brokers. Earlier releases do not say.
-    pub reached_at: Option<Address>,
-    /// Only of who dials. Who has none wants to know who is there, and hangs up.
-    pub errand: Option<Errand>,
+    pub broker_info: Bytes,
+    /// The address of the broker's inter-broker listener. Older releases omit it.
+    pub advertised_address: Option<PeerAddress>,
+    /// Set only by the dialer. A dialer that omits it is probing the address and will disconnect.
+    pub target: Option<DialTarget>,
 }
 
-/// Whom the dialer means to reach, and for what.
+/// The broker and lane that the dialer wants to connect to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Errand {
-    pub wanted: BrokerId,
+pub struct DialTarget {
+    pub target_broker: BrokerId,
     pub lane: Lane,
 }
 
@@ -53,92 +54,100 @@ impl Hello {
         put(CLUSTER_ID, self.cluster_id.as_bytes());
         put(BROKER, &self.broker.to_be_bytes());
         put(INSTANCE, &self.instance.to_be_bytes());
-        if let Some(errand) = &self.errand {
-            put(WANTED, &errand.wanted.to_be_bytes());
-            put(LANE, &[errand.lane.code()]);
+        if let Some(target) = &self.target {
+            put(TARGET_BROKER, &target.target_broker.to_be_bytes());
+            put(LANE, &[target.lane.code()]);
         }
-        if let Some(Address { host, port }) = &self.reached_at {
-            put(REACHED_AT, &[&port.to_be_bytes(), host.as_bytes()].concat());
+        if let Some(PeerAddress { host, port }) = &self.advertised_address {
+            put(
+                ADVERTISED_ADDRESS,
+                &[&port.to_be_bytes(), host.as_bytes()].concat(),
+            );
         }
-        put(ABOUT, &self.about);
+        put(BROKER_INFO, &self.broker_info);
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Hello, Malformed> {
+    pub fn decode(bytes: &[u8]) -> Result<Hello, DecodeError> {
         let mut cursor = Cursor::new(bytes);
         let mut cluster_id = None;
-        let (mut broker, mut instance, mut about) = (None, None, None);
-        let (mut wanted, mut lane, mut reached_at) = (None, None, None);
+        let (mut broker, mut instance, mut broker_info) = (None, None, None);
+        let (mut target_broker, mut lane, mut advertised_address) = (None, None, None);
         while cursor.remaining() > 0 {
-            let tag = cursor.u16("tag in a hello")?;
-            let length = cursor.u32("length in a hello")? as usize;
-            let value = cursor.take(length, "field of a hello")?;
+            let tag = cursor.u16("hello field tag")?;
+            let length = cursor.u32("hello field length")? as usize;
+            let value = cursor.take(length, "hello field value")?;
             match tag {
                 CLUSTER_ID if value.len() > MAX_CLUSTER_ID_BYTES => {
                     return malformed("cluster id in a hello", "is too long");
                 }
                 CLUSTER_ID => match std::str::from_utf8(value) {
-                    Ok(id) => once(&mut cluster_id, id.to_owned())?,
+                    Ok(id) => set_once(&mut cluster_id, id.to_owned())?,
                     Err(_) => return malformed("cluster id in a hello", "is not UTF-8"),
                 },
-                BROKER => once(&mut broker, BrokerId::from_be_bytes(fixed(value)?))?,
-                INSTANCE => once(&mut instance, u128::from_be_bytes(fixed(value)?))?,
-                WANTED => once(&mut wanted, BrokerId::from_be_bytes(fixed(value)?))?,
+                BROKER => set_once(&mut broker, BrokerId::from_be_bytes(fixed(value)?))?,
+                INSTANCE => set_once(&mut instance, u128::from_be_bytes(fixed(value)?))?,
+                TARGET_BROKER => {
+                    set_once(&mut target_broker, BrokerId::from_be_bytes(fixed(value)?))?
+                }
                 LANE => match Lane::from_code(fixed::<1>(value)?[0]) {
-                    Some(known) => once(&mut lane, known)?,
-                    None => return malformed("lane in a hello", "does not exist"),
+                    Some(known) => set_once(&mut lane, known)?,
+                    None => return malformed("lane in a hello", "is unknown"),
                 },
-                ABOUT if value.len() > MAX_ABOUT_BYTES => {
+                BROKER_INFO if value.len() > MAX_BROKER_INFO_BYTES => {
                     return malformed("description in a hello", "is too long");
                 }
-                ABOUT => once(&mut about, Bytes::copy_from_slice(value))?,
-                REACHED_AT => once(&mut reached_at, address(value)?)?,
+                BROKER_INFO => set_once(&mut broker_info, Bytes::copy_from_slice(value))?,
+                ADVERTISED_ADDRESS => set_once(&mut advertised_address, address(value)?)?,
                 _ => {}
             }
         }
-        let errand = match (wanted, lane) {
-            (Some(wanted), Some(lane)) => Some(Errand { wanted, lane }),
+        let target = match (target_broker, lane) {
+            (Some(target_broker), Some(lane)) => Some(DialTarget {
+                target_broker,
+                lane,
+            }),
             (None, None) => None,
-            _ => return malformed("hello", "lacks the broker it is for, or the lane"),
+            _ => return malformed("hello", "has only one of the target broker and the lane"),
         };
-        match (cluster_id, broker, instance, about) {
-            (Some(cluster_id), Some(broker), Some(instance), Some(about)) => Ok(Hello {
+        match (cluster_id, broker, instance, broker_info) {
+            (Some(cluster_id), Some(broker), Some(instance), Some(broker_info)) => Ok(Hello {
                 cluster_id,
                 broker,
                 instance,
-                about,
-                reached_at,
-                errand,
+                broker_info,
+                advertised_address,
+                target,
             }),
-            _ => malformed("hello", "lacks a field"),
+            _ => malformed("hello", "lacks a required field"),
         }
     }
 }
 
-/// A port, and a host behind it.
-fn address(value: &[u8]) -> Result<Address, Malformed> {
+/// Decodes a port followed by a host.
+fn address(value: &[u8]) -> Result<PeerAddress, DecodeError> {
     let mut cursor = Cursor::new(value);
     let port = cursor.u16("port in a hello")?;
     match std::str::from_utf8(cursor.rest()) {
-        Ok(host) if (1..=MAX_HOST_BYTES).contains(&host.len()) => Ok(Address {
+        Ok(host) if (1..=MAX_HOST_BYTES).contains(&host.len()) => Ok(PeerAddress {
             host: host.to_owned(),
             port,
         }),
-        _ => malformed("host in a hello", "is no name"),
+        _ => malformed("host in a hello", "is empty, too long or not UTF-8"),
     }
 }
 
-fn once<T>(place: &mut Option<T>, value: T) -> Result<(), Malformed> {
-    match place.replace(value) {
+fn set_once<T>(slot: &mut Option<T>, value: T) -> Result<(), DecodeError> {
+    match slot.replace(value) {
         None => Ok(()),
-        Some(_) => malformed("hello", "has a field twice"),
+        Some(_) => malformed("hello", "has a duplicate field"),
     }
 }
 
-fn fixed<const N: usize>(value: &[u8]) -> Result<[u8; N], Malformed> {
+fn fixed<const N: usize>(value: &[u8]) -> Result<[u8; N], DecodeError> {
     match value.try_into() {
         Ok(value) => Ok(value),
-        Err(_) => malformed("field of a hello", "has another length than it must"),
+        Err(_) => malformed("hello field value", "has the wrong length"),
     }
 }
 
@@ -151,56 +160,56 @@ mod tests {
             cluster_id: "mill".to_owned(),
             broker: 3,
             instance: 1 << 100,
-            about: Bytes::from_static(b"here"),
-            reached_at: Some(Address {
+            broker_info: Bytes::from_static(b"here"),
+            advertised_address: Some(PeerAddress {
                 host: "::1".to_owned(),
                 port: 9093,
             }),
-            errand: Some(Errand {
-                wanted: 4,
+            target: Some(DialTarget {
+                target_broker: 4,
                 lane: Lane::Bulk,
             }),
         }
     }
 
     #[test]
-    fn a_hello_is_read_as_it_was_written() {
+    fn hello_round_trips() {
         let with = hello();
         assert_eq!(Hello::decode(&with.encode()), Ok(with.clone()));
         let without = Hello {
-            errand: None,
-            reached_at: None,
+            target: None,
+            advertised_address: None,
             ..with
         };
         assert_eq!(Hello::decode(&without.encode()), Ok(without));
     }
 
     #[test]
-    fn a_field_of_a_later_release_is_passed_over() {
+    fn unknown_field_is_skipped() {
         let mut bytes = hello().encode();
         bytes.extend([0x77, 0x77, 0, 0, 0, 2, 1, 2]);
         assert_eq!(Hello::decode(&bytes), Ok(hello()));
     }
 
     #[test]
-    fn a_hello_that_is_cut_doubled_or_too_long_is_refused() {
+    fn truncated_duplicated_or_oversized_hello_is_rejected() {
         let bytes = hello().encode();
         for end in 0..bytes.len() {
             assert!(Hello::decode(&bytes[..end]).is_err(), "cut at {end}");
         }
         assert!(Hello::decode(&[bytes.clone(), bytes].concat()).is_err());
         let long = Hello {
-            about: vec![0; MAX_ABOUT_BYTES + 1].into(),
+            broker_info: vec![0; MAX_BROKER_INFO_BYTES + 1].into(),
             ..hello()
         };
         assert!(Hello::decode(&long.encode()).is_err());
         for host in ["", &"x".repeat(MAX_HOST_BYTES + 1)] {
             let (host, port) = (host.to_owned(), 1);
-            let nowhere = Hello {
-                reached_at: Some(Address { host, port }),
+            let invalid_host = Hello {
+                advertised_address: Some(PeerAddress { host, port }),
                 ..hello()
             };
-            assert!(Hello::decode(&nowhere.encode()).is_err());
+            assert!(Hello::decode(&invalid_host.encode()).is_err());
         }
     }
 }

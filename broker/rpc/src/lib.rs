@@ -1,51 +1,66 @@
-//! Brokers talk to one another: raft messages, pulses, notes, questions and answers.
+//! Inter-broker communication: raft messages, keepalives, notifications and RPCs.
 //!
-//! Each broker *dials* every other broker that it was told of and *sends* on those connections; it *listens* on connections
-//! that it accepted. So a link has one direction, and there is no tie to break between two that cross. To each broker
-//! there are two links, of which one never waits for the other: [`Lane::Urgent`] and [`Lane::Bulk`].
+//! Each broker dials every other broker that it knows. It sends only on the connections it dialed
+//! and receives only on those it accepted. Connections are therefore one-way, and two brokers that
+//! dial each other simultaneously need no tie-break. There are two connections to each broker,
+//! called lanes, so that [`Lane::Bulk`] traffic never delays [`Lane::Urgent`] traffic.
 //!
-//! # The wire, version 1
+//! # Wire protocol, version 1
 //!
-//! Numbers are big-endian; a *part* is a length (`u32`, 32 KiB at most) and so many bytes.
+//! Integers are big-endian. A *part* is a `u32` length (at most 32 KiB) followed by that many
+//! bytes.
 //!
 //! ```text
 //!  dialer                                                        acceptor
-//!    "MLRC", min u16, max u16, part: name of secret, nonce   ->
+//!    "MLRC", min u16, max u16, part: secret ID, nonce        ->
 //!                                   <-   "MLRC", outcome u8, u16, u16, part: nonce
 //!    part: hello, proof                                      ->
 //!                                   <-   outcome u8, part: hello or reason, proof
-//!    frame, frame, frame ...                                 ->  (and never a byte back)
+//!    frame, frame, frame ...                                 ->  (nothing is sent back)
 //! ```
 //!
-//! The first four bytes, the versions and the parts' lengths are the same in all versions; of two ranges the highest
-//! common version is used, and with none the acceptor says so (outcome 1, its own range) and hangs up. The name says which secret the
-//! dialer uses; an acceptor that does not have it says that (outcome 2), and the dialer tries its other one the next time.
-//! A proof is an HMAC-SHA256 by the secret over a label of the role and the hash of *all* that was said before, by either side, so it is good
-//! for one connection, one role and one dialogue. Until the dialer has proved itself the acceptor has told its versions, a nonce, and whether it
-//! has a secret of that name. Refusals (wrong cluster, wrong broker, id in use) come after the proof, and are proved themselves.
+//! The magic bytes, the version range and the part lengths have the same layout in all versions.
+//! The highest common version is used. If there is none, the acceptor responds with outcome 1 and
+//! its own range, and closes the connection. The secret ID identifies the shared secret that the
+//! dialer uses. An acceptor that does not have it responds with outcome 2, and the dialer tries its
+//! other secret on the next attempt.
 //!
-//! Who is to be found by its address alone is dialed with a hello that is for nobody: the acceptor says who it is, and both hang up (`seek.rs`).
+//! A proof is an HMAC-SHA256, keyed with the secret, over a role label and the hash of *all*
+//! preceding handshake bytes from both sides. It is therefore valid for only one connection, role
+//! and transcript. Before the dialer has authenticated, the acceptor reveals only its versions, a
+//! nonce, and whether it has that secret. Rejections (wrong cluster, wrong broker, ID in use) come
+//! after the dialer's proof and carry a proof themselves.
 //!
-//! A frame is its length (`u32`, of what follows), kind (`u8`), body, and a seal of 16 bytes by a key that is made of the secret
-//! and the whole handshake, over the frame and its number on this connection. A frame that was changed, doubled, moved or lost
-//! ends the connection. Bodies: `frame.rs`, and `messages.rs` for raft's.
+//! To discover which broker is at an address, the dialer sends a hello without a target. The
+//! acceptor identifies itself, and both sides close the connection (`probe.rs`).
 //!
-//! With [`Tls`] all of this is within a TLS 1.3 session (`secure.rs`), for which both sides show certificates. The proofs are good for that
-//! session alone, and the seal is 16 zeros: TLS seals. A broker must then be one of its certificate's hosts, as well as know the secret.
+//! A frame consists of a `u32` length of the rest, a `u8` kind, the body, and a 16-byte MAC. The
+//! MAC covers the frame and its sequence number on the connection, and its key is derived from the
+//! secret and the whole handshake. A modified, duplicated, reordered or missing frame closes the
+//! connection. Bodies are defined in `frame.rs`, and raft messages in `messages.rs`.
 //!
-//! **To change it:** a hello has tagged fields, and those that are not known are passed over, as are bytes behind the nonces: a release may
-//! add some without a new version. A new kind of frame, or a new form of one, needs a new version, and is sent only where the other
-//! side speaks it. A release speaks its own version and that of the release before, so that a cluster is upgraded one broker after another.
+//! With [`PeerTls`], all of this runs inside a mutually authenticated TLS 1.3 session
+//! (`secure.rs`). The proofs are bound to that session, and the MAC is 16 zero bytes because TLS
+//! already protects integrity. A broker must then both know the secret and present a certificate
+//! for its host.
 //!
-//! # What is promised
+//! **Evolving the protocol:** a hello consists of tagged fields. Unknown fields are skipped, as are
+//! any bytes after the nonces, so a release can add to either without a new version. A new frame
+//! kind or layout needs a new version and may only be sent to peers that support it. Each release
+//! supports its own version and that of the previous release, which allows rolling upgrades.
 //!
-//! Frames of one lane arrive in order or not at all. Posting never waits: what is queued is bounded, and what does not fit, or has no link, is
-//! dropped and counted; raft sends it again. A link that makes no progress for `silence` is dropped, with all that waits for it. No
-//! more than one process of a broker is listened to at a time. **Not promised:** secrecy, but by TLS. Without it whoever can read the network
-//! reads the records.
+//! # Guarantees
 //!
-//! Read next: `handshake.rs`, then `accept.rs` and `send.rs` (either end of a link), `peer.rs` (what is known of a
-//! broker), `courier.rs` (raft's side).
+//! - Frames on one lane arrive in order or not at all.
+//! - Sending never blocks. Queues are bounded, and a frame is dropped and counted if its queue is
+//!   full or there is no connection. Raft retransmits.
+//! - A connection that makes no progress for `idle_timeout` is closed, and its queued frames are
+//!   dropped.
+//! - Frames are accepted from at most one process per broker ID at a time.
+//! - There is **no confidentiality** without TLS: records can be read from the network.
+//!
+//! Read next: `handshake.rs`, then `accept.rs` and `send.rs` (the two ends of a connection),
+//! `peer.rs` (per-broker state) and `transport.rs` (the raft transport).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,77 +77,77 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_tls::Certificates;
 
 mod accept;
-mod ask;
-mod courier;
+mod context;
 mod cursor;
 mod dial;
 mod frame;
 mod handshake;
 pub mod hello;
-mod hub;
+mod log_dedup;
+pub mod mac;
 pub mod messages;
 mod peer;
+mod probe;
 mod queue;
 pub mod reader;
-pub mod seal;
+mod rpc;
 mod secrets;
 mod secure;
-mod seek;
 mod send;
 mod settings;
 mod stats;
-mod told;
+mod transport;
 
 #[cfg(test)]
 mod tests;
 
-pub use ask::{Answer, AskError};
-pub use courier::Courier;
-pub use frame::Kind;
+pub use frame::FrameKind;
+pub use probe::{ProbeResult, ProbedBroker};
+pub use rpc::{RpcError, RpcResponder};
 pub use secrets::{Secrets, SecretsError};
-pub use seek::{Seen, Sight};
-pub use settings::{Address, Settings, Tls};
+pub use settings::{PeerAddress, PeerSettings, PeerTls};
 pub use stats::PeerStats;
+pub use transport::PeerTransport;
 
-use frame::Outgoing;
-use hub::Hub;
-use peer::{Dialing, Peer, lock};
+use context::PeerContext;
+use frame::OutgoingFrame;
+use peer::{DialerHandle, Peer, lock};
 
-/// Kafka's node id.
+/// A broker's `node.id`.
 pub type BrokerId = i32;
 
-/// What this release speaks.
-const PROTOCOL_VERSIONS: Versions = Versions { min: 1, max: 1 };
+/// The protocol versions that this release supports.
+const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Versions {
+pub struct VersionRange {
     pub min: u16,
     pub max: u16,
 }
 
-impl Versions {
+impl VersionRange {
     fn contains(self, version: u16) -> bool {
         (self.min..=self.max).contains(&version)
     }
 
-    fn highest_common(self, other: Versions) -> Option<u16> {
+    fn highest_common(self, other: VersionRange) -> Option<u16> {
         let version = self.max.min(other.max);
         (self.contains(version) && other.contains(version)).then_some(version)
     }
 }
 
-impl std::fmt::Display for Versions {
+impl std::fmt::Display for VersionRange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} to {}", self.min, self.max)
     }
 }
 
-/// A connection for each, so that bulk never delays what is urgent.
+/// A traffic class. Each lane has its own connection, so bulk data never delays urgent messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
-    /// Pulses, the metadata group's messages, notes, questions and answers.
+    /// Keepalives, the metadata quorum's raft messages, notifications and RPCs.
     Urgent,
-    /// Partitions' raft messages, and questions that are long.
+    /// Partitions' raft messages and large RPC requests.
     Bulk,
 }
 
@@ -151,88 +166,100 @@ impl Lane {
     }
 }
 
-/// What the layer above does with what comes in. Called on the runtime's threads, and, where a message cannot be sent, on that of
-/// whoever sends it; must not wait. `up` and `down` of a broker alternate; other calls may come before the one and after the other.
-pub trait Handler: Send + Sync + 'static {
-    /// What this broker says of itself at the start of each connection: 16 KiB at most.
-    fn about(&self) -> Bytes;
-    /// What this broker says with each pulse: 64 KiB at most.
-    fn pulse(&self) -> Bytes;
-    /// Whether a broker that has proved to be one of this cluster may connect; the reason is told to it. `about` is what it said of itself.
-    fn admits(&self, broker: BrokerId, about: &Bytes) -> Result<(), String>;
-    /// That broker dialed this one, and says that it is reached there.
-    fn met(&self, broker: BrokerId, at: Vec<Address>);
-    /// Both urgent links are live, and lead to the same process. `about` is what it said of itself.
-    fn up(&self, broker: BrokerId, about: Bytes);
-    /// Its urgent link broke, or was silent for too long.
-    fn down(&self, broker: BrokerId);
-    /// A broker that is up was out of reach for a while: notes that were posted meanwhile are lost.
-    fn reached_again(&self, broker: BrokerId);
-    fn pulsed(&self, from: BrokerId, body: Bytes);
-    /// Who sent them is known; whether those replicas are there is for the handler to check.
-    fn raft(&self, from: BrokerId, messages: Vec<(GroupId, Message)>);
-    fn note(&self, from: BrokerId, kind: u16, body: Bytes);
-    fn asked(&self, from: BrokerId, kind: u16, body: Bytes, answer: Answer);
-    /// Raft messages for that broker were dropped. Told once a second at most.
-    fn unreachable(&self, to: BrokerId);
-    /// What became of a `MsgSnapshot`: handed to the network, or not.
-    fn snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool);
+/// Callbacks for incoming traffic and connection events. They must not block: they run on the async
+/// runtime's threads or, when a message cannot be sent, on the sender's thread. `on_up` and
+/// `on_down` alternate for each broker, but other callbacks may run before `on_up` or after
+/// `on_down`.
+pub trait PeerHandler: Send + Sync + 'static {
+    /// Returns the opaque description of this broker that is sent in every handshake, at most 16
+    /// KiB.
+    fn broker_info(&self) -> Bytes;
+    /// Returns the payload of a keepalive, at most 64 KiB.
+    fn keepalive_payload(&self) -> Bytes;
+    /// Decides whether an authenticated broker of this cluster may connect. An error is sent to
+    /// that broker as the reason. `broker_info` is the description from its handshake.
+    fn check_admission(&self, broker: BrokerId, broker_info: &Bytes) -> Result<(), String>;
+    /// Called when a broker has dialed this one and reported its own addresses.
+    fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>);
+    /// Called when the urgent connections in both directions are live and lead to the same process.
+    /// `broker_info` is the description from its handshake.
+    fn on_up(&self, broker: BrokerId, broker_info: Bytes);
+    /// Called when the broker's inbound urgent connection breaks or times out.
+    fn on_down(&self, broker: BrokerId);
+    /// Called when the outbound connection to a broker that stayed up is reestablished.
+    /// Notifications sent in between were lost.
+    fn on_reconnected(&self, broker: BrokerId);
+    fn on_keepalive(&self, from: BrokerId, body: Bytes);
+    /// Delivers raft messages. The sending broker is authenticated, but the handler must check that
+    /// it hosts the replicas named in the messages.
+    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(GroupId, Message)>);
+    fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes);
+    fn on_request(&self, from: BrokerId, kind: u16, body: Bytes, responder: RpcResponder);
+    /// Called when raft messages for a broker were dropped, at most once per second.
+    fn on_unreachable(&self, to: BrokerId);
+    /// Reports whether a `MsgSnapshot` was handed to the network.
+    fn on_snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool);
 }
 
-/// The other brokers. Cheap to clone.
+/// The connections to all other brokers. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Peers {
-    hub: Arc<Hub>,
+    context: Arc<PeerContext>,
 }
 
 impl Peers {
-    /// Within a runtime. Everything ends when `stop` is cancelled.
+    /// Starts accepting connections. Must be called within a Tokio runtime. All tasks stop when
+    /// `stop` is cancelled.
     pub fn start(
-        settings: Settings,
+        settings: PeerSettings,
         listeners: Vec<TcpListener>,
-        handler: Arc<dyn Handler>,
+        handler: Arc<dyn PeerHandler>,
         stop: CancellationToken,
         tasks: &TaskTracker,
     ) -> Peers {
-        let hub = Arc::new(Hub::new(settings, handler, stop, tasks.clone()));
-        let peers = Peers { hub };
+        let context = Arc::new(PeerContext::new(settings, handler, stop, tasks.clone()));
+        let peers = Peers { context };
         peers.listen(listeners);
         peers
     }
 
-    /// Takes connections here, too.
+    /// Accepts connections on additional listeners.
     pub fn listen(&self, listeners: Vec<TcpListener>) {
         for listener in listeners {
-            let accepting = accept::keep_accepting(self.hub.clone(), listener);
-            self.hub.tasks.spawn(accepting);
+            let accepting = accept::accept_loop(self.context.clone(), listener);
+            self.context.tasks.spawn(accepting);
         }
     }
 
-    /// Which other brokers there are. New ones are dialed, those gone are hung up on; where an address changed the link stays, and
-    /// the next dial goes to the new one. This broker's own id is passed over.
-    pub fn set_addresses(&self, others: BTreeMap<BrokerId, Vec<Address>>) {
-        for peer in self.hub.peers() {
-            let is_gone = !others.contains_key(&peer.id);
-            if is_gone && let Some(dialing) = lock(&peer.dialing).take() {
+    /// Sets the other brokers and their addresses. New brokers are dialed and removed brokers are
+    /// disconnected. An address change keeps the current connection and applies to the next dial.
+    /// This broker's own ID is skipped.
+    pub fn set_addresses(&self, others: BTreeMap<BrokerId, Vec<PeerAddress>>) {
+        for peer in self.context.peers() {
+            let is_removed = !others.contains_key(&peer.id);
+            if is_removed && let Some(dialing) = lock(&peer.dialer).take() {
                 dialing.stop.cancel();
-                peer.hang_up();
+                peer.close_inbound();
             }
         }
         for (broker, addresses) in others {
-            if broker == self.hub.settings.broker {
+            if broker == self.context.settings.broker {
                 continue;
             }
-            match self.hub.introduce(broker) {
+            match self.context.get_or_add_peer(broker) {
                 Some(peer) => self.dial(&peer, addresses),
-                None => self.hub.complain(|| {
-                    tracing::error!(broker, "too many brokers: this one is not dialed");
+                None => self.context.log_limited(|| {
+                    tracing::error!(
+                        broker,
+                        "too many brokers are known; not connecting to this one"
+                    );
                 }),
             }
         }
     }
 
-    fn dial(&self, peer: &Arc<Peer>, addresses: Vec<Address>) {
-        let mut dialing = lock(&peer.dialing);
+    fn dial(&self, peer: &Arc<Peer>, addresses: Vec<PeerAddress>) {
+        let mut dialing = lock(&peer.dialer);
         if let Some(dialing) = &*dialing {
             dialing.addresses.send_if_modified(|known| {
                 let is_new = *known != addresses;
@@ -242,96 +269,98 @@ impl Peers {
             return;
         }
         let (sender, addresses) = watch::channel(addresses);
-        let stop = self.hub.stop.child_token();
+        let stop = self.context.stop.child_token();
         for lane in Lane::ALL {
-            self.hub.tasks.spawn(dial::keep_dialing(
-                self.hub.clone(),
+            self.context.tasks.spawn(dial::dial_loop(
+                self.context.clone(),
                 peer.clone(),
                 lane,
                 addresses.clone(),
                 stop.clone(),
             ));
         }
-        *dialing = Some(Dialing {
+        *dialing = Some(DialerHandle {
             addresses: sender,
             stop,
         });
     }
 
-    /// Who answers at an address of which it is not known whose it is: one sight for each machine that the name stands for.
-    pub async fn seek(&self, at: &Address) -> Vec<Sight> {
-        seek::seek(&self.hub, at).await
+    /// Discovers which brokers are at an address. Returns one result for each IP address that the
+    /// name resolves to.
+    pub async fn probe(&self, address: &PeerAddress) -> Vec<ProbeResult> {
+        probe::probe(&self.context, address).await
     }
 
-    /// Never waits. False when it cannot be queued.
-    pub fn post_note(&self, to: BrokerId, kind: u16, body: Bytes) -> bool {
-        let Some(peer) = self.hub.peer(to) else {
+    /// Queues a one-way notification without blocking. Returns false if it cannot be queued.
+    pub fn notify(&self, to: BrokerId, kind: u16, body: Bytes) -> bool {
+        let Some(peer) = self.context.peer(to) else {
             return false;
         };
-        let frame = Outgoing::note(kind, &body);
-        peer.queue(Lane::Urgent).post(frame, None).is_ok()
+        let frame = OutgoingFrame::notification(kind, &body);
+        peer.queue(Lane::Urgent).push(frame, None).is_ok()
     }
 
-    /// No broker is asked twice: whether a question that was lost, or not answered in time, was heard is not known.
-    pub async fn ask(
+    /// Sends an RPC request and waits for the response. It is never retried: after a timeout or a
+    /// lost connection, the broker may or may not have processed it.
+    pub async fn request(
         &self,
         to: BrokerId,
         kind: u16,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, AskError> {
-        self.ask_on(Lane::Urgent, to, kind, body, timeout).await
+    ) -> Result<Bytes, RpcError> {
+        self.request_on(Lane::Urgent, to, kind, body, timeout).await
     }
 
-    /// The same for questions that are long: what is urgent does not wait for them. Answers are urgent all the same, so they are
-    /// to be short.
-    pub async fn ask_in_bulk(
+    /// Like `request`, but on the bulk lane, so that a large request does not delay urgent traffic.
+    /// The response still uses the urgent lane and should be small.
+    pub async fn bulk_request(
         &self,
         to: BrokerId,
         kind: u16,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, AskError> {
-        self.ask_on(Lane::Bulk, to, kind, body, timeout).await
+    ) -> Result<Bytes, RpcError> {
+        self.request_on(Lane::Bulk, to, kind, body, timeout).await
     }
 
-    async fn ask_on(
+    async fn request_on(
         &self,
         lane: Lane,
         to: BrokerId,
         kind: u16,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, AskError> {
-        let peer = self.hub.peer(to).ok_or(AskError::NotConnected)?;
-        let limit = self.hub.settings.max_frame_bytes;
-        ask::ask(&peer, lane, kind, &body, limit, timeout).await
+    ) -> Result<Bytes, RpcError> {
+        let peer = self.context.peer(to).ok_or(RpcError::NotConnected)?;
+        let limit = self.context.settings.max_frame_bytes;
+        rpc::request(&peer, lane, kind, &body, limit, timeout).await
     }
 
-    /// Whether there is a live urgent link in each direction, both with the same process.
+    /// Returns whether urgent connections are live in both directions with the same process.
     pub fn is_up(&self, broker: BrokerId) -> bool {
-        self.hub.peer(broker).is_some_and(|peer| peer.is_up())
+        self.context.peer(broker).is_some_and(|peer| peer.is_up())
     }
 
-    pub fn up(&self) -> Vec<BrokerId> {
-        let mut peers = self.hub.peers();
+    pub fn live_brokers(&self) -> Vec<BrokerId> {
+        let mut peers = self.context.peers();
         peers.retain(|peer| peer.is_up());
         peers.iter().map(|peer| peer.id).collect()
     }
 
-    /// For one raft worker.
-    pub fn transport(&self, lane: Lane) -> Courier {
-        Courier::new(self.hub.clone(), lane)
+    /// Creates the raft transport for one worker.
+    pub fn transport(&self, lane: Lane) -> PeerTransport {
+        PeerTransport::new(self.context.clone(), lane)
     }
 
-    /// What this broker shows others, where they speak TLS.
+    /// Returns this broker's certificates if TLS is enabled.
     pub fn certificates(&self) -> Option<&Certificates> {
-        let tls = self.hub.settings.tls.as_ref();
+        let tls = self.context.settings.tls.as_ref();
         tls.map(|tls| &*tls.certificates)
     }
 
     pub fn stats(&self) -> Vec<PeerStats> {
-        let peers = self.hub.peers();
+        let peers = self.context.peers();
         peers.iter().map(|peer| peer.stats()).collect()
     }
 }

@@ -1,12 +1,15 @@
-//! Raft messages as they are sent: many of them, of many groups, to the end of the frame.
+//! Wire encoding of raft messages. A frame holds any number of messages from any groups, back to
+//! back.
 //!
-//! A form of our own, and not protobuf's: entries' data are sent from, and kept in, the memory where they are; what is
-//! allocated is bounded by what came in; nothing recurses.
+//! This is a custom format rather than protobuf, so that entry data can be sent and kept without
+//! copying, allocations are bounded by the input size, and decoding never recurses.
 //!
 //! ```text
-//! message  = group, kind u8, flags u8, to, from, term, log term, index, commit, commit term, request snapshot, reject hint,
-//!            deprecated priority, priority (zigzag), context, count of entries, entries, [snapshot]      (varints; bytes by length)
-//! entry    = kind u8 (its highest bit: sync log), term u64, index u64, length of context u32, of data u32, context, data
+//! message  = group, kind u8, flags u8, to, from, term, log term, index, commit, commit term,
+//!            request snapshot, reject hint, deprecated priority, priority (zigzag), context,
+//!            entry count, entries, [snapshot]      (integers are varints; bytes have a length)
+//! entry    = kind u8 (highest bit: sync log), term u64, index u64, context length u32,
+//!            data length u32, context, data
 //! snapshot = [index, term, [voters, learners, outgoing voters, next learners]], data
 //! ```
 
@@ -15,15 +18,16 @@ use raft::eraftpb::{
     ConfState, Entry, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
 };
 
-use super::cursor::{Cursor, Malformed, keep, malformed, put_varint};
-use super::frame::Body;
+use super::cursor::{Cursor, DecodeError, malformed, put_varint, share_or_copy};
+use super::frame::FrameBody;
 use millrace_common::ports::GroupId;
 
-/// In a frame. In memory a message takes some twenty times the bytes of the shortest one sent.
+/// Maximum number of messages in a frame. A decoded message takes about twenty times the size of
+/// the smallest encoded one.
 pub const MAX_MESSAGES: usize = 16 * 1024;
-/// Voters or learners of a group: bounded like everything else, and far above what anybody has.
+/// Maximum number of voters or learners in a snapshot, far above any real group.
 const MAX_MEMBERS: usize = 1024;
-const ENTRY_HEAD_BYTES: usize = 1 + 8 + 8 + 4 + 4;
+const ENTRY_HEADER_BYTES: usize = 1 + 8 + 8 + 4 + 4;
 
 const REJECT: u8 = 1;
 const SNAPSHOT: u8 = 1 << 1;
@@ -34,7 +38,7 @@ const KNOWN_FLAGS: u8 = REJECT | SNAPSHOT | METADATA | CONF_STATE | AUTO_LEAVE;
 
 const SYNC_LOG: u8 = 1 << 7;
 
-pub(super) fn put(body: &mut Body, group: GroupId, message: &Message) {
+pub(super) fn put(body: &mut FrameBody, group: GroupId, message: &Message) {
     let snapshot = message.snapshot.as_ref();
     let metadata = snapshot.and_then(|snapshot| snapshot.metadata.as_ref());
     let conf_state = metadata.and_then(|metadata| metadata.conf_state.as_ref());
@@ -90,20 +94,20 @@ pub(super) fn put(body: &mut Body, group: GroupId, message: &Message) {
     }
 }
 
-fn put_entry(body: &mut Body, entry: &Entry) {
+fn put_entry(body: &mut FrameBody, entry: &Entry) {
     let out = body.open();
     let sync_log = if entry.sync_log { SYNC_LOG } else { 0 };
     out.put_u8(entry.entry_type as u8 | sync_log);
     out.put_u64(entry.term);
     out.put_u64(entry.index);
-    // The bound on frames is below 4 GiB: a longer one is not sent.
+    // The frame size limit is below 4 GiB, so a frame whose lengths overflow is never sent.
     out.put_u32(entry.context.len() as u32);
     out.put_u32(entry.data.len() as u32);
     body.put(&entry.context);
     body.put(&entry.data);
 }
 
-fn put_bytes(body: &mut Body, bytes: &Bytes) {
+fn put_bytes(body: &mut FrameBody, bytes: &Bytes) {
     put_varint(body.open(), bytes.len() as u64);
     body.put(bytes);
 }
@@ -115,33 +119,33 @@ fn put_members(out: &mut BytesMut, members: &[u64]) {
     }
 }
 
-/// For who has no frame to put them in.
+/// Encodes messages into a standalone buffer instead of a frame.
 pub fn encode(messages: &[(GroupId, Message)]) -> Bytes {
-    let mut body = Body::default();
+    let mut body = FrameBody::default();
     for (group, message) in messages {
         put(&mut body, *group, message);
     }
     body.into_parts().concat().into()
 }
 
-pub fn decode(frame: &Bytes) -> Result<Vec<(GroupId, Message)>, Malformed> {
+pub fn decode(frame: &Bytes) -> Result<Vec<(GroupId, Message)>, DecodeError> {
     let mut cursor = Cursor::new(frame);
     let mut messages = Vec::new();
     while cursor.remaining() > 0 {
         if messages.len() == MAX_MESSAGES {
-            return malformed("raft messages", "are more than a frame may have");
+            return malformed("raft messages", "count exceeds the limit per frame");
         }
         messages.push(message(frame, &mut cursor)?);
     }
     Ok(messages)
 }
 
-fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(GroupId, Message), Malformed> {
-    const HEAD: &str = "head of a raft message";
-    let group = GroupId(cursor.varint(HEAD)?);
+fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(GroupId, Message), DecodeError> {
+    const HEADER: &str = "raft message header";
+    let group = GroupId(cursor.varint(HEADER)?);
     let mut message = Message::default();
-    message.msg_type = message_type(cursor.u8(HEAD)?)?;
-    let flags = cursor.u8(HEAD)?;
+    message.msg_type = message_type(cursor.u8(HEADER)?)?;
+    let flags = cursor.u8(HEADER)?;
     let has = |flag: u8| flags & flag != 0;
     let needs = |flag: u8, other: u8| !has(flag) || has(other);
     if flags & !KNOWN_FLAGS != 0
@@ -149,25 +153,25 @@ fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(GroupId, Message),
         || !needs(CONF_STATE, METADATA)
         || !needs(METADATA, SNAPSHOT)
     {
-        return malformed("flags of a raft message", "do not exist");
+        return malformed("flags of a raft message", "are invalid");
     }
     message.reject = has(REJECT);
-    message.to = cursor.varint(HEAD)?;
-    message.from = cursor.varint(HEAD)?;
-    message.term = cursor.varint(HEAD)?;
-    message.log_term = cursor.varint(HEAD)?;
-    message.index = cursor.varint(HEAD)?;
-    message.commit = cursor.varint(HEAD)?;
-    message.commit_term = cursor.varint(HEAD)?;
-    message.request_snapshot = cursor.varint(HEAD)?;
-    message.reject_hint = cursor.varint(HEAD)?;
-    message.deprecated_priority = cursor.varint(HEAD)?;
-    let priority = cursor.varint(HEAD)?;
+    message.to = cursor.varint(HEADER)?;
+    message.from = cursor.varint(HEADER)?;
+    message.term = cursor.varint(HEADER)?;
+    message.log_term = cursor.varint(HEADER)?;
+    message.index = cursor.varint(HEADER)?;
+    message.commit = cursor.varint(HEADER)?;
+    message.commit_term = cursor.varint(HEADER)?;
+    message.request_snapshot = cursor.varint(HEADER)?;
+    message.reject_hint = cursor.varint(HEADER)?;
+    message.deprecated_priority = cursor.varint(HEADER)?;
+    let priority = cursor.varint(HEADER)?;
     message.priority = (priority >> 1) as i64 ^ -((priority & 1) as i64);
     message.context = bytes(frame, cursor, "context of a raft message")?;
 
-    let entries = cursor.count(ENTRY_HEAD_BYTES, "entries of a raft message")?;
-    let entries: Result<Vec<Entry>, Malformed> =
+    let entries = cursor.count(ENTRY_HEADER_BYTES, "entries of a raft message")?;
+    let entries: Result<Vec<Entry>, DecodeError> =
         (0..entries).map(|_| entry(frame, cursor)).collect();
     message.entries = entries?.into();
 
@@ -194,41 +198,45 @@ fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(GroupId, Message),
     Ok((group, message))
 }
 
-fn entry(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<Entry, Malformed> {
-    const HEAD: &str = "head of an entry";
+fn entry(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<Entry, DecodeError> {
+    const HEADER: &str = "entry header";
     let mut entry = Entry::default();
-    let kind = cursor.u8(HEAD)?;
+    let kind = cursor.u8(HEADER)?;
     entry.sync_log = kind & SYNC_LOG != 0;
     entry.entry_type = match kind & !SYNC_LOG {
         0 => EntryType::EntryNormal,
         1 => EntryType::EntryConfChange,
         2 => EntryType::EntryConfChangeV2,
-        _ => return malformed("kind of an entry", "does not exist"),
+        _ => return malformed("kind of an entry", "is unknown"),
     };
-    entry.term = cursor.u64(HEAD)?;
-    entry.index = cursor.u64(HEAD)?;
-    let context = cursor.u32(HEAD)? as usize;
-    let data = cursor.u32(HEAD)? as usize;
-    entry.context = keep(frame, cursor.take(context, "context of an entry")?);
-    entry.data = keep(frame, cursor.take(data, "data of an entry")?);
+    entry.term = cursor.u64(HEADER)?;
+    entry.index = cursor.u64(HEADER)?;
+    let context = cursor.u32(HEADER)? as usize;
+    let data = cursor.u32(HEADER)? as usize;
+    entry.context = share_or_copy(frame, cursor.take(context, "context of an entry")?);
+    entry.data = share_or_copy(frame, cursor.take(data, "data of an entry")?);
     Ok(entry)
 }
 
-fn bytes(frame: &Bytes, cursor: &mut Cursor<'_>, what: &'static str) -> Result<Bytes, Malformed> {
-    let count = cursor.count(1, what)?;
-    Ok(keep(frame, cursor.take(count, what)?))
+fn bytes(
+    frame: &Bytes,
+    cursor: &mut Cursor<'_>,
+    field: &'static str,
+) -> Result<Bytes, DecodeError> {
+    let count = cursor.count(1, field)?;
+    Ok(share_or_copy(frame, cursor.take(count, field)?))
 }
 
-fn members(cursor: &mut Cursor<'_>) -> Result<Vec<u64>, Malformed> {
+fn members(cursor: &mut Cursor<'_>) -> Result<Vec<u64>, DecodeError> {
     const MEMBERS: &str = "members in a snapshot";
     let count = cursor.count(1, MEMBERS)?;
     if count > MAX_MEMBERS {
-        return malformed(MEMBERS, "are more than a group may have");
+        return malformed(MEMBERS, "count exceeds the limit per group");
     }
     (0..count).map(|_| cursor.varint(MEMBERS)).collect()
 }
 
-fn message_type(code: u8) -> Result<MessageType, Malformed> {
+fn message_type(code: u8) -> Result<MessageType, DecodeError> {
     use MessageType::*;
     let found = [
         MsgHup,
@@ -255,6 +263,6 @@ fn message_type(code: u8) -> Result<MessageType, Malformed> {
     .find(|kind| *kind as u8 == code);
     match found {
         Some(kind) => Ok(kind),
-        None => malformed("kind of a raft message", "does not exist"),
+        None => malformed("kind of a raft message", "is unknown"),
     }
 }

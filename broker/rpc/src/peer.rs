@@ -1,4 +1,4 @@
-//! What is known of one other broker: its links, and what waits for it.
+//! Per-broker state: connections, send queues, pending requests and liveness.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,226 +8,247 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::ask::Asks;
-use super::frame::{Outgoing, Pulse};
+use super::frame::{KeepaliveClocks, OutgoingFrame};
 use super::hello::Hello;
-use super::queue::Queue;
-use super::settings::{Address, Settings};
+use super::queue::SendQueue;
+use super::rpc::PendingRequests;
+use super::settings::{PeerAddress, PeerSettings};
 use super::stats::PeerStats;
-use super::{BrokerId, Handler, Lane};
+use super::{BrokerId, Lane, PeerHandler};
 
-/// How often the layer above is told that a broker cannot be reached.
-const COMPLAINT_PERIOD: Duration = Duration::from_secs(1);
+/// Minimum interval between `on_unreachable` calls for one broker.
+const UNREACHABLE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A connection that was accepted.
+/// An accepted connection.
 #[derive(Clone, Debug)]
-pub(super) struct Inbound {
-    /// No two links have the same.
+pub(super) struct InboundConnection {
+    /// Unique among this process's connections.
     pub(super) serial: u64,
     pub(super) instance: u128,
-    pub(super) about: Bytes,
-    /// Ends it.
+    pub(super) broker_info: Bytes,
+    /// Cancel this to close the connection.
     pub(super) stop: CancellationToken,
-    /// It has ended: nothing of it reaches the handler any more.
+    /// Cancelled once the connection has closed and will deliver no more frames to the handler.
     pub(super) ended: CancellationToken,
 }
 
-/// The tasks that dial a broker.
+/// Controls the tasks that dial a broker.
 #[derive(Debug)]
-pub(super) struct Dialing {
-    pub(super) addresses: watch::Sender<Vec<Address>>,
+pub(super) struct DialerHandle {
+    pub(super) addresses: watch::Sender<Vec<PeerAddress>>,
     pub(super) stop: CancellationToken,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Counters {
+pub(super) struct PeerCounters {
     pub(super) sent_bytes: AtomicU64,
     pub(super) sent_frames: AtomicU64,
     pub(super) received_bytes: AtomicU64,
     pub(super) received_frames: AtomicU64,
     pub(super) dropped_messages: AtomicU64,
-    /// 0: not known.
+    /// 0 if unknown.
     round_trip_ns: AtomicU64,
 }
 
-impl Counters {
+impl PeerCounters {
     pub(super) fn add(counter: &AtomicU64, count: u64) {
         counter.fetch_add(count, Ordering::Relaxed);
     }
 }
 
-/// Locks are held for a few instructions each and one at a time, but for `told`, which is held while the handler hears of up
-/// and down, so that it hears them in order.
+/// The state of one remote broker.
+///
+/// Locks are held briefly and never nested. The exception is `reported_up`, which is held during
+/// `on_up` and `on_down` so that the handler sees them in order.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) id: BrokerId,
-    pub(super) queues: [Queue; 2],
-    pub(super) asks: Asks,
-    pub(super) counters: Counters,
-    pub(super) dialing: Mutex<Option<Dialing>>,
-    /// Held by whoever dials on a lane: one who was told to stop, and one who begins, may be there at once.
-    pub(super) turns: [tokio::sync::Mutex<()>; 2],
-    inbound: Mutex<[Option<Inbound>; 2]>,
-    /// The urgent inbound link that the handler knows to be up.
-    told: Mutex<Option<u64>>,
-    newest_pulse: Mutex<Option<(u64, Instant)>>,
-    complained: Mutex<Option<Instant>>,
+    pub(super) queues: [SendQueue; 2],
+    pub(super) pending_requests: PendingRequests,
+    pub(super) counters: PeerCounters,
+    pub(super) dialer: Mutex<Option<DialerHandle>>,
+    /// One lock per lane, held by its dial task. It keeps a new task from overlapping with one that
+    /// is still stopping.
+    pub(super) dial_locks: [tokio::sync::Mutex<()>; 2],
+    inbound: Mutex<[Option<InboundConnection>; 2]>,
+    /// The serial of the inbound urgent connection that was reported to the handler as up.
+    reported_up: Mutex<Option<u64>>,
+    last_keepalive: Mutex<Option<(u64, Instant)>>,
+    last_unreachable_report: Mutex<Option<Instant>>,
 }
 
-/// What stands in the way of a new inbound link.
-pub(super) enum Obstacle {
-    /// An older link of the same process, or of one that is gone: it is ended first.
-    Older(Inbound),
-    /// Another process with the same id lives.
-    Rival,
+/// The reason a new inbound connection cannot be registered.
+pub(super) enum ConnectionConflict {
+    /// An older connection from the same process, or from a dead one, must be closed first.
+    Older(InboundConnection),
+    /// Another live process has the same broker ID.
+    DuplicateId,
 }
 
 impl Peer {
-    pub(super) fn new(id: BrokerId, settings: &Settings) -> Peer {
-        let queue = |limit| Queue::new(limit, settings.max_frame_bytes);
+    pub(super) fn new(id: BrokerId, settings: &PeerSettings) -> Peer {
+        let queue = |limit| SendQueue::new(limit, settings.max_frame_bytes);
         Peer {
             id,
             queues: settings.queue_bytes.map(queue),
-            asks: Asks::default(),
-            counters: Counters::default(),
-            dialing: Mutex::default(),
-            turns: Default::default(),
+            pending_requests: PendingRequests::default(),
+            counters: PeerCounters::default(),
+            dialer: Mutex::default(),
+            dial_locks: Default::default(),
             inbound: Mutex::default(),
-            told: Mutex::default(),
-            newest_pulse: Mutex::default(),
-            complained: Mutex::default(),
+            reported_up: Mutex::default(),
+            last_keepalive: Mutex::default(),
+            last_unreachable_report: Mutex::default(),
         }
     }
 
-    pub(super) fn queue(&self, lane: Lane) -> &Queue {
+    pub(super) fn queue(&self, lane: Lane) -> &SendQueue {
         &self.queues[lane as usize]
     }
 
-    pub(super) fn urgent(&self) -> Option<Inbound> {
+    pub(super) fn urgent(&self) -> Option<InboundConnection> {
         lock(&self.inbound)[Lane::Urgent as usize].clone()
     }
 
-    /// Adds a link unless another stands in its way.
-    pub(super) fn admit(&self, lane: Lane, new: &Inbound) -> Result<(), Obstacle> {
-        let mut links = lock(&self.inbound);
-        // An urgent link that is silent ends by itself, so one that is here is alive.
-        if let Some(urgent) = &links[Lane::Urgent as usize]
+    /// Registers an inbound connection unless it conflicts with an existing one.
+    pub(super) fn add_inbound(
+        &self,
+        lane: Lane,
+        new: &InboundConnection,
+    ) -> Result<(), ConnectionConflict> {
+        let mut connections = lock(&self.inbound);
+        // An idle urgent connection times out, so one that is still registered belongs to a live
+        // process.
+        if let Some(urgent) = &connections[Lane::Urgent as usize]
             && urgent.instance != new.instance
         {
-            return Err(Obstacle::Rival);
+            return Err(ConnectionConflict::DuplicateId);
         }
-        let stands_in_the_way =
-            |link: &Inbound, of: Lane| of == lane || link.instance != new.instance;
-        for of in Lane::ALL {
-            if let Some(link) = &links[of as usize]
-                && stands_in_the_way(link, of)
+        let conflicts = |connection: &InboundConnection, other_lane: Lane| {
+            other_lane == lane || connection.instance != new.instance
+        };
+        for other_lane in Lane::ALL {
+            if let Some(connection) = &connections[other_lane as usize]
+                && conflicts(connection, other_lane)
             {
-                return Err(Obstacle::Older(link.clone()));
+                return Err(ConnectionConflict::Older(connection.clone()));
             }
         }
-        links[lane as usize] = Some(new.clone());
+        connections[lane as usize] = Some(new.clone());
         Ok(())
     }
 
-    pub(super) fn dismiss(&self, lane: Lane, serial: u64) {
-        let mut links = lock(&self.inbound);
-        if links[lane as usize]
+    pub(super) fn remove_inbound(&self, lane: Lane, serial: u64) {
+        let mut connections = lock(&self.inbound);
+        if connections[lane as usize]
             .as_ref()
-            .is_some_and(|link| link.serial == serial)
+            .is_some_and(|connection| connection.serial == serial)
         {
-            links[lane as usize] = None;
-            // Who has no urgent link is gone: its bulk link, which may be silent for longer, ends with it.
-            if let (Lane::Urgent, Some(bulk)) = (lane, &links[Lane::Bulk as usize]) {
+            connections[lane as usize] = None;
+            // Without an urgent connection the broker is down. Close its bulk connection too, which
+            // could otherwise linger.
+            if let (Lane::Urgent, Some(bulk)) = (lane, &connections[Lane::Bulk as usize]) {
                 bulk.stop.cancel();
             }
         }
     }
 
-    pub(super) fn hang_up(&self) {
-        for link in lock(&self.inbound).iter().flatten() {
-            link.stop.cancel();
+    pub(super) fn close_inbound(&self) {
+        for connection in lock(&self.inbound).iter().flatten() {
+            connection.stop.cancel();
         }
     }
 
     pub(super) fn is_up(&self) -> bool {
-        let there = self.queue(Lane::Urgent).instance();
-        let here = self.urgent().map(|link| link.instance);
-        there.is_some() && here == there
+        let outbound = self.queue(Lane::Urgent).instance();
+        let inbound = self.urgent().map(|connection| connection.instance);
+        outbound.is_some() && inbound == outbound
     }
 
-    /// An urgent link to the broker is there.
-    pub(super) fn reached(&self, handler: &dyn Handler) {
-        let was_up = lock(&self.told).is_some();
-        self.settle(handler);
-        if was_up && lock(&self.told).is_some() {
-            handler.reached_again(self.id);
+    /// Called when the outbound urgent connection has been established.
+    pub(super) fn on_connected(&self, handler: &dyn PeerHandler) {
+        let was_up = lock(&self.reported_up).is_some();
+        self.report_liveness(handler);
+        if was_up && lock(&self.reported_up).is_some() {
+            handler.on_reconnected(self.id);
         }
     }
 
-    /// Tells the handler what changed, if something did. Called after each change of an urgent link.
-    pub(super) fn settle(&self, handler: &dyn Handler) {
-        let mut told = lock(&self.told);
-        let link = self.urgent();
-        if told.is_some() && *told != link.as_ref().map(|link| link.serial) {
-            *told = None;
-            self.asks.give_up();
-            lock(&self.newest_pulse).take();
+    /// Reports a change in liveness to the handler, if there is one. Must be called after every
+    /// change to an urgent connection.
+    pub(super) fn report_liveness(&self, handler: &dyn PeerHandler) {
+        let mut reported_up = lock(&self.reported_up);
+        let connection = self.urgent();
+        if reported_up.is_some()
+            && *reported_up != connection.as_ref().map(|connection| connection.serial)
+        {
+            *reported_up = None;
+            self.pending_requests.fail_all();
+            lock(&self.last_keepalive).take();
             self.counters.round_trip_ns.store(0, Ordering::Relaxed);
             tracing::info!(broker = self.id, "broker is down");
-            handler.down(self.id);
+            handler.on_down(self.id);
         }
-        if let (None, Some(link)) = (*told, link)
-            && self.queue(Lane::Urgent).instance() == Some(link.instance)
+        if let (None, Some(connection)) = (*reported_up, connection)
+            && self.queue(Lane::Urgent).instance() == Some(connection.instance)
         {
-            *told = Some(link.serial);
+            *reported_up = Some(connection.serial);
             tracing::info!(broker = self.id, "broker is up");
-            handler.up(self.id, link.about);
+            handler.on_up(self.id, connection.broker_info);
         }
     }
 
-    /// Queues raft messages, or tells what became of them.
-    pub(super) fn post_messages(&self, lane: Lane, frame: Outgoing, handler: &dyn Handler) {
-        if let Err(frame) = self.queue(lane).post(frame, None) {
-            self.lost(vec![frame], handler);
+    /// Queues a frame of raft messages, or reports it as lost.
+    pub(super) fn send_messages(
+        &self,
+        lane: Lane,
+        frame: OutgoingFrame,
+        handler: &dyn PeerHandler,
+    ) {
+        if let Err(frame) = self.queue(lane).push(frame, None) {
+            self.on_frames_lost(vec![frame], handler);
         }
     }
 
-    /// These were not sent, or nobody knows whether they were.
-    pub(super) fn lost(&self, frames: Vec<Outgoing>, handler: &dyn Handler) {
+    /// Reports frames that were not sent or whose delivery is unknown.
+    pub(super) fn on_frames_lost(&self, frames: Vec<OutgoingFrame>, handler: &dyn PeerHandler) {
         let messages = frames.iter().map(|frame| frame.messages).sum();
         if messages == 0 {
             return;
         }
-        Counters::add(&self.counters.dropped_messages, messages);
+        PeerCounters::add(&self.counters.dropped_messages, messages);
         for (group, peer) in frames.iter().flat_map(|frame| &frame.snapshots) {
-            handler.snapshot_sent(*group, *peer, false);
+            handler.on_snapshot_sent(*group, *peer, false);
         }
         let now = Instant::now();
-        let mut complained = lock(&self.complained);
-        let is_due = complained.is_none_or(|last| now.duration_since(last) >= COMPLAINT_PERIOD);
+        let mut last_unreachable_report = lock(&self.last_unreachable_report);
+        let is_due = last_unreachable_report
+            .is_none_or(|last| now.duration_since(last) >= UNREACHABLE_REPORT_INTERVAL);
         if is_due {
-            *complained = Some(now);
-            drop(complained);
-            handler.unreachable(self.id);
+            *last_unreachable_report = Some(now);
+            drop(last_unreachable_report);
+            handler.on_unreachable(self.id);
         }
     }
 
-    pub(super) fn clocks(&self, now: u64) -> Pulse {
-        let (echo, held) = match *lock(&self.newest_pulse) {
-            Some((sent_at, came)) => (sent_at, nanos(came.elapsed())),
+    pub(super) fn keepalive_clocks(&self, now: u64) -> KeepaliveClocks {
+        let (echo, echo_delay) = match *lock(&self.last_keepalive) {
+            Some((sent_at, received_at)) => (sent_at, nanos(received_at.elapsed())),
             None => (0, 0),
         };
-        Pulse {
+        KeepaliveClocks {
             sent_at: now,
             echo,
-            held,
+            echo_delay,
         }
     }
 
-    pub(super) fn pulsed(&self, pulse: Pulse, now: u64) {
-        *lock(&self.newest_pulse) = Some((pulse.sent_at, Instant::now()));
-        if pulse.echo != 0 {
-            let round_trip = now.saturating_sub(pulse.echo).saturating_sub(pulse.held);
+    pub(super) fn record_keepalive(&self, timestamps: KeepaliveClocks, now: u64) {
+        *lock(&self.last_keepalive) = Some((timestamps.sent_at, Instant::now()));
+        if timestamps.echo != 0 {
+            let round_trip = now
+                .saturating_sub(timestamps.echo)
+                .saturating_sub(timestamps.echo_delay);
             self.counters
                 .round_trip_ns
                 .store(round_trip.max(1), Ordering::Relaxed);
@@ -252,12 +273,12 @@ impl Peer {
     }
 }
 
-impl Inbound {
-    pub(super) fn new(serial: u64, hello: &Hello, stop: CancellationToken) -> Inbound {
-        Inbound {
+impl InboundConnection {
+    pub(super) fn new(serial: u64, hello: &Hello, stop: CancellationToken) -> InboundConnection {
+        InboundConnection {
             serial,
             instance: hello.instance,
-            about: hello.about.clone(),
+            broker_info: hello.broker_info.clone(),
             stop,
             ended: CancellationToken::new(),
         }

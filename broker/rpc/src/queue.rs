@@ -1,17 +1,18 @@
-//! What waits to be sent to one broker on one lane. Posting never waits: what there is no room for, or no link, comes back.
+//! The bounded send queue for one lane to one broker. Pushing never blocks: the frame is returned
+//! if the queue is full or there is no connection.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-use super::frame::Outgoing;
+use super::frame::OutgoingFrame;
 
-/// What one write takes, but for a frame that is longer.
-const WRITE_BYTES: usize = 256 << 10;
+/// Maximum bytes per write, unless a single frame is larger.
+const MAX_WRITE_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(super) struct SendQueue {
     state: Mutex<State>,
     filled: Notify,
     limit_bytes: usize,
@@ -20,15 +21,15 @@ pub(super) struct Queue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Which process of the broker the link leads to, while there is one.
+    /// The instance ID of the connected process, or `None` while disconnected.
     instance: Option<u128>,
-    frames: VecDeque<Outgoing>,
+    frames: VecDeque<OutgoingFrame>,
     bytes: usize,
 }
 
-impl Queue {
-    pub(super) fn new(limit_bytes: usize, max_frame_bytes: usize) -> Queue {
-        Queue {
+impl SendQueue {
+    pub(super) fn new(limit_bytes: usize, max_frame_bytes: usize) -> SendQueue {
+        SendQueue {
             state: Mutex::default(),
             filled: Notify::new(),
             limit_bytes,
@@ -36,17 +37,21 @@ impl Queue {
         }
     }
 
-    /// `only` for a certain process of the broker.
-    pub(super) fn post(&self, frame: Outgoing, only: Option<u128>) -> Result<(), Outgoing> {
+    /// Queues a frame. If `only_instance` is set, the connection must lead to that process.
+    pub(super) fn push(
+        &self,
+        frame: OutgoingFrame,
+        only_instance: Option<u128>,
+    ) -> Result<(), OutgoingFrame> {
         let bytes = frame.len();
         let mut state = self.lock();
-        let leads_there = match only {
-            Some(_) => state.instance == only,
+        let is_connected = match only_instance {
+            Some(_) => state.instance == only_instance,
             None => state.instance.is_some(),
         };
-        // A frame alone may be longer than all that may wait.
-        let has_room = state.frames.is_empty() || state.bytes + bytes <= self.limit_bytes;
-        if !leads_there || !has_room || bytes > self.max_frame_bytes {
+        // An empty queue accepts one frame even if it exceeds the queue's limit.
+        let has_space = state.frames.is_empty() || state.bytes + bytes <= self.limit_bytes;
+        if !is_connected || !has_space || bytes > self.max_frame_bytes {
             return Err(frame);
         }
         state.bytes += bytes;
@@ -60,8 +65,8 @@ impl Queue {
         self.lock().instance = Some(instance);
     }
 
-    /// What waited is not going to be sent.
-    pub(super) fn disconnect(&self) -> Vec<Outgoing> {
+    /// Marks the queue as disconnected and returns the frames that will not be sent.
+    pub(super) fn disconnect(&self) -> Vec<OutgoingFrame> {
         let mut state = self.lock();
         state.instance = None;
         state.bytes = 0;
@@ -76,8 +81,8 @@ impl Queue {
         self.lock().bytes
     }
 
-    /// Waits for something to send. Takes nothing if it is dropped while it waits.
-    pub(super) async fn take(&self) -> Vec<Outgoing> {
+    /// Waits for frames to send. Cancel-safe.
+    pub(super) async fn take(&self) -> Vec<OutgoingFrame> {
         loop {
             let frames = self.take_now();
             if !frames.is_empty() {
@@ -87,13 +92,13 @@ impl Queue {
         }
     }
 
-    fn take_now(&self) -> Vec<Outgoing> {
+    fn take_now(&self) -> Vec<OutgoingFrame> {
         let mut state = self.lock();
         let mut taken = Vec::new();
         let mut bytes = 0;
         while let Some(frame) = state.frames.front() {
             bytes += frame.len();
-            if bytes > WRITE_BYTES && !taken.is_empty() {
+            if bytes > MAX_WRITE_BYTES && !taken.is_empty() {
                 break;
             }
             state.bytes -= frame.len();
@@ -112,36 +117,47 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn note(bytes: usize) -> Outgoing {
-        Outgoing::note(1, &Bytes::from(vec![0; bytes]))
+    fn notification(bytes: usize) -> OutgoingFrame {
+        OutgoingFrame::notification(1, &Bytes::from(vec![0; bytes]))
     }
 
     #[test]
-    fn nothing_is_queued_without_a_link_or_for_another_process_or_beyond_the_limits() {
-        let queue = Queue::new(1_000, 5_000);
-        assert!(queue.post(note(1), None).is_err());
+    fn push_fails_when_disconnected_misaddressed_or_over_limit() {
+        let queue = SendQueue::new(1_000, 5_000);
+        assert!(queue.push(notification(1), None).is_err());
         queue.connect(7);
-        assert!(queue.post(note(1), Some(8)).is_err());
+        assert!(queue.push(notification(1), Some(8)).is_err());
         assert!(
-            queue.post(note(5_001), None).is_err(),
-            "longer than a frame"
+            queue.push(notification(5_001), None).is_err(),
+            "exceeds the maximum frame size"
         );
-        assert!(queue.post(note(2_000), Some(7)).is_ok(), "alone");
-        assert!(queue.post(note(1), None).is_err(), "full");
+        assert!(
+            queue.push(notification(2_000), Some(7)).is_ok(),
+            "an empty queue accepts a large frame"
+        );
+        assert!(queue.push(notification(1), None).is_err(), "full");
         assert_eq!(queue.take_now().len(), 1);
         assert_eq!(queue.bytes(), 0);
-        assert!(queue.post(note(900), None).is_ok());
-        assert!(queue.post(note(900), None).is_err());
+        assert!(queue.push(notification(900), None).is_ok());
+        assert!(queue.push(notification(900), None).is_err());
         assert_eq!(queue.disconnect().len(), 1);
         assert_eq!((queue.bytes(), queue.instance()), (0, None));
     }
 
     #[test]
     fn a_write_takes_what_fits_and_at_least_one_frame() {
-        let queue = Queue::new(4 << 20, 4 << 20);
+        let queue = SendQueue::new(4 << 20, 4 << 20);
         queue.connect(1);
-        for bytes in [WRITE_BYTES * 2, 100, 100, WRITE_BYTES - 1_000, 1_000] {
-            queue.post(note(bytes), None).expect("there is room");
+        for bytes in [
+            MAX_WRITE_BYTES * 2,
+            100,
+            100,
+            MAX_WRITE_BYTES - 1_000,
+            1_000,
+        ] {
+            queue
+                .push(notification(bytes), None)
+                .expect("the queue has space");
         }
         let taken: Vec<usize> = (0..3).map(|_| queue.take_now().len()).collect();
         assert_eq!(taken, [1, 3, 1]);

@@ -1,5 +1,5 @@
-//! Frames out of a stream of bytes. A frame is believed once its seal is checked; its length, which comes first, is bounded,
-//! and memory for it is taken as its bytes arrive.
+//! Reads frames from a byte stream. A frame is only returned after its MAC is verified. Its length
+//! prefix is bounded, and memory is allocated as bytes arrive rather than up front.
 
 use std::io;
 use std::time::Duration;
@@ -8,83 +8,87 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::timeout;
 
-use super::cursor::Malformed;
-use super::frame::{HEAD_BYTES, Kind, OVERHEAD_BYTES};
-use super::seal::{SEAL_BYTES, Sealer};
+use super::cursor::DecodeError;
+use super::frame::{FrameKind, HEADER_BYTES, OVERHEAD_BYTES};
+use super::mac::{FrameMac, MAC_BYTES};
 
-/// Frames up to a quarter of it are read many at once; longer ones into memory of their own.
+/// Size of the read buffer. Frames up to a quarter of it are read several at a time, and larger
+/// frames get their own buffer.
 const BUFFER_BYTES: usize = 64 << 10;
-const SHORT_BYTES: usize = BUFFER_BYTES / 4;
-/// A long frame gets so much memory at first, and twice as much whenever that is full.
-const FIRST_BYTES: usize = 256 << 10;
+const SMALL_FRAME_BYTES: usize = BUFFER_BYTES / 4;
+/// Initial allocation for a large frame, doubled whenever it fills up.
+const INITIAL_LARGE_FRAME_BYTES: usize = 256 << 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("nothing was heard for {0:?}")]
-    Silent(Duration),
-    #[error("the connection ended within a frame")]
-    Torn,
-    #[error("a frame of {0} bytes: it must have {min} or more", min = OVERHEAD_BYTES - 4)]
+    #[error("no data received for {0:?}")]
+    IdleTimeout(Duration),
+    #[error("the connection closed in the middle of a frame")]
+    Truncated,
+    #[error("frame of {0} bytes is shorter than the minimum of {min}", min = OVERHEAD_BYTES - 4)]
     TooShort(usize),
-    #[error("a frame of {bytes} bytes: {limit} are the most")]
+    #[error("frame of {bytes} bytes exceeds the limit of {limit}")]
     TooLong { bytes: usize, limit: usize },
-    #[error("a frame whose seal does not fit: it was changed, sent twice, or others are missing")]
-    Seal,
-    #[error("a frame of kind {0}, which does not exist")]
-    Kind(u8),
-    #[error("a frame that is malformed: {0}")]
-    Malformed(#[from] Malformed),
+    #[error("invalid frame MAC: the frame was modified or replayed, or earlier frames are missing")]
+    InvalidMac,
+    #[error("unknown frame kind {0}")]
+    UnknownKind(u8),
+    #[error("malformed frame: {0}")]
+    Malformed(#[from] DecodeError),
 }
 
-/// A frame that is what the other side sent.
+/// An authenticated frame.
 #[derive(Debug)]
-pub struct Incoming {
-    pub kind: Kind,
-    /// In memory of its own.
+pub struct IncomingFrame {
+    pub kind: FrameKind,
+    /// Does not share memory with the reader's buffer.
     pub body: Bytes,
 }
 
-pub struct Reader<R> {
+pub struct FrameReader<R> {
     source: R,
-    sealer: Sealer,
+    frame_mac: FrameMac,
     max_frame_bytes: usize,
     buffer: BytesMut,
 }
 
-impl<R: AsyncRead + Unpin> Reader<R> {
-    pub fn new(source: R, sealer: Sealer, max_frame_bytes: usize) -> Reader<R> {
-        Reader {
+impl<R: AsyncRead + Unpin> FrameReader<R> {
+    pub fn new(source: R, frame_mac: FrameMac, max_frame_bytes: usize) -> FrameReader<R> {
+        FrameReader {
             source,
-            sealer,
+            frame_mac,
             max_frame_bytes,
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
         }
     }
 
-    /// The next frame, or `None` at the end of the stream. Waits as long as bytes come in, and for each no longer than `patience`.
-    /// Nothing of a frame is lost if this is dropped while it waits.
-    pub async fn next(&mut self, patience: Duration) -> Result<Option<Incoming>, ReadError> {
+    /// Returns the next frame, or `None` at the end of the stream. Fails if no bytes arrive for
+    /// `idle_timeout`. Cancel-safe.
+    pub async fn next(
+        &mut self,
+        idle_timeout: Duration,
+    ) -> Result<Option<IncomingFrame>, ReadError> {
         loop {
-            let wanted = match self.frame_bytes()? {
+            let needed = match self.frame_bytes()? {
                 Some(bytes) if self.buffer.len() >= bytes => return self.take(bytes).map(Some),
                 Some(bytes) => bytes,
-                None => HEAD_BYTES,
+                None => HEADER_BYTES,
             };
-            let Ok(read) = timeout(patience, self.read(wanted)).await else {
-                return Err(ReadError::Silent(patience));
+            let Ok(read) = timeout(idle_timeout, self.read(needed)).await else {
+                return Err(ReadError::IdleTimeout(idle_timeout));
             };
             if read? == 0 {
                 return match self.buffer.is_empty() {
                     true => Ok(None),
-                    false => Err(ReadError::Torn),
+                    false => Err(ReadError::Truncated),
                 };
             }
         }
     }
 
-    /// The length of the first frame in the buffer, all of it, if that has come in.
+    /// Returns the total size of the first buffered frame, once its length prefix has arrived.
     fn frame_bytes(&self) -> Result<Option<usize>, ReadError> {
         let Some(length) = self.buffer.first_chunk::<4>() else {
             return Ok(None);
@@ -102,44 +106,47 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         }
     }
 
-    async fn read(&mut self, wanted: usize) -> Result<usize, ReadError> {
-        let held = self.buffer.len();
-        let spare = self.buffer.capacity() - held;
-        if wanted <= SHORT_BYTES {
-            if spare < SHORT_BYTES {
-                self.buffer.reserve(BUFFER_BYTES - held);
+    async fn read(&mut self, needed: usize) -> Result<usize, ReadError> {
+        let buffered = self.buffer.len();
+        let spare = self.buffer.capacity() - buffered;
+        if needed <= SMALL_FRAME_BYTES {
+            if spare < SMALL_FRAME_BYTES {
+                self.buffer.reserve(BUFFER_BYTES - buffered);
             }
             return Ok(self.source.read_buf(&mut self.buffer).await?);
         }
         if spare == 0 {
-            self.buffer
-                .reserve(held.max(FIRST_BYTES).min(wanted - held));
+            self.buffer.reserve(
+                buffered
+                    .max(INITIAL_LARGE_FRAME_BYTES)
+                    .min(needed - buffered),
+            );
         }
-        // Nothing behind the long frame is read: its memory is its own.
-        let mut room = (&mut self.buffer).limit(wanted - held);
-        Ok(self.source.read_buf(&mut room).await?)
+        // Do not read past the end of a large frame, so that it can take over the buffer.
+        let mut limited = (&mut self.buffer).limit(needed - buffered);
+        Ok(self.source.read_buf(&mut limited).await?)
     }
 
-    fn take(&mut self, bytes: usize) -> Result<Incoming, ReadError> {
+    fn take(&mut self, bytes: usize) -> Result<IncomingFrame, ReadError> {
         let frame = &self.buffer[..bytes];
-        let (sealed, seal) = frame.split_at(bytes - SEAL_BYTES);
-        if !self.sealer.is_sealed([sealed], seal) {
-            return Err(ReadError::Seal);
+        let (signed, mac) = frame.split_at(bytes - MAC_BYTES);
+        if !self.frame_mac.verify([signed], mac) {
+            return Err(ReadError::InvalidMac);
         }
-        let code = frame[HEAD_BYTES - 1];
-        let kind = Kind::from_code(code).ok_or(ReadError::Kind(code))?;
-        let body = match bytes > SHORT_BYTES && self.buffer.len() == bytes {
+        let code = frame[HEADER_BYTES - 1];
+        let kind = FrameKind::from_code(code).ok_or(ReadError::UnknownKind(code))?;
+        let body = match bytes > SMALL_FRAME_BYTES && self.buffer.len() == bytes {
             true => {
                 let frame =
                     std::mem::replace(&mut self.buffer, BytesMut::with_capacity(BUFFER_BYTES));
-                frame.freeze().slice(HEAD_BYTES..bytes - SEAL_BYTES)
+                frame.freeze().slice(HEADER_BYTES..bytes - MAC_BYTES)
             }
             false => {
-                let body = Bytes::copy_from_slice(&frame[HEAD_BYTES..bytes - SEAL_BYTES]);
+                let body = Bytes::copy_from_slice(&frame[HEADER_BYTES..bytes - MAC_BYTES]);
                 self.buffer.advance(bytes);
                 body
             }
         };
-        Ok(Incoming { kind, body })
+        Ok(IncomingFrame { kind, body })
     }
 }

@@ -1,37 +1,31 @@
-//! The secret that brokers of a cluster share, and what is made of it: names, proofs, and keys of connections.
+//! The cluster's shared secrets, and the IDs, proofs and connection keys derived from them.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-/// A shorter one could be found by trying, from one recorded handshake.
+/// A shorter secret could be brute-forced from one recorded handshake.
 const MIN_SECRET_BYTES: usize = 16;
-/// The one in use, and the one before or after it while it is changed.
+/// The current secret, plus the previous or next one during a rotation.
 const MAX_SECRETS: usize = 2;
 
-/// Names a secret to who knows it, and tells nothing to who does not.
+/// Identifies a secret without revealing anything about it.
 pub(super) type KeyId = [u8; 8];
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum SecretsError {
-    #[error(
-        "no secret for the traffic between brokers is given: one is needed, or two while it is changed"
-    )]
+    #[error("no inter-broker secret is configured: provide one, or two during a rotation")]
     Missing,
-    #[error(
-        "{0} secrets for the traffic between brokers are given: at most two may be valid at once"
-    )]
+    #[error("{0} inter-broker secrets are configured, but at most two are allowed")]
     TooMany(usize),
     #[error(
-        "secret {position} for the traffic between brokers has {bytes} bytes: it must have {MIN_SECRET_BYTES} or more"
+        "inter-broker secret {position} has {bytes} bytes, but must have at least {MIN_SECRET_BYTES}"
     )]
     TooShort { position: usize, bytes: usize },
-    #[error(
-        "the two secrets for the traffic between brokers are the same: give one, or two that differ"
-    )]
-    Same,
+    #[error("the two inter-broker secrets are identical: provide one, or two different ones")]
+    Duplicate,
 }
 
-/// One or two, the first of which is tried first.
+/// One or two shared secrets, in the order in which they are tried.
 #[derive(Clone)]
 pub struct Secrets(Vec<Secret>);
 
@@ -39,7 +33,7 @@ impl Secrets {
     pub fn new(secrets: Vec<Vec<u8>>) -> Result<Secrets, SecretsError> {
         match secrets.as_slice() {
             [] => return Err(SecretsError::Missing),
-            [first, second] if first == second => return Err(SecretsError::Same),
+            [first, second] if first == second => return Err(SecretsError::Duplicate),
             more if more.len() > MAX_SECRETS => return Err(SecretsError::TooMany(more.len())),
             _ => {}
         }
@@ -54,7 +48,7 @@ impl Secrets {
         ))
     }
 
-    /// The one to try at the `attempt`th dial.
+    /// Returns the secret to use for the given attempt.
     pub(super) fn at(&self, attempt: usize) -> &Secret {
         &self.0[attempt % self.0.len()]
     }
@@ -63,7 +57,7 @@ impl Secrets {
         self.0.len()
     }
 
-    pub(super) fn named(&self, id: KeyId) -> Option<&Secret> {
+    pub(super) fn by_id(&self, id: KeyId) -> Option<&Secret> {
         self.0.iter().find(|secret| secret.id == id)
     }
 }
@@ -74,22 +68,23 @@ impl std::fmt::Debug for Secrets {
     }
 }
 
-/// What the secret is used for. No two uses ever see the same input, so a proof of one side is never one of the other's.
+/// Domain separation for values derived from the secret. Each purpose has its own label, so one
+/// side's proof is never valid as the other's.
 #[derive(Clone, Copy)]
-pub(super) enum Use {
-    Name,
-    DialersProof,
-    AcceptorsProof,
+pub(super) enum KeyPurpose {
+    Id,
+    DialerProof,
+    AcceptorProof,
     FrameKey,
 }
 
-impl Use {
+impl KeyPurpose {
     fn label(self) -> &'static [u8] {
         match self {
-            Use::Name => b"millrace peers: name of a secret\0",
-            Use::DialersProof => b"millrace peers: proof of who dials\0",
-            Use::AcceptorsProof => b"millrace peers: proof of who accepts\0",
-            Use::FrameKey => b"millrace peers: key of frames\0",
+            KeyPurpose::Id => b"millrace peers: name of a secret\0",
+            KeyPurpose::DialerProof => b"millrace peers: proof of who dials\0",
+            KeyPurpose::AcceptorProof => b"millrace peers: proof of who accepts\0",
+            KeyPurpose::FrameKey => b"millrace peers: key of frames\0",
         }
     }
 }
@@ -104,21 +99,21 @@ impl Secret {
     fn new(secret: &[u8]) -> Secret {
         let keyed = Hmac::new_from_slice(secret).expect("HMAC takes a key of any length");
         let mut secret = Secret { keyed, id: [0; 8] };
-        let name = secret.derive(Use::Name, &[]);
+        let name = secret.derive(KeyPurpose::Id, &[]);
         secret.id.copy_from_slice(&name[..8]);
         secret
     }
 
-    pub(super) fn derive(&self, purpose: Use, input: &[u8]) -> [u8; 32] {
+    pub(super) fn derive(&self, purpose: KeyPurpose, input: &[u8]) -> [u8; 32] {
         self.mac(purpose, input).finalize().into_bytes().into()
     }
 
-    /// In constant time.
-    pub(super) fn is_proof(&self, purpose: Use, input: &[u8], proof: &[u8]) -> bool {
+    /// Verifies a proof in constant time.
+    pub(super) fn verify_proof(&self, purpose: KeyPurpose, input: &[u8], proof: &[u8]) -> bool {
         self.mac(purpose, input).verify_slice(proof).is_ok()
     }
 
-    fn mac(&self, purpose: Use, input: &[u8]) -> Hmac<Sha256> {
+    fn mac(&self, purpose: KeyPurpose, input: &[u8]) -> Hmac<Sha256> {
         let mut mac = self.keyed.clone();
         mac.update(purpose.label());
         mac.update(input);
@@ -131,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_that_is_missing_short_doubled_or_one_too_many_is_refused() {
+    fn missing_short_duplicate_or_excess_secrets_are_rejected() {
         let long = |byte| vec![byte; MIN_SECRET_BYTES];
         let check = |secrets: Vec<Vec<u8>>, expected| {
             assert_eq!(Secrets::new(secrets).map(|_| ()), expected);
@@ -139,7 +134,7 @@ mod tests {
         check(vec![long(1)], Ok(()));
         check(vec![long(1), long(2)], Ok(()));
         check(vec![], Err(SecretsError::Missing));
-        check(vec![long(1), long(1)], Err(SecretsError::Same));
+        check(vec![long(1), long(1)], Err(SecretsError::Duplicate));
         check(
             vec![long(1), long(2), long(3)],
             Err(SecretsError::TooMany(3)),
@@ -154,19 +149,19 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_never_shown() {
+    fn debug_output_hides_secrets() {
         let secrets = Secrets::new(vec![b"correct horse battery".to_vec()]).expect("long enough");
         assert_eq!(format!("{secrets:?}"), "Secrets(1)");
     }
 
     #[test]
-    fn a_proof_of_one_use_is_none_of_another() {
+    fn proof_is_valid_only_for_its_purpose_and_input() {
         let secrets = Secrets::new(vec![vec![7; 32]]).expect("long enough");
         let secret = secrets.at(0);
-        let proof = secret.derive(Use::DialersProof, b"transcript");
-        assert!(secret.is_proof(Use::DialersProof, b"transcript", &proof));
-        assert!(!secret.is_proof(Use::AcceptorsProof, b"transcript", &proof));
-        assert!(!secret.is_proof(Use::DialersProof, b"transcripT", &proof));
-        assert!(!secret.is_proof(Use::DialersProof, b"transcript", &proof[..31]));
+        let proof = secret.derive(KeyPurpose::DialerProof, b"transcript");
+        assert!(secret.verify_proof(KeyPurpose::DialerProof, b"transcript", &proof));
+        assert!(!secret.verify_proof(KeyPurpose::AcceptorProof, b"transcript", &proof));
+        assert!(!secret.verify_proof(KeyPurpose::DialerProof, b"transcripT", &proof));
+        assert!(!secret.verify_proof(KeyPurpose::DialerProof, b"transcript", &proof[..31]));
     }
 }

@@ -1,4 +1,4 @@
-//! What the bytes of a link go through: TLS, or nothing.
+//! The byte stream under a peer connection: TLS or plain TCP.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -12,80 +12,91 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use super::handshake::HandshakeError;
-use super::settings::Tls;
+use super::settings::PeerTls;
 
-/// How records of TLS begin: their kind, and the version that all of them name.
+/// The first bytes of a TLS record: its content type, then the major version.
 pub(super) const HANDSHAKE: u8 = 22;
 pub(super) const ALERT: u8 = 21;
 pub(super) const MAJOR_VERSION: u8 = 3;
-/// What who does not speak TLS is told in TLS: that its version does not do.
-const NO_PLAINTEXT: [u8; 7] = [ALERT, MAJOR_VERSION, 3, 0, 2, 2, 70];
+/// A TLS `protocol_version` alert, sent to peers that connect without TLS.
+const PROTOCOL_VERSION_ALERT: [u8; 7] = [ALERT, MAJOR_VERSION, 3, 0, 2, 2, 70];
 
-/// How long one who is refused may take to hear why, and how much he may still say.
-const PARTING: Duration = Duration::from_secs(1);
-const PARTING_BYTES: u64 = 64 << 10;
+/// Limits on how long and how much to keep reading from a rejected peer, so that it receives the
+/// reason.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_DRAIN_BYTES: u64 = 64 << 10;
 
-/// What only the two ends of a TLS session know. `None` without TLS.
-pub(super) type Binding = Option<[u8; 32]>;
+/// The channel binding, a value known only to the two ends of a TLS session. `None` without TLS.
+pub(super) type ChannelBinding = Option<[u8; 32]>;
 const BINDING_LABEL: &[u8] = b"EXPORTER-millrace-peers";
 
-pub(super) enum Stream {
+pub(super) enum PeerStream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// The acceptor's side: whoever says something else than TLS is refused, or taken as he is where that is allowed.
-pub(super) async fn accept(tls: &Tls, mut stream: TcpStream) -> Result<Stream, HandshakeError> {
+/// Runs the server side of the TLS handshake. A plaintext peer is rejected unless plaintext is
+/// allowed.
+pub(super) async fn accept(
+    tls: &PeerTls,
+    mut stream: TcpStream,
+) -> Result<PeerStream, HandshakeError> {
     let mut first = [0; 1];
     if stream.peek(&mut first).await? == 0 {
-        return Err(HandshakeError::HungUp);
+        return Err(HandshakeError::Closed);
     }
     if first != [HANDSHAKE] {
         if tls.allows_plaintext {
-            return Ok(Stream::Plain(stream));
+            return Ok(PeerStream::Plain(stream));
         }
-        stream.write_all(&NO_PLAINTEXT).await?;
-        part(stream).await;
-        return Err(HandshakeError::NoTls);
+        stream.write_all(&PROTOCOL_VERSION_ALERT).await?;
+        close_gracefully(stream).await;
+        return Err(HandshakeError::PeerLacksTls);
     }
     let acceptor = TlsAcceptor::from(tls.certificates.server());
     match acceptor.accept(stream).into_fallible().await {
-        Ok(stream) => Ok(Stream::Tls(Box::new(stream.into()))),
+        Ok(stream) => Ok(PeerStream::Tls(Box::new(stream.into()))),
         Err((error, stream)) => {
-            part(stream).await;
+            close_gracefully(stream).await;
             Err(error.into())
         }
     }
 }
 
-/// Closed while something is unread, a connection is reset, and the reason may never arrive.
-async fn part(mut stream: TcpStream) {
+/// Shuts down and drains the connection. Closing with unread data would reset it, and the peer
+/// might never see the alert.
+async fn close_gracefully(mut stream: TcpStream) {
     let _ = stream.shutdown().await;
-    let mut rest = stream.take(PARTING_BYTES);
-    let _ = timeout(PARTING, tokio::io::copy(&mut rest, &mut tokio::io::sink())).await;
+    let mut rest = stream.take(MAX_DRAIN_BYTES);
+    let _ = timeout(
+        DRAIN_TIMEOUT,
+        tokio::io::copy(&mut rest, &mut tokio::io::sink()),
+    )
+    .await;
 }
 
-/// The dialer's side. Whether its own certificate is accepted it hears with the first answer.
+/// Runs the client side of the TLS handshake. A rejection of this broker's certificate only
+/// surfaces on the first read.
 pub(super) async fn dial(
-    tls: &Tls,
+    tls: &PeerTls,
     stream: TcpStream,
     host: &str,
-) -> Result<Stream, HandshakeError> {
+) -> Result<PeerStream, HandshakeError> {
     let name = ServerName::try_from(host.to_owned());
-    let name = name.map_err(|_| HandshakeError::NoHost(host.to_owned()))?;
+    let name = name.map_err(|_| HandshakeError::InvalidHost(host.to_owned()))?;
     let connector = TlsConnector::from(tls.certificates.client());
     match connector.connect(name, stream).await {
-        Ok(stream) => Ok(Stream::Tls(Box::new(stream.into()))),
+        Ok(stream) => Ok(PeerStream::Tls(Box::new(stream.into()))),
         Err(error) => Err(match HandshakeError::from(error) {
-            HandshakeError::HungUp => HandshakeError::HungUpOnTls,
+            HandshakeError::Closed => HandshakeError::ClosedDuringTls,
             error => error,
         }),
     }
 }
 
-impl Stream {
-    pub(super) fn binding(&self) -> Result<Binding, HandshakeError> {
-        let Stream::Tls(stream) = self else {
+impl PeerStream {
+    pub(super) fn binding(&self) -> Result<ChannelBinding, HandshakeError> {
+        let PeerStream::Tls(stream) = self else {
             return Ok(None);
         };
         let exported = match &**stream {
@@ -104,25 +115,28 @@ impl Stream {
         }
     }
 
-    /// The other side's certificate, and those that vouch for it.
-    pub(super) fn shown(&self) -> Option<&[CertificateDer<'static>]> {
+    /// Returns the peer's certificate chain, or `None` without TLS.
+    pub(super) fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
         match self {
-            Stream::Plain(_) => None,
-            Stream::Tls(stream) => Some(stream.get_ref().1.peer_certificates().unwrap_or_default()),
+            PeerStream::Plain(_) => None,
+            PeerStream::Tls(stream) => {
+                Some(stream.get_ref().1.peer_certificates().unwrap_or_default())
+            }
         }
     }
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for PeerStream {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Stream::Tls(stream) => match Pin::new(stream).poll_read(context, buffer) {
-                // Brokers end without a farewell. Whether something is missing their frames tell.
+            PeerStream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
+            PeerStream::Tls(stream) => match Pin::new(stream).poll_read(context, buffer) {
+                // Brokers close connections without a TLS `close_notify`. The frame reader detects
+                // truncation.
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     Poll::Ready(Ok(()))
                 }
@@ -132,15 +146,15 @@ impl AsyncRead for Stream {
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for PeerStream {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            PeerStream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
+            PeerStream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
@@ -150,8 +164,8 @@ impl AsyncWrite for Stream {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(context, parts),
-            Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, parts),
+            PeerStream::Plain(stream) => Pin::new(stream).poll_write_vectored(context, parts),
+            PeerStream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, parts),
         }
     }
 
@@ -161,15 +175,15 @@ impl AsyncWrite for Stream {
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            PeerStream::Plain(stream) => Pin::new(stream).poll_flush(context),
+            PeerStream::Tls(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            PeerStream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
+            PeerStream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! One connection that was dialed, from its welcome to its end: what is queued goes out, and nothing comes in.
+//! The send loop of an established outbound connection. It writes queued frames and keepalives, and
+//! expects no data back.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -11,150 +12,160 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use super::Lane;
-use super::frame::{Body, Outgoing};
-use super::hub::Hub;
-use super::peer::{Counters, Peer};
-use super::seal::Sealer;
-use super::secure::Stream;
+use super::context::PeerContext;
+use super::frame::{FrameBody, OutgoingFrame};
+use super::mac::FrameMac;
+use super::peer::{Peer, PeerCounters};
+use super::secure::PeerStream;
 
-/// What a broker says of itself with each pulse.
-const MAX_PULSE_BYTES: usize = 64 << 10;
-/// Parts of a write that go to the system at once.
+/// Maximum size of the handler's keepalive payload.
+const MAX_KEEPALIVE_BYTES: usize = 64 << 10;
+/// Maximum number of buffers per vectored write.
 const MAX_SLICES: usize = 64;
 
-/// Why a link that was sent on is no more.
+/// The reason an outbound connection closed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Ended {
-    #[error("the other side hung up")]
-    HungUp,
-    #[error("the other side said something on a link that is for listening")]
-    Spoke,
-    #[error("the other side took nothing for {0:?}")]
-    Stuck(Duration),
+pub(super) enum CloseReason {
+    #[error("the peer closed the connection")]
+    ClosedByPeer,
+    #[error("the peer sent data on a one-way connection")]
+    UnexpectedData,
+    #[error("the peer accepted no data for {0:?}")]
+    Stalled(Duration),
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("hung up")]
+    #[error("closed by this broker")]
     Stopped,
 }
 
-/// The link as others see it: while this is, frames are queued for it.
-struct Link<'a> {
-    hub: &'a Hub,
+/// An outbound connection registered with its `Peer`. The send queue accepts frames while this
+/// exists.
+struct OutboundGuard<'a> {
+    context: &'a PeerContext,
     peer: &'a Peer,
     lane: Lane,
-    /// Taken from the queue, and not known to be written.
-    writing: Vec<Outgoing>,
+    /// Frames taken from the queue whose write has not completed.
+    writing: Vec<OutgoingFrame>,
 }
 
-impl<'a> Link<'a> {
-    fn open(hub: &'a Hub, peer: &'a Peer, lane: Lane, instance: u128) -> Link<'a> {
+impl<'a> OutboundGuard<'a> {
+    fn open(
+        context: &'a PeerContext,
+        peer: &'a Peer,
+        lane: Lane,
+        instance: u128,
+    ) -> OutboundGuard<'a> {
         peer.queue(lane).connect(instance);
         if lane == Lane::Urgent {
-            peer.reached(&*hub.handler);
+            peer.on_connected(&*context.handler);
         }
-        Link {
-            hub,
+        OutboundGuard {
+            context,
             peer,
             lane,
             writing: Vec::new(),
         }
     }
 
-    /// What was taken from the queue is with the system now.
+    /// Marks the frames being written as handed to the operating system.
     fn written(&mut self) {
         for frame in self.writing.drain(..) {
             for (group, peer) in frame.snapshots {
-                self.hub.handler.snapshot_sent(group, peer, true);
+                self.context.handler.on_snapshot_sent(group, peer, true);
             }
         }
     }
 }
 
-impl Drop for Link<'_> {
+impl Drop for OutboundGuard<'_> {
     fn drop(&mut self) {
-        let handler = &*self.hub.handler;
+        let handler = &*self.context.handler;
         let mut lost = std::mem::take(&mut self.writing);
         lost.extend(self.peer.queue(self.lane).disconnect());
-        self.peer.lost(lost, handler);
+        self.peer.on_frames_lost(lost, handler);
         if self.lane == Lane::Urgent {
-            self.peer.asks.give_up();
-            self.peer.settle(handler);
+            self.peer.pending_requests.fail_all();
+            self.peer.report_liveness(handler);
         }
     }
 }
 
-/// The returned error says why it ended: it always does.
+/// Sends frames until the connection closes, and returns the reason.
 pub(super) async fn send(
-    hub: &Arc<Hub>,
+    context: &Arc<PeerContext>,
     peer: &Peer,
     lane: Lane,
-    stream: Stream,
+    stream: PeerStream,
     instance: u128,
-    sealer: Sealer,
+    frame_mac: FrameMac,
     stop: &CancellationToken,
-) -> Ended {
+) -> CloseReason {
     let (mut from, mut to) = tokio::io::split(stream);
-    let mut link = Link::open(hub, peer, lane, instance);
-    let mut said = [0; 1];
+    let mut connection = OutboundGuard::open(context, peer, lane, instance);
+    let mut unexpected = [0; 1];
     tokio::select! {
-        () = stop.cancelled() => Ended::Stopped,
-        heard = from.read(&mut said) => match heard {
-            Ok(0) => Ended::HungUp,
-            Ok(_) => Ended::Spoke,
-            Err(error) => Ended::Io(error),
+        () = stop.cancelled() => CloseReason::Stopped,
+        read = from.read(&mut unexpected) => match read {
+            Ok(0) => CloseReason::ClosedByPeer,
+            Ok(_) => CloseReason::UnexpectedData,
+            Err(error) => CloseReason::Io(error),
         },
-        error = pump(&mut link, &mut to, sealer) => error,
+        error = write_loop(&mut connection, &mut to, frame_mac) => error,
     }
 }
 
-async fn pump(
-    link: &mut Link<'_>,
+async fn write_loop(
+    connection: &mut OutboundGuard<'_>,
     to: &mut (impl AsyncWrite + Unpin),
-    mut sealer: Sealer,
-) -> Ended {
-    let (hub, peer, lane) = (link.hub, link.peer, link.lane);
-    let settings = &hub.settings;
-    let every = match lane {
-        Lane::Urgent => settings.pulse_interval,
-        // Only so that the other side can tell a link that is idle from one that is dead.
-        Lane::Bulk => settings.pulse_interval.max(settings.silence / 4),
+    mut frame_mac: FrameMac,
+) -> CloseReason {
+    let (context, peer, lane) = (connection.context, connection.peer, connection.lane);
+    let settings = &context.settings;
+    let interval = match lane {
+        Lane::Urgent => settings.keepalive_interval,
+        // Bulk keepalives only let the receiver tell an idle connection from a dead one.
+        Lane::Bulk => settings.keepalive_interval.max(settings.idle_timeout / 4),
     };
-    let mut pulses = tokio::time::interval(every.max(Duration::from_millis(1)));
-    pulses.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut keepalives = tokio::time::interval(interval.max(Duration::from_millis(1)));
+    keepalives.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        link.writing = tokio::select! {
+        connection.writing = tokio::select! {
             biased;
-            _ = pulses.tick() => vec![pulse(hub, peer, lane)],
+            _ = keepalives.tick() => vec![keepalive(context, peer, lane)],
             frames = peer.queue(lane).take() => frames,
         };
-        let mut sealed = Body::default();
-        for frame in &link.writing {
-            frame.write(&mut sealer, &mut sealed);
+        let mut encoded = FrameBody::default();
+        for frame in &connection.writing {
+            frame.write(&mut frame_mac, &mut encoded);
         }
-        let (frames, bytes) = (link.writing.len() as u64, sealed.len() as u64);
-        if let Err(ended) = write_all(to, sealed.into_parts(), settings.silence).await {
-            return ended;
+        let (frames, bytes) = (connection.writing.len() as u64, encoded.len() as u64);
+        if let Err(reason) = write_all(to, encoded.into_parts(), settings.idle_timeout).await {
+            return reason;
         }
-        Counters::add(&peer.counters.sent_frames, frames);
-        Counters::add(&peer.counters.sent_bytes, bytes);
-        link.written();
+        PeerCounters::add(&peer.counters.sent_frames, frames);
+        PeerCounters::add(&peer.counters.sent_bytes, bytes);
+        connection.written();
     }
 }
 
-fn pulse(hub: &Hub, peer: &Peer, lane: Lane) -> Outgoing {
+fn keepalive(context: &PeerContext, peer: &Peer, lane: Lane) -> OutgoingFrame {
     let body = match lane {
-        Lane::Urgent => hub.bounded(hub.handler.pulse(), MAX_PULSE_BYTES, "pulse"),
+        Lane::Urgent => context.bounded(
+            context.handler.keepalive_payload(),
+            MAX_KEEPALIVE_BYTES,
+            "keepalive",
+        ),
         Lane::Bulk => Bytes::new(),
     };
-    Outgoing::pulse(peer.clocks(hub.now()), &body)
+    OutgoingFrame::keepalive(peer.keepalive_clocks(context.now()), &body)
 }
 
-/// As many parts as possible with each call, and no longer without progress than `patience`.
+/// Writes all parts with vectored writes. Fails if there is no progress for `idle_timeout`.
 async fn write_all(
     to: &mut (impl AsyncWrite + Unpin),
     parts: Vec<Bytes>,
-    patience: Duration,
-) -> Result<(), Ended> {
+    idle_timeout: Duration,
+) -> Result<(), CloseReason> {
     let mut parts: VecDeque<Bytes> = parts.into();
     while !parts.is_empty() {
         let slices: Vec<IoSlice<'_>> = parts
@@ -162,24 +173,25 @@ async fn write_all(
             .take(MAX_SLICES)
             .map(|part| IoSlice::new(part))
             .collect();
-        let mut written = match tokio::time::timeout(patience, to.write_vectored(&slices)).await {
-            Err(_) => return Err(Ended::Stuck(patience)),
-            Ok(Ok(0)) => return Err(Ended::HungUp),
+        let mut written = match tokio::time::timeout(idle_timeout, to.write_vectored(&slices)).await
+        {
+            Err(_) => return Err(CloseReason::Stalled(idle_timeout)),
+            Ok(Ok(0)) => return Err(CloseReason::ClosedByPeer),
             Ok(written) => written?,
         };
         while let Some(part) = parts.front_mut() {
-            let of_it = written.min(part.len());
-            part.advance(of_it);
-            written -= of_it;
+            let consumed = written.min(part.len());
+            part.advance(consumed);
+            written -= consumed;
             if !part.is_empty() {
                 break;
             }
             parts.pop_front();
         }
     }
-    // TLS may hold the last of it back.
-    match tokio::time::timeout(patience, to.flush()).await {
-        Err(_) => Err(Ended::Stuck(patience)),
+    // TLS may still be buffering the last bytes.
+    match tokio::time::timeout(idle_timeout, to.flush()).await {
+        Err(_) => Err(CloseReason::Stalled(idle_timeout)),
         Ok(flushed) => Ok(flushed?),
     }
 }

@@ -1,4 +1,4 @@
-//! What a broker must know before it can talk to others.
+//! Settings for inter-broker connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use super::BrokerId;
 use super::secrets::Secrets;
 use millrace_tls::Certificates;
 
-/// Where another broker listens for brokers. The name is resolved anew at each dial.
+/// The address of a broker's inter-broker listener. The host name is resolved on every dial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Address {
+pub struct PeerAddress {
     pub host: String,
     pub port: u16,
 }
 
-impl std::fmt::Display for Address {
+impl std::fmt::Display for PeerAddress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.host.contains(':') {
             true => write!(f, "[{}]:{}", self.host, self.port),
@@ -25,43 +25,47 @@ impl std::fmt::Display for Address {
     }
 }
 
-/// With it all links are encrypted, and both ends show certificates.
+/// TLS settings. When present, all connections are encrypted and mutually authenticated.
 #[derive(Clone, Debug)]
-pub struct Tls {
+pub struct PeerTls {
     pub certificates: Arc<Certificates>,
-    /// While a cluster goes over: brokers that do not speak it yet are let in by their secret alone, and spoken to.
+    /// Allows plaintext connections to and from brokers without TLS, authenticated by the shared
+    /// secret alone. Used while migrating a cluster to TLS.
     pub allows_plaintext: bool,
 }
 
 /// All brokers of a cluster must agree on `cluster_id`, on one of the secrets, and on `max_frame_bytes`.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct PeerSettings {
     pub broker: BrokerId,
     pub cluster_id: String,
     pub secrets: Secrets,
-    pub tls: Option<Tls>,
-    /// Where others reach this one, which is told to all that it dials. None of a broker that listens to nobody.
-    pub reached_at: Option<Address>,
-    /// How often each broker tells each other one that it lives.
-    pub pulse_interval: Duration,
-    /// A link on which nothing moved for so long is dead. Also how long connecting, and a handshake, may take.
-    pub silence: Duration,
-    /// A frame that is longer is neither sent nor taken.
+    pub tls: Option<PeerTls>,
+    /// This broker's inter-broker address, sent to every broker that it dials. `None` if it has no
+    /// such listener.
+    pub advertised_address: Option<PeerAddress>,
+    /// How often a keepalive is sent to each other broker.
+    pub keepalive_interval: Duration,
+    /// A connection with no progress for this long is considered dead. Also the timeout for
+    /// connecting and for the handshake.
+    pub idle_timeout: Duration,
+    /// Larger frames are neither sent nor accepted.
     pub max_frame_bytes: usize,
-    /// What may wait for a broker on the urgent and on the bulk lane. What comes when it is full is dropped.
+    /// Send queue capacity per broker for the urgent and bulk lanes. Frames are dropped when a
+    /// queue is full.
     pub queue_bytes: [usize; 2],
 }
 
-impl Settings {
-    pub fn new(broker: BrokerId, cluster_id: impl Into<String>, secrets: Secrets) -> Settings {
-        Settings {
+impl PeerSettings {
+    pub fn new(broker: BrokerId, cluster_id: impl Into<String>, secrets: Secrets) -> PeerSettings {
+        PeerSettings {
             broker,
             cluster_id: cluster_id.into(),
             secrets,
             tls: None,
-            reached_at: None,
-            pulse_interval: Duration::from_millis(100),
-            silence: Duration::from_secs(2),
+            advertised_address: None,
+            keepalive_interval: Duration::from_millis(100),
+            idle_timeout: Duration::from_secs(2),
             max_frame_bytes: 24 << 20,
             queue_bytes: [16 << 20, 64 << 20],
         }

@@ -1,4 +1,4 @@
-//! Figures of the traffic with one other broker, since this process started.
+//! Traffic statistics for one remote broker since this process started.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ pub struct PeerStats {
     pub sent_frames: u64,
     pub received_bytes: u64,
     pub received_frames: u64,
-    /// Urgent and bulk.
+    /// Bytes queued on the urgent and bulk lanes.
     pub queued_bytes: [usize; 2],
-    /// Raft messages that were not sent, because the queue was full, or there was no link.
+    /// Raft messages dropped because the queue was full or there was no connection.
     pub dropped_messages: u64,
-    /// Of the newest pulse there and back.
+    /// The round-trip time measured by the latest keepalive.
     pub round_trip: Option<Duration>,
 }

@@ -1,6 +1,8 @@
-//! Which cluster and which broker the directories belong to, by their `meta.properties`, and who were the first to keep the metadata.
+//! The broker's identity, read from `meta.properties` in its log directories: the cluster ID, the
+//! node ID and the initial controllers.
 //!
-//! **Invariant:** a broker whose settings name other controllers never makes a cluster of its own: its directories are formatted first.
+//! **Invariant:** a broker whose settings name other controllers never bootstraps a cluster of its
+//! own. Its directories must be formatted first.
 
 use millrace_config::{BrokerConfig, HostPort};
 use millrace_wire::meta_properties::{self, FILE, MetaProperties};
@@ -8,69 +10,78 @@ use millrace_wire::uuid::{self, Uuid};
 use std::path::Path;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct BrokerIdentity {
     pub cluster_id: String,
     pub node_id: i32,
-    /// Of the first directory, which holds the metadata; nil where an old release formatted it.
+    /// The ID of the first log directory, which holds the metadata. Nil if an old release formatted
+    /// it.
     pub metadata_directory_id: Uuid,
-    /// Raft's peer id of the replica of the metadata in the first directory: never 0, and another one after each formatting.
+    /// The raft peer ID of the metadata replica in the first log directory. It is never 0, and
+    /// changes each time the directory is formatted.
     pub metadata_replica: u64,
-    /// The first voters of the metadata, each id once. Empty where this node cannot know them: it learns them from others.
+    /// The initial voters of the metadata quorum, with unique IDs. Empty if this node has to learn
+    /// them from other brokers.
     pub initial_controllers: Vec<InitialController>,
 }
 
-/// One of those with whom the metadata began.
+/// One of the initial voters of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialController {
     pub id: i32,
-    /// Of this node itself it may be empty or a wildcard, and where it is alone, the port 0: nobody else looks for it.
+    /// For this node's own entry, the host may be empty or a wildcard, and the port is 0 on a
+    /// standalone broker, because no other broker dials it.
     pub host: String,
     pub port: u16,
-    /// Of its directory of the metadata, where `format` was told.
+    /// The ID of its metadata directory, if that was given to `format`.
     pub directory_id: Option<Uuid>,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum IdentityError {
     #[error("{path}: {error}")]
     Io { path: String, error: std::io::Error },
     #[error(transparent)]
     MetaProperties(#[from] meta_properties::Error),
-    #[error("{path} is of node {found}, and node.id is {node_id}")]
-    OtherNode {
+    #[error("{path} belongs to node {found}, but node.id is {node_id}")]
+    NodeIdMismatch {
         path: String,
         found: i32,
         node_id: i32,
     },
-    #[error("{path} is of cluster {found}, and another directory of cluster {cluster_id}")]
-    OtherCluster {
+    #[error(
+        "{path} belongs to cluster {found}, but another log directory belongs to cluster {cluster_id}"
+    )]
+    ClusterIdMismatch {
         path: String,
         found: String,
         cluster_id: String,
     },
-    /// Serving from it would give the partitions that it held a new beginning, without a word.
+    /// Using the directory would silently restart the partitions that it held as empty.
     #[error(
-        "{path} holds no meta.properties, but other directories of log.dirs do: a disk is not mounted, was replaced, or is new. If what it held may be gone, format it: kafka-storage.sh format --ignore-formatted -t {cluster_id} -c <the settings file>"
+        "{path} has no meta.properties, but other directories in log.dirs do: the disk is not mounted, was replaced, or is new. If its previous contents can be discarded, format it: kafka-storage.sh format --ignore-formatted -t {cluster_id} -c <the settings file>"
     )]
     Unformatted { path: String, cluster_id: String },
     #[error(
-        "{path} holds files, but no meta.properties: log.dirs must name empty directories, or those of this broker"
+        "{path} is not empty but has no meta.properties: log.dirs must name empty directories or this broker's own"
     )]
-    Foreign { path: String },
-    /// Formatted by itself it would be another cluster than the others make.
+    NotEmpty { path: String },
+    /// Formatting it automatically would create a separate cluster from that of the other
+    /// controllers.
     #[error(
         "{path} is not formatted, and the settings name other controllers: format it first, with the same cluster id on every broker: kafka-storage.sh format -t <id> -c <file>"
     )]
-    NotAlone { path: String },
+    MustFormatFirst { path: String },
 }
 
-/// Who the directories say this broker is. When all of them are new and it is alone, they are formatted with `new_cluster_id`.
+/// Reads the broker's identity from its log directories. If all of them are new and the broker is
+/// standalone, formats them with `new_cluster_id`.
 pub fn establish(
     config: &BrokerConfig,
     new_cluster_id: impl FnOnce() -> String,
-) -> Result<Identity, Error> {
+) -> Result<BrokerIdentity, IdentityError> {
     let node_id = config.node_id;
-    // Of the first directory that is formatted. Where that is not the first of all, the broker does not start.
+    // The properties of the first formatted directory. If an earlier directory is unformatted,
+    // startup fails below.
     let mut known: Option<MetaProperties> = None;
     let mut unformatted = Vec::new();
     for directory in &config.log_dirs {
@@ -80,7 +91,7 @@ pub fn establish(
         };
         let path = || directory.join(FILE).display().to_string();
         if found.node_id != node_id {
-            return Err(Error::OtherNode {
+            return Err(IdentityError::NodeIdMismatch {
                 path: path(),
                 found: found.node_id,
                 node_id,
@@ -88,7 +99,7 @@ pub fn establish(
         }
         match &known {
             Some(known) if known.cluster_id != found.cluster_id => {
-                return Err(Error::OtherCluster {
+                return Err(IdentityError::ClusterIdMismatch {
                     path: path(),
                     found: found.cluster_id,
                     cluster_id: known.cluster_id.clone(),
@@ -101,7 +112,7 @@ pub fn establish(
     if let Some(known) = known {
         return match unformatted.first() {
             None => Ok(identity(config, known)),
-            Some(directory) => Err(Error::Unformatted {
+            Some(directory) => Err(IdentityError::Unformatted {
                 path: directory.display().to_string(),
                 cluster_id: known.cluster_id,
             }),
@@ -112,9 +123,9 @@ pub fn establish(
     }
     if let Some(directory) = unformatted
         .first()
-        .filter(|_| config.names_other_controllers())
+        .filter(|_| config.has_other_controllers())
     {
-        return Err(Error::NotAlone {
+        return Err(IdentityError::MustFormatFirst {
             path: directory.display().to_string(),
         });
     }
@@ -125,20 +136,20 @@ pub fn establish(
             cluster_id: cluster_id.clone(),
             node_id,
             directory_id: uuid::to_text(uuid::random()),
-            metadata_replica: Some(meta_properties::draw_replica()),
+            metadata_replica: Some(meta_properties::random_replica_id()),
             initial_controllers: None,
         };
         meta.write(directory)?;
-        tracing::info!(directory = %directory.display(), cluster_id, node_id, "formatted");
+        tracing::info!(directory = %directory.display(), cluster_id, node_id, "formatted log directory");
         first.get_or_insert(meta);
     }
     let first = first.expect("log_dirs is never empty");
     Ok(identity(config, first))
 }
 
-/// By the first directory's properties.
-fn identity(config: &BrokerConfig, first: MetaProperties) -> Identity {
-    Identity {
+/// Builds the identity from the first directory's properties.
+fn identity(config: &BrokerConfig, first: MetaProperties) -> BrokerIdentity {
+    BrokerIdentity {
         metadata_directory_id: uuid::parse(&first.directory_id).unwrap_or_default(),
         metadata_replica: first.replica(),
         initial_controllers: initial_controllers(config, &first),
@@ -147,7 +158,8 @@ fn identity(config: &BrokerConfig, first: MetaProperties) -> Identity {
     }
 }
 
-/// Those of the settings, else those that `format` was told, else this broker alone where nobody else is named.
+/// Returns the initial controllers from the settings, or else those given to `format`, or else only
+/// this broker if no other controller is named.
 fn initial_controllers(config: &BrokerConfig, first: &MetaProperties) -> Vec<InitialController> {
     if !config.quorum_voters.is_empty() {
         let voters = config.quorum_voters.iter().map(|voter| InitialController {
@@ -158,16 +170,16 @@ fn initial_controllers(config: &BrokerConfig, first: &MetaProperties) -> Vec<Ini
         });
         return voters.collect();
     }
-    if let Some(told) = &first.initial_controllers {
-        let told = told.iter().map(|voter| InitialController {
+    if let Some(formatted) = &first.initial_controllers {
+        let formatted = formatted.iter().map(|voter| InitialController {
             id: voter.id,
             host: voter.host.clone(),
             port: voter.port,
             directory_id: Some(voter.directory_id),
         });
-        return told.collect();
+        return formatted.collect();
     }
-    if !config.is_controller || config.names_other_controllers() {
+    if !config.is_controller || config.has_other_controllers() {
         return Vec::new();
     }
     let at = config.peer_advertised.clone();
@@ -183,18 +195,18 @@ fn initial_controllers(config: &BrokerConfig, first: &MetaProperties) -> Vec<Ini
     }]
 }
 
-fn check_empty(directory: &Path) -> Result<(), Error> {
+fn check_empty(directory: &Path) -> Result<(), IdentityError> {
     let path = || directory.display().to_string();
-    let io = |error| Error::Io {
+    let io = |error| IdentityError::Io {
         path: path(),
         error,
     };
     std::fs::create_dir_all(directory).map_err(io)?;
     let entries = std::fs::read_dir(directory).map_err(io)?;
     for entry in entries {
-        // Of a disk's file system.
+        // The file system creates this directory at the root of a disk.
         if entry.map_err(io)?.file_name() != "lost+found" {
-            return Err(Error::Foreign { path: path() });
+            return Err(IdentityError::NotEmpty { path: path() });
         }
     }
     Ok(())
@@ -205,7 +217,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    use millrace_config::Sources;
+    use millrace_config::ConfigSources;
     use std::path::PathBuf;
 
     fn new_id() -> String {
@@ -226,12 +238,16 @@ mod tests {
             self.root.path().join(name)
         }
 
-        /// Starts it with two directories and these settings.
-        fn start(&self, settings: &[&str]) -> Result<Identity, Error> {
+        /// Establishes the identity with two log directories and these settings.
+        fn start(&self, settings: &[&str]) -> Result<BrokerIdentity, IdentityError> {
             self.start_on(&["a", "b"], settings)
         }
 
-        fn start_on(&self, names: &[&str], settings: &[&str]) -> Result<Identity, Error> {
+        fn start_on(
+            &self,
+            names: &[&str],
+            settings: &[&str],
+        ) -> Result<BrokerIdentity, IdentityError> {
             let directories: Vec<String> = names
                 .iter()
                 .map(|name| self.directory(name).display().to_string())
@@ -241,14 +257,14 @@ mod tests {
                 format!("log.dirs={}", directories.join(",")),
             ];
             let settings = settings.iter().map(|text| (*text).to_owned());
-            let sources = Sources {
+            let sources = ConfigSources {
                 overrides: own.into_iter().chain(settings).collect(),
-                ..Sources::default()
+                ..ConfigSources::default()
             };
             establish(&BrokerConfig::load(&sources).unwrap().config, new_id)
         }
 
-        /// As kafka-storage writes it, with `more`.
+        /// Formats both directories as kafka-storage would, adding the properties in `more`.
         fn format(&self, more: &str) {
             for name in ["a", "b"] {
                 let text = format!("version=1\ncluster.id={}\nnode.id=3\n{more}\n", new_id());
@@ -258,10 +274,10 @@ mod tests {
         }
     }
 
-    fn shown(identity: &Identity) -> Vec<String> {
+    fn controller_strings(identity: &BrokerIdentity) -> Vec<String> {
         let controllers = identity.initial_controllers.iter();
-        let shown = controllers.map(|c| format!("{}@{}:{}", c.id, c.host, c.port));
-        shown.collect()
+        let controller_strings = controllers.map(|c| format!("{}@{}:{}", c.id, c.host, c.port));
+        controller_strings.collect()
     }
 
     const LISTENERS: &str = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093";
@@ -270,7 +286,7 @@ mod tests {
     const VOTERS: &str = "controller.quorum.voters=3@localhost:9093,4@other:9093";
 
     #[test]
-    fn new_directories_are_formatted_and_known_afterwards() {
+    fn new_directories_are_formatted_and_keep_their_identity() {
         let node = Node::new();
         let first = node.start(&[]).unwrap();
         assert_eq!(first.cluster_id, new_id());
@@ -278,13 +294,13 @@ mod tests {
         assert_eq!(first, node.start(&[]).unwrap());
         let other = node.start(&["node.id=4"]).unwrap_err();
         assert!(
-            matches!(other, Error::OtherNode { found: 3, .. }),
+            matches!(other, IdentityError::NodeIdMismatch { found: 3, .. }),
             "{other}"
         );
     }
 
     #[test]
-    fn a_new_directory_holds_another_replica_of_the_metadata() {
+    fn reformatted_directory_gets_a_new_metadata_replica_id() {
         let node = Node::new();
         let first = node.start(&[]).unwrap();
         for name in ["a", "b"] {
@@ -295,21 +311,21 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_an_earlier_release_holds_the_first_replica() {
+    fn directory_from_an_older_release_has_replica_id_one() {
         let node = Node::new();
         node.format("");
         let identity = node.start(&[]).unwrap();
         assert_eq!(identity.metadata_replica, 1);
-        assert_eq!(shown(&identity), ["3@:0"]);
+        assert_eq!(controller_strings(&identity), ["3@:0"]);
         node.format("millrace.metadata.replica=77");
         assert_eq!(node.start(&[]).unwrap().metadata_replica, 77);
     }
 
     #[test]
-    fn a_broker_that_is_alone_began_the_metadata() {
+    fn standalone_broker_is_its_own_initial_controller() {
         let alone = |settings: &[&str], expected: &str| {
             let identity = Node::new().start(settings).unwrap();
-            assert_eq!(shown(&identity), [expected], "{settings:?}");
+            assert_eq!(controller_strings(&identity), [expected], "{settings:?}");
         };
         alone(&[], "3@:0");
         alone(
@@ -317,19 +333,19 @@ mod tests {
             "3@0.0.0.0:9093",
         );
         alone(&[LISTENERS, NAMES], "3@:9093");
-        // As in Kafka's own sample of settings.
+        // As in Kafka's sample configuration.
         let own = "controller.quorum.bootstrap.servers=localhost:9093";
         alone(&[LISTENERS, NAMES, own], "3@:9093");
     }
 
     #[test]
-    fn a_broker_that_is_not_alone_is_formatted_first() {
+    fn clustered_broker_must_be_formatted_first() {
         let node = Node::new();
         for others in [VOTERS, BOOTSTRAP] {
-            let refused = node.start(&[LISTENERS, NAMES, others]).unwrap_err();
+            let error = node.start(&[LISTENERS, NAMES, others]).unwrap_err();
             let path = node.directory("a").display().to_string();
             assert_eq!(
-                refused.to_string(),
+                error.to_string(),
                 format!(
                     "{path} is not formatted, and the settings name other controllers: format it first, with the same cluster id on every broker: kafka-storage.sh format -t <id> -c <file>"
                 )
@@ -339,47 +355,56 @@ mod tests {
     }
 
     #[test]
-    fn the_first_controllers_are_those_of_the_settings_then_those_of_format() {
+    fn configured_voters_override_formatted_controllers() {
         let node = Node::new();
-        let told = "millrace.initial.controllers=3@here:9093:N5oIhbO8M9E8XquQBgqrAQ,5@[::1]:9093:P5oIhbO8M9E8XquQBgqrAQ";
-        node.format(told);
+        let formatted = "millrace.initial.controllers=3@here:9093:N5oIhbO8M9E8XquQBgqrAQ,5@[::1]:9093:P5oIhbO8M9E8XquQBgqrAQ";
+        node.format(formatted);
         let identity = node.start(&[LISTENERS, NAMES, BOOTSTRAP]).unwrap();
-        assert_eq!(shown(&identity), ["3@here:9093", "5@::1:9093"]);
+        assert_eq!(controller_strings(&identity), ["3@here:9093", "5@::1:9093"]);
         let id = uuid::parse("P5oIhbO8M9E8XquQBgqrAQ").unwrap();
         assert_eq!(identity.initial_controllers[1].directory_id, Some(id));
         let identity = node.start(&[LISTENERS, NAMES, VOTERS]).unwrap();
-        assert_eq!(shown(&identity), ["3@localhost:9093", "4@other:9093"]);
+        assert_eq!(
+            controller_strings(&identity),
+            ["3@localhost:9093", "4@other:9093"]
+        );
     }
 
     #[test]
-    fn who_is_let_in_later_began_nothing() {
+    fn joining_broker_has_no_initial_controllers() {
         let node = Node::new();
-        let began = |settings: &[&str]| shown(&node.start(settings).unwrap());
+        let controllers = |settings: &[&str]| controller_strings(&node.start(settings).unwrap());
         node.format("millrace.initial.controllers=none");
-        assert_eq!(began(&[LISTENERS, NAMES, BOOTSTRAP]), [""; 0]);
-        assert_eq!(began(&[]), [""; 0]);
+        assert_eq!(controllers(&[LISTENERS, NAMES, BOOTSTRAP]), [""; 0]);
+        assert_eq!(controllers(&[]), [""; 0]);
         node.format("");
-        assert_eq!(began(&[LISTENERS, NAMES, BOOTSTRAP]), [""; 0]);
+        assert_eq!(controllers(&[LISTENERS, NAMES, BOOTSTRAP]), [""; 0]);
         let broker = ["process.roles=broker", BOOTSTRAP];
-        assert_eq!(began(&broker), [""; 0]);
+        assert_eq!(controllers(&broker), [""; 0]);
     }
 
     #[test]
-    fn an_empty_directory_beside_formatted_ones_is_refused() {
+    fn empty_directory_next_to_formatted_ones_is_rejected() {
         let node = Node::new();
         node.start_on(&["a"], &[]).unwrap();
-        let refused = node.start(&[]).unwrap_err();
-        assert!(matches!(refused, Error::Unformatted { .. }), "{refused}");
+        let error = node.start(&[]).unwrap_err();
+        assert!(
+            matches!(error, IdentityError::Unformatted { .. }),
+            "{error}"
+        );
     }
 
     #[test]
-    fn directories_of_two_clusters_are_refused() {
+    fn directories_of_two_clusters_are_rejected() {
         let node = Node::new();
         node.format("");
         let text = "version=1\ncluster.id=other\nnode.id=3\n";
         std::fs::write(node.directory("b").join(FILE), text).unwrap();
-        let refused = node.start(&[]).unwrap_err();
-        assert!(matches!(refused, Error::OtherCluster { .. }), "{refused}");
+        let error = node.start(&[]).unwrap_err();
+        assert!(
+            matches!(error, IdentityError::ClusterIdMismatch { .. }),
+            "{error}"
+        );
     }
 
     #[test]
@@ -387,7 +412,7 @@ mod tests {
         let node = Node::new();
         std::fs::create_dir(node.directory("a")).unwrap();
         std::fs::write(node.directory("a").join("precious"), "x").unwrap();
-        let refused = node.start(&[]).unwrap_err();
-        assert!(matches!(refused, Error::Foreign { .. }), "{refused}");
+        let error = node.start(&[]).unwrap_err();
+        assert!(matches!(error, IdentityError::NotEmpty { .. }), "{error}");
     }
 }

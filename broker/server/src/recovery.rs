@@ -1,10 +1,11 @@
-//! `recovery.json`, beside the `meta.properties` of the first directory: what `millrace recover` does to the replicas of this broker, step by step,
-//! so that what was interrupted can be finished, and what was done is told when the broker starts.
+//! `recovery.json`, stored next to `meta.properties` in the first log directory. It records the
+//! steps that `millrace recover` applies to this broker's replicas, so that an interrupted recovery
+//! can be resumed and a completed one is logged at startup.
 //!
-//! **Invariant:** no broker starts on directories in which a recovery was begun and is not done.
+//! **Invariant:** a broker never starts on directories with an unfinished recovery.
 
-use millrace_metadata::{self as metadata, BrokerId, Command, Image};
 use millrace_common::ports::PeerId;
+use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -16,77 +17,89 @@ pub const FILE: &str = "recovery.json";
 
 const FORMAT: u32 = 1;
 
-/// Some hundred bytes a replica, of which a broker has some ten thousand.
+/// The file takes a few hundred bytes per replica, and a broker has up to tens of thousands of
+/// replicas.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// So many partitions are named in the log of a broker that starts; of the others it is said how many they are.
-const NAMED: usize = 20;
+/// Maximum number of recovered partitions logged by name at startup. The rest are only counted.
+const MAX_LOGGED_PARTITIONS: usize = 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
     pub format: u32,
     pub cluster_id: String,
     pub broker: BrokerId,
-    /// Seconds since 1970.
+    /// When the recovery ran, in seconds since the Unix epoch.
     pub at_s: u64,
     pub lost: BTreeSet<BrokerId>,
-    pub stage: Stage,
-    pub orders: Vec<Order>,
+    pub stage: RecoveryStage,
+    #[serde(rename = "orders")]
+    pub steps: Vec<RecoveryStep>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
-    /// Some of the orders may be carried out.
-    Begun,
-    /// All of them are; the metadata was not told yet.
-    Done,
-    Told,
+pub enum RecoveryStage {
+    /// Some of the steps may have been applied.
+    #[serde(rename = "begun")]
+    Started,
+    /// All steps were applied, but the lost replicas are not yet recorded in the metadata.
+    #[serde(rename = "done")]
+    Applied,
+    /// The lost replicas are recorded in the metadata.
+    #[serde(rename = "told")]
+    Recorded,
 }
 
-/// What becomes of one group's replica here.
+/// The recovery step for one group's local replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Order {
+pub struct RecoveryStep {
     pub group: u64,
-    /// As people call it: a partition, or the metadata.
+    /// A human-readable name: the partition, or the metadata.
     pub name: String,
-    pub what: What,
+    #[serde(rename = "what")]
+    pub action: RecoveryAction,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
-    /// From now on it decides alone, in this term, and all that is in its log counts.
-    Decide {
+pub enum RecoveryAction {
+    /// The replica becomes the sole voter in this term, and its whole log counts as committed.
+    #[serde(rename = "decide")]
+    ForceSoleVoter {
         peer: PeerId,
         term: u64,
         last_term: u64,
         last_index: u64,
-        /// The offset up to which records were known to be committed, and that behind the last one.
+        /// The offset up to which records were known to be committed. `end` is the log end offset.
         known_to: i64,
         end: i64,
-        /// Of the replicas that are lost: the raft peer, and the broker.
+        /// The raft peer ID and broker of each lost replica.
         lost: BTreeMap<PeerId, BrokerId>,
-        /// Of the metadata: the replicas that must not come back.
-        given_up: BTreeSet<PeerId>,
+        /// For the metadata group only: the replicas that may never rejoin.
+        #[serde(rename = "given_up")]
+        fenced_replicas: BTreeSet<PeerId>,
     },
-    /// Another survivor's replica decides; this one is deleted, and made anew by the broker.
+    /// Another survivor's replica was chosen. This one is deleted, and the broker recreates it.
     Delete,
-    /// The same for the metadata, whose replica here is to be this peer.
-    JoinAnew { metadata_replica: PeerId },
+    /// Like `Delete`, but for the metadata replica, which rejoins with this new peer ID.
+    #[serde(rename = "join_anew")]
+    Rejoin { metadata_replica: PeerId },
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum RecoveryFileError {
     #[error("{path}: {error}")]
     Io { path: String, error: io::Error },
-    #[error("{path} cannot be understood: {reason}")]
+    #[error("cannot parse {path}: {reason}")]
     Malformed { path: String, reason: String },
     #[error(
-        "{path}: a recovery was begun here and is not done: finish it with `millrace recover` and the same settings before the broker is started"
+        "{path}: a recovery was started but not finished: run `millrace recover` again with the same settings before starting the broker"
     )]
     Unfinished { path: String },
-    #[error("{path} is of broker {broker} of cluster {cluster_id}: it was copied from elsewhere")]
+    #[error(
+        "{path} belongs to broker {broker} of cluster {cluster_id}: it was copied from another broker"
+    )]
     Foreign {
         path: String,
         broker: BrokerId,
@@ -102,15 +115,16 @@ impl Recovery {
             broker,
             at_s,
             lost: BTreeSet::new(),
-            stage: Stage::Begun,
-            orders: Vec::new(),
+            stage: RecoveryStage::Started,
+            steps: Vec::new(),
         }
     }
 
-    /// The one of `directory`, the first of `log.dirs`; `None` where there never was one.
-    pub fn read(directory: &Path) -> Result<Option<Recovery>, Error> {
+    /// Reads the file from `directory`, the first of `log.dirs`. Returns `None` if there has been
+    /// no recovery.
+    pub fn read(directory: &Path) -> Result<Option<Recovery>, RecoveryFileError> {
         let path = directory.join(FILE);
-        let shown = || path.display().to_string();
+        let path_text = || path.display().to_string();
         let mut bytes = Vec::new();
         let read =
             File::open(&path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
@@ -118,14 +132,14 @@ impl Recovery {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => {
-                return Err(Error::Io {
-                    path: shown(),
+                return Err(RecoveryFileError::Io {
+                    path: path_text(),
                     error,
                 });
             }
         }
-        let malformed = |reason| Error::Malformed {
-            path: shown(),
+        let malformed = |reason| RecoveryFileError::Malformed {
+            path: path_text(),
             reason,
         };
         let recovery: Recovery =
@@ -133,13 +147,13 @@ impl Recovery {
         match recovery.format {
             FORMAT => Ok(Some(recovery)),
             other => Err(malformed(format!(
-                "its format is {other}, this release reads {FORMAT}"
+                "its format is {other}, but this release only reads format {FORMAT}"
             ))),
         }
     }
 
-    /// Whole or not at all, also when the machine stops in between.
-    pub fn write(&self, directory: &Path) -> Result<(), Error> {
+    /// Writes the file atomically and durably.
+    pub fn write(&self, directory: &Path) -> Result<(), RecoveryFileError> {
         let path = directory.join(FILE);
         let save = || {
             let temporary = directory.join("recovery.json.tmp");
@@ -149,67 +163,78 @@ impl Recovery {
             fs::rename(&temporary, &path)?;
             File::open(directory)?.sync_all()
         };
-        save().map_err(|error| Error::Io {
+        save().map_err(|error| RecoveryFileError::Io {
             path: path.display().to_string(),
             error,
         })
     }
 
-    /// Whether a broker may start here.
-    pub fn check(&self, directory: &Path, broker: BrokerId, cluster_id: &str) -> Result<(), Error> {
+    /// Checks that this broker may start: the file must be its own, and the recovery must be
+    /// finished.
+    pub fn check(
+        &self,
+        directory: &Path,
+        broker: BrokerId,
+        cluster_id: &str,
+    ) -> Result<(), RecoveryFileError> {
         let path = directory.join(FILE).display().to_string();
         if self.broker != broker || self.cluster_id != cluster_id {
-            return Err(Error::Foreign {
+            return Err(RecoveryFileError::Foreign {
                 path,
                 broker: self.broker,
                 cluster_id: self.cluster_id.clone(),
             });
         }
         match self.stage {
-            Stage::Begun => Err(Error::Unfinished { path }),
-            Stage::Done | Stage::Told => Ok(()),
+            RecoveryStage::Started => Err(RecoveryFileError::Unfinished { path }),
+            RecoveryStage::Applied | RecoveryStage::Recorded => Ok(()),
         }
     }
 
-    /// In the log of a broker that starts.
+    /// Logs the recovery at broker startup.
     pub fn announce(&self) {
         let at_s = self.at_s;
-        let decided = self.orders.iter().filter_map(|order| match &order.what {
-            What::Decide { known_to, end, .. } => Some((&*order.name, *known_to, *end)),
-            What::Delete | What::JoinAnew { .. } => None,
+        let forced = self.steps.iter().filter_map(|step| match &step.action {
+            RecoveryAction::ForceSoleVoter { known_to, end, .. } => {
+                Some((&*step.name, *known_to, *end))
+            }
+            RecoveryAction::Delete | RecoveryAction::Rejoin { .. } => None,
         });
-        let decided: Vec<_> = decided.collect();
-        if self.stage == Stage::Told {
-            let groups = decided.len();
-            tracing::info!(lost = ?self.lost, at_s, groups, "this broker was recovered once from the loss of a majority");
+        let forced: Vec<_> = forced.collect();
+        if self.stage == RecoveryStage::Recorded {
+            let groups = forced.len();
+            tracing::info!(lost = ?self.lost, at_s, groups, "this broker was previously recovered from the loss of a majority");
             return;
         }
-        tracing::warn!(lost = ?self.lost, at_s, groups = decided.len(), others = self.orders.len() - decided.len(),
+        tracing::warn!(lost = ?self.lost, at_s, groups = forced.len(), others = self.steps.len() - forced.len(),
             "RECOVERED by `millrace recover` from the loss of a majority: records that the lost brokers acknowledged may be missing");
-        for (name, known_to, end) in decided.iter().take(NAMED) {
+        for (name, known_to, end) in forced.iter().take(MAX_LOGGED_PARTITIONS) {
             tracing::warn!(
                 name,
                 known_to,
                 end,
-                "its replica here has decided alone what is kept; records from `known_to` on may never have been acknowledged, later ones may be lost"
+                "this replica's log was forced to be authoritative; records from `known_to` on may never have been acknowledged, and later ones may be lost"
             );
         }
-        if decided.len() > NAMED {
+        if forced.len() > MAX_LOGGED_PARTITIONS {
             tracing::warn!(
-                more = decided.len() - NAMED,
-                "more replicas have decided alone: see recovery.json"
+                more = forced.len() - MAX_LOGGED_PARTITIONS,
+                "more replicas were forced to be authoritative: see recovery.json"
             );
         }
     }
 
-    /// What the metadata must be told, by broker: replicas of it that are lost, and were not replaced yet.
-    pub fn to_replace(&self, image: &Image) -> BTreeMap<BrokerId, BTreeMap<Uuid, Vec<u32>>> {
+    /// Returns the lost replicas that the metadata has not replaced yet, by broker and topic.
+    pub fn to_replace(
+        &self,
+        image: &MetadataImage,
+    ) -> BTreeMap<BrokerId, BTreeMap<Uuid, Vec<u32>>> {
         let mut lost_peers: BTreeMap<u64, &BTreeMap<PeerId, BrokerId>> = BTreeMap::new();
-        for order in &self.orders {
-            if let What::Decide { lost, .. } = &order.what
-                && order.group != metadata::GROUP.0
+        for step in &self.steps {
+            if let RecoveryAction::ForceSoleVoter { lost, .. } = &step.action
+                && step.group != metadata::GROUP.0
             {
-                lost_peers.insert(order.group, lost);
+                lost_peers.insert(step.group, lost);
             }
         }
         let mut found: BTreeMap<BrokerId, BTreeMap<Uuid, Vec<u32>>> = BTreeMap::new();
@@ -219,7 +244,7 @@ impl Recovery {
                     continue;
                 };
                 for (peer, broker) in partition.members() {
-                    if lost.get(&peer) == Some(&broker) && partition.made.contains(&broker) {
+                    if lost.get(&peer) == Some(&broker) && partition.created.contains(&broker) {
                         let topics = found.entry(broker).or_default();
                         topics.entry(topic.id).or_default().push(index);
                     }
@@ -229,11 +254,12 @@ impl Recovery {
         found
     }
 
-    /// The same as commands: whoever comes back in their place is another raft peer, and gets everything from the survivor.
-    pub fn commands(&self, image: &Image) -> Vec<Command> {
+    /// Returns the commands that replace the lost replicas. Each replacement gets a new raft peer
+    /// ID and is rebuilt from the survivor.
+    pub fn commands(&self, image: &MetadataImage) -> Vec<MetadataCommand> {
         let replaced = self.to_replace(image).into_iter();
         replaced
-            .map(|(broker, topics)| Command::ReplaceReplicas { broker, topics })
+            .map(|(broker, topics)| MetadataCommand::ReplaceReplicas { broker, topics })
             .collect()
     }
 }
@@ -243,8 +269,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn recovery(stage: Stage) -> Recovery {
-        let decide = What::Decide {
+    fn recovery(stage: RecoveryStage) -> Recovery {
+        let force = RecoveryAction::ForceSoleVoter {
             peer: 3,
             term: 1_007,
             last_term: 7,
@@ -252,23 +278,23 @@ mod tests {
             known_to: 50,
             end: 60,
             lost: BTreeMap::from([(1, 10), (2, 20)]),
-            given_up: BTreeSet::new(),
+            fenced_replicas: BTreeSet::new(),
         };
-        let order = |group, name: &str, what| Order {
+        let step = |group, name: &str, what| RecoveryStep {
             group,
             name: name.to_owned(),
-            what,
+            action: what,
         };
         Recovery {
             lost: BTreeSet::from([10, 20]),
             stage,
-            orders: vec![
-                order(4, "orders-0", decide),
-                order(5, "orders-1", What::Delete),
-                order(
+            steps: vec![
+                step(4, "orders-0", force),
+                step(5, "orders-1", RecoveryAction::Delete),
+                step(
                     0,
                     "metadata",
-                    What::JoinAnew {
+                    RecoveryAction::Rejoin {
                         metadata_replica: u64::MAX,
                     },
                 ),
@@ -278,36 +304,43 @@ mod tests {
     }
 
     #[test]
-    fn it_is_read_as_it_was_written() {
+    fn recovery_file_round_trips() {
         let root = tempfile::tempdir().unwrap();
         assert_eq!(Recovery::read(root.path()).unwrap(), None);
-        for stage in [Stage::Begun, Stage::Done, Stage::Told] {
+        for stage in [
+            RecoveryStage::Started,
+            RecoveryStage::Applied,
+            RecoveryStage::Recorded,
+        ] {
             recovery(stage).write(root.path()).unwrap();
             assert_eq!(Recovery::read(root.path()).unwrap(), Some(recovery(stage)));
         }
     }
 
     #[test]
-    fn a_broker_starts_only_where_it_is_done() {
+    fn broker_starts_only_after_its_recovery_is_finished() {
         let here = Path::new("here");
         let check = |stage| recovery(stage).check(here, 30, "a cluster");
-        assert!(matches!(check(Stage::Begun), Err(Error::Unfinished { .. })));
-        assert!(check(Stage::Done).is_ok());
-        assert!(check(Stage::Told).is_ok());
-        let elsewhere = recovery(Stage::Told).check(here, 31, "a cluster");
-        assert!(matches!(elsewhere, Err(Error::Foreign { .. })));
+        assert!(matches!(
+            check(RecoveryStage::Started),
+            Err(RecoveryFileError::Unfinished { .. })
+        ));
+        assert!(check(RecoveryStage::Applied).is_ok());
+        assert!(check(RecoveryStage::Recorded).is_ok());
+        let elsewhere = recovery(RecoveryStage::Recorded).check(here, 31, "a cluster");
+        assert!(matches!(elsewhere, Err(RecoveryFileError::Foreign { .. })));
     }
 
     #[test]
-    fn a_later_format_and_garbage_are_refused() {
+    fn newer_format_and_invalid_json_are_rejected() {
         let root = tempfile::tempdir().unwrap();
         let later = Recovery {
             format: FORMAT + 1,
-            ..recovery(Stage::Done)
+            ..recovery(RecoveryStage::Applied)
         };
         later.write(root.path()).unwrap();
-        let refused = Recovery::read(root.path()).unwrap_err();
-        assert!(refused.to_string().contains("its format is 2"), "{refused}");
+        let error = Recovery::read(root.path()).unwrap_err();
+        assert!(error.to_string().contains("its format is 2"), "{error}");
         std::fs::write(root.path().join(FILE), "{").unwrap();
         assert!(Recovery::read(root.path()).is_err());
     }

@@ -1,20 +1,21 @@
-//! The wiring of a broker: settings, directories, metadata, sockets, and their orderly end.
+//! Broker startup and shutdown: wires together the settings, log directories, metadata and
+//! listeners.
 
-use crate::admin::{self, Admin, Ports};
+use crate::admin::{self, Admin, AdminPorts};
+use crate::identity::{self, BrokerIdentity};
+use crate::recovery::{self, Recovery, RecoveryStage};
+use millrace_api::net::{self, BoundListener, ConnectionLimits};
 use millrace_api::{self as api, Broker, BrokerParts};
-use millrace_common::budget::Budget;
-use millrace_cluster::{self as cluster, Cluster, Controller};
-use millrace_config::{BrokerConfig, Listener, Protocol, TlsSettings};
-use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
-use millrace_coordinator::Groups;
-use crate::identity::{self, Identity};
-use millrace_common::log_filter::LogFilter;
-use millrace_metadata::{self as metadata, Command, Endpoint};
-use millrace_common::metrics::Metrics;
-use millrace_api::net::{self, Limits, Listening};
-use millrace_rpc::{self as rpc, Address};
-use crate::recovery::{self, Recovery, Stage};
 use millrace_cluster::reconcile::Replicas;
+use millrace_cluster::{self as cluster, Cluster, InitialController};
+use millrace_common::budget::MemoryBudget;
+use millrace_common::log_filter::LogFilter;
+use millrace_common::metrics::Metrics;
+use millrace_config::{BrokerConfig, Listener, SecurityProtocol, TlsSettings};
+use millrace_coordinator::GroupCoordinators;
+use millrace_metadata::{self as metadata, Endpoint, MetadataCommand};
+use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
+use millrace_rpc::{self as rpc, PeerAddress};
 use millrace_tls::{self as tls, Certificates};
 use millrace_wire::uuid;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -24,25 +25,25 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Of the requests of all clients together, and of the records on their way to them, unless `queued.max.request.bytes` says
-/// otherwise.
-const MEMORY_BYTES: usize = 64 << 20;
+/// Size of the memory budget for fetched records, and the default size of the one for requests
+/// (`queued.max.request.bytes`).
+const MEMORY_BUDGET_BYTES: usize = 64 << 20;
 
-/// How long an end waits for requests that were begun; long polls are cut short by it.
-const GRACE: Duration = Duration::from_secs(5);
+/// How long shutdown waits for in-flight requests. Long polls are cut short.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// How long clients are kept waiting for the partitions to be led. One that cannot be is not worth more.
-const SETTLING: Duration = Duration::from_secs(2);
+/// How long startup waits for partitions to get leaders before it serves clients anyway.
+const STARTUP_LEADER_WAIT: Duration = Duration::from_secs(2);
 
-/// How long a new broker waits for its metadata to have a leader, which is itself.
-const METADATA_PATIENCE: Duration = Duration::from_secs(30);
+/// How long startup waits for an active controller.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum ServerError {
     #[error(transparent)]
-    Identity(#[from] identity::Error),
+    Identity(#[from] identity::IdentityError),
     #[error(transparent)]
-    Recovery(#[from] recovery::Error),
+    Recovery(#[from] recovery::RecoveryFileError),
     #[error(transparent)]
     Engine(#[from] replica::Error),
     #[error("listener {listener}: {error}")]
@@ -51,69 +52,74 @@ pub enum Error {
         error: std::io::Error,
     },
     #[error(transparent)]
-    Admin(#[from] admin::Error),
-    #[error("the directory of the metadata, {path}, is offline: nothing can be served without it")]
+    Admin(#[from] admin::AdminBindError),
+    #[error("the metadata log directory {path} is offline, and the broker cannot run without it")]
     NoMetadata { path: String },
-    #[error("cannot register with the metadata: {0}")]
-    Register(metadata::Error),
+    #[error("cannot register with the controller: {0}")]
+    Register(metadata::MetadataError),
     #[error("{path}: {reason}")]
     Secret { path: String, reason: String },
-    #[error("certificates of listener {listener}: {error}")]
-    Tls { listener: String, error: tls::Error },
+    #[error("cannot load the certificates of listener {listener}: {error}")]
+    Tls {
+        listener: String,
+        error: tls::TlsLoadError,
+    },
     #[error(transparent)]
-    Founding(#[from] cluster::FoundingError),
-    #[error("the metadata has no leader after {METADATA_PATIENCE:?}")]
+    Bootstrap(#[from] cluster::BootstrapError),
+    #[error("no active controller after {CONTROLLER_TIMEOUT:?}")]
     NoLeader,
 }
 
-/// A broker that serves.
+/// A running broker.
 pub struct Server {
     pub broker: Arc<Broker>,
-    pub limits: Arc<Limits>,
-    /// Where each listener is reached here, by name.
+    pub limits: Arc<ConnectionLimits>,
+    /// The bound address of each listener, by name.
     pub addresses: Vec<(String, SocketAddr)>,
-    /// `/metrics` and the probes, and what takes orders.
-    pub admin: admin::Served,
-    pages: Arc<Admin>,
+    /// The admin HTTP servers: `/metrics`, the probes and the control endpoints.
+    pub admin: admin::AdminServers,
+    admin_state: Arc<Admin>,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
 
 impl Server {
-    /// Returns when clients are served.
-    pub async fn start(config: BrokerConfig) -> Result<Server, Error> {
+    /// Starts a broker and returns once it serves clients.
+    pub async fn start(config: BrokerConfig) -> Result<Server, ServerError> {
         Server::start_with(config, None).await
     }
 
-    /// The same with a log whose level may be changed while the broker runs.
+    /// Like `start`, with a log filter that can be changed at runtime.
     pub async fn start_with(
         config: BrokerConfig,
         filter: Option<LogFilter>,
-    ) -> Result<Server, Error> {
-        let began = Instant::now();
+    ) -> Result<Server, ServerError> {
+        let started = Instant::now();
         let config = Arc::new(config);
-        // First, so that two brokers on one port do not both open their directories.
+        // Bind first, so that a second broker on the same port fails before it opens any directory.
         let listening = bind_all(&config).await?;
         let peer_listener = bind_for_peers(&config).await?;
         let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
-        let pages = Arc::new(Admin::new(metrics.clone()));
-        let admin = Ports::bind(&config).await?.serve(&pages, filter.clone());
-        pages.starting("opening the directories");
+        let admin_state = Arc::new(Admin::new(metrics.clone()));
+        let admin = AdminPorts::bind(&config)
+            .await?
+            .serve(&admin_state, filter.clone());
+        admin_state.set_starting("opening the directories");
         let new_cluster_id = || uuid::to_text(uuid::random());
         let identity = identity::establish(&config, new_cluster_id)?;
-        let recovery = recovered(&config, &identity)?;
+        let recovery = load_recovery(&config, &identity)?;
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
         let (cluster, peer_endpoint) =
             join_peers(&config, &identity, peer_listener, &stop, &tasks).await?;
         let engine = open_engine(&config, &identity, &cluster).await?;
-        let no_metadata = || Error::NoMetadata {
+        let no_metadata = || ServerError::NoMetadata {
             path: config.log_dirs[0].display().to_string(),
         };
         let metadata = engine.metadata().ok_or_else(no_metadata)?;
-        pages.starting("joining the cluster");
+        admin_state.set_starting("joining the cluster");
         cluster.join(engine.clone(), &metadata).await?;
-        pages.starting("registering with the metadata");
+        admin_state.set_starting("registering with the metadata");
         let broker = metadata::Broker {
             id: config.node_id,
             endpoints: endpoints(&config, &listening).await,
@@ -122,17 +128,17 @@ impl Server {
             metadata_replica: identity.metadata_replica,
             metadata_directory: identity.metadata_directory_id,
         };
-        settle(&metadata, Command::BeginFeatures).await?;
-        settle(&metadata, Command::RegisterBroker(broker)).await?;
+        submit_with_retry(&metadata, MetadataCommand::InitFeatures).await?;
+        submit_with_retry(&metadata, MetadataCommand::RegisterBroker(broker)).await?;
         if let Some(recovery) = recovery {
-            finish(recovery, &metadata, &config).await?;
+            record_recovery(recovery, &metadata, &config).await?;
         }
-        cluster.follow(&metadata);
+        cluster.spawn_tasks(&metadata);
         if config.auto_leader_rebalance_enable {
             let seconds = config.leader_imbalance_check_interval_seconds;
-            cluster.keep_preferences(Duration::from_secs(seconds.unsigned_abs()));
+            cluster.spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
         }
-        pages.starting("starting the replicas");
+        admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(
             engine,
             metadata.clone(),
@@ -144,9 +150,9 @@ impl Server {
         )
         .await;
         replicas
-            .settled(tokio::time::Instant::now() + SETTLING)
+            .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
-        let groups = Groups::start(
+        let groups = GroupCoordinators::start(
             replicas.clone(),
             metadata.clone(),
             config.clone(),
@@ -162,7 +168,7 @@ impl Server {
             replicas,
             groups,
             metrics,
-            reads: Budget::new(MEMORY_BYTES),
+            read_budget: MemoryBudget::new(MEMORY_BUDGET_BYTES),
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
@@ -172,13 +178,13 @@ impl Server {
             addresses.push((listener.name, bound.address));
             tasks.spawn(bound.serve(broker.clone(), limits.clone(), stop.clone(), tasks.clone()));
         }
-        broker.replicas.cluster().serving();
-        pages.serving(&broker, &limits);
+        broker.replicas.cluster().mark_serving();
+        admin_state.set_serving(&broker, &limits);
         tracing::info!(
             node_id = broker.id(),
             cluster_id = broker.cluster_id,
             topics = broker.metadata.image().topics.len(),
-            after = ?began.elapsed(),
+            after = ?started.elapsed(),
             "serving"
         );
         Ok(Server {
@@ -186,55 +192,56 @@ impl Server {
             limits,
             addresses,
             admin,
-            pages,
+            admin_state,
             stop,
             tasks,
         })
     }
 
-    /// Returns when the broker cannot go on and should be stopped; the error says why.
-    pub async fn failed(&self) -> Error {
+    /// Completes with the error when the broker has failed and must be stopped.
+    pub async fn failed(&self) -> ServerError {
         let engine = self.broker.replicas.engine();
         engine.metadata_failed().await.into()
     }
 
-    /// Takes no more requests, answers those that were begun, and closes the directories.
+    /// Stops accepting requests, finishes the in-flight ones, and closes the log directories.
     pub async fn stop(self) {
-        // Probes hear of it before clients do.
-        self.pages.stopping();
-        // Before clients are sent away: those who come to lead are ready for them.
-        self.broker.replicas.cluster().leave().await;
+        // Fail the readiness probe before clients are affected.
+        self.admin_state.set_stopping();
+        // Transfer leaderships before disconnecting clients, so that the new leaders are ready for
+        // them.
+        self.broker.replicas.cluster().controlled_shutdown().await;
         self.stop.cancel();
         self.tasks.close();
-        if tokio::time::timeout(GRACE, self.tasks.wait())
+        if tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, self.tasks.wait())
             .await
             .is_err()
         {
-            tracing::info!("requests that still wait are left without an answer");
+            tracing::info!("shutdown grace period expired; abandoning in-flight requests");
         }
         self.admin.stop().await;
         let engine = self.broker.replicas.engine().clone();
-        drop((self.broker, self.limits, self.pages));
+        drop((self.broker, self.limits, self.admin_state));
         close(engine).await;
     }
 }
 
-/// Returns when the directories are closed, so that another process may open them.
+/// Closes the log directories, so that another process can open them.
 async fn close(engine: Arc<Engine>) {
     let mut engine = engine;
-    let deadline = Instant::now() + GRACE;
+    let deadline = Instant::now() + SHUTDOWN_GRACE_PERIOD;
     let engine = loop {
         match Arc::try_unwrap(engine) {
             Ok(engine) => break engine,
             Err(_) if Instant::now() >= deadline => {
                 tracing::warn!(
-                    "the directories are still in use; the end of the process closes them"
+                    "the log directories are still in use; they will be closed when the process exits"
                 );
                 return;
             }
             Err(shared) => engine = shared,
         }
-        // Who still answers a request holds it.
+        // A request handler still holds a reference.
         tokio::time::sleep(Duration::from_millis(1)).await;
     };
     if tokio::task::spawn_blocking(move || drop(engine))
@@ -245,8 +252,11 @@ async fn close(engine: Arc<Engine>) {
     }
 }
 
-/// What was done to the directories while nobody ran on them, told first of all.
-fn recovered(config: &BrokerConfig, identity: &Identity) -> Result<Option<Recovery>, Error> {
+/// Loads, checks and logs any offline recovery that was applied to the log directories.
+fn load_recovery(
+    config: &BrokerConfig,
+    identity: &BrokerIdentity,
+) -> Result<Option<Recovery>, ServerError> {
     let directory = &config.log_dirs[0];
     let Some(recovery) = Recovery::read(directory)? else {
         return Ok(None);
@@ -256,30 +266,31 @@ fn recovered(config: &BrokerConfig, identity: &Identity) -> Result<Option<Recove
     Ok(Some(recovery))
 }
 
-/// The metadata learns which replicas are lost: whoever comes back with what one of them held is not taken for it.
-async fn finish(
+/// Records the lost replicas in the metadata, so that a broker that returns with their old data is
+/// not taken for them.
+async fn record_recovery(
     mut recovery: Recovery,
-    metadata: &metadata::Handle,
+    metadata: &metadata::MetadataHandle,
     config: &BrokerConfig,
-) -> Result<(), Error> {
-    if recovery.stage == Stage::Told {
+) -> Result<(), ServerError> {
+    if recovery.stage == RecoveryStage::Recorded {
         return Ok(());
     }
     for command in recovery.commands(&metadata.image()) {
-        settle(metadata, command).await?;
+        submit_with_retry(metadata, command).await?;
     }
-    recovery.stage = Stage::Told;
+    recovery.stage = RecoveryStage::Recorded;
     Ok(recovery.write(&config.log_dirs[0])?)
 }
 
 async fn open_engine(
     config: &Arc<BrokerConfig>,
-    identity: &Identity,
+    identity: &BrokerIdentity,
     cluster: &Cluster,
-) -> Result<Arc<Engine>, Error> {
+) -> Result<Arc<Engine>, ServerError> {
     let mut options = engine_options(config);
     options.metadata_peer = identity.metadata_replica;
-    options.founds_metadata = false;
+    options.bootstraps_metadata = false;
     options.network = SharedNetwork(cluster.network());
     let open = move || Engine::open_dormant(&options);
     let opened = tokio::task::spawn_blocking(open).await;
@@ -294,53 +305,54 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let mut options = EngineOptions::new(config.log_dirs.clone());
     options.metadata_directory = config.log_dirs.first().cloned();
     options.workers = match config.raft_workers {
-        // The log's threads, connections and background work need cores, too.
+        // Leave cores for the log writers, connections and background work.
         0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4)),
         workers => workers,
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
     options
-        .shard
-        .bound_log(config.log_budget_bytes, config.log_limit_bytes);
-    options.shard.min_free_bytes = config.min_free_bytes;
-    options.shard.cache_bytes = config.cache_bytes;
-    options.shard.run_bytes = config.run_bytes;
-    options.shard.packed_below_bytes = config.packed_below_bytes;
-    options.families.block_cache_bytes = config.block_cache_bytes;
-    options.families.max_open_files = config.max_open_files;
-    // All of the log may be sealed in one round.
-    options.families.tight_bytes = config.min_free_bytes.saturating_add(config.log_limit_bytes);
+        .log_dir
+        .set_log_bounds(config.log_budget_bytes, config.log_limit_bytes);
+    options.log_dir.min_free_bytes = config.min_free_bytes;
+    options.log_dir.cache_bytes = config.cache_bytes;
+    options.log_dir.max_run_bytes = config.sealed_run_bytes;
+    options.log_dir.packed_below_bytes = config.pack_threshold_bytes;
+    options.column_families.block_cache_bytes = config.block_cache_bytes;
+    options.column_families.max_open_files = config.max_open_files;
+    // One sealing round may move the whole shared log.
+    options.column_families.low_space_bytes =
+        config.min_free_bytes.saturating_add(config.log_limit_bytes);
     let ms = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-    let keep = &mut options.housekeeping;
-    keep.initial_delay = ms(config.log_initial_task_delay_ms);
-    keep.retention_check_interval = ms(config.log_retention_check_interval_ms);
-    keep.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
-    keep.cleaner_buffer_bytes =
+    let maintenance = &mut options.maintenance;
+    maintenance.initial_delay = ms(config.log_initial_task_delay_ms);
+    maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
+    maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
+    maintenance.cleaner_buffer_bytes =
         usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(usize::MAX);
-    keep.producer_expiry_check_interval =
+    maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options
 }
 
-fn limits(config: &BrokerConfig) -> Limits {
-    Limits {
+fn limits(config: &BrokerConfig) -> ConnectionLimits {
+    ConnectionLimits {
         idle: Duration::from_millis(
             u64::try_from(config.connections_max_idle_ms).unwrap_or(u64::MAX / 4),
         ),
         max_request_bytes: config.socket_request_max_bytes,
         backlog: u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024),
-        requests: Budget::new(
-            usize::try_from(config.queued_max_request_bytes).unwrap_or(MEMORY_BYTES),
+        requests: MemoryBudget::new(
+            usize::try_from(config.queued_max_request_bytes).unwrap_or(MEMORY_BUDGET_BYTES),
         ),
         open: Default::default(),
-        pace: Default::default(),
+        throttle: Default::default(),
     }
 }
 
-async fn bind_all(config: &BrokerConfig) -> Result<Vec<(Listener, Listening)>, Error> {
+async fn bind_all(config: &BrokerConfig) -> Result<Vec<(Listener, BoundListener)>, ServerError> {
     let mut bound = Vec::new();
     for listener in &config.listeners {
-        let failed = |error| Error::Listen {
+        let failed = |error| ServerError::Listen {
             listener: listener.to_string(),
             error,
         };
@@ -350,11 +362,11 @@ async fn bind_all(config: &BrokerConfig) -> Result<Vec<(Listener, Listening)>, E
     Ok(bound)
 }
 
-async fn bind(config: &BrokerConfig, listener: &Listener) -> std::io::Result<Listening> {
+async fn bind(config: &BrokerConfig, listener: &Listener) -> std::io::Result<BoundListener> {
     let backlog = u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024);
     let port = listener.port;
     if listener.host.is_empty() {
-        // Every interface, of both families where there are two.
+        // Listen on all interfaces: dual-stack if IPv6 is available, and IPv4 otherwise.
         let both = net::listen(
             &listener.name,
             (Ipv6Addr::UNSPECIFIED, port).into(),
@@ -375,15 +387,17 @@ async fn bind(config: &BrokerConfig, listener: &Listener) -> std::io::Result<Lis
             Err(error) => last = Some(error),
         }
     }
-    Err(last.unwrap_or_else(|| std::io::Error::other("the host has no address")))
+    Err(last.unwrap_or_else(|| std::io::Error::other("the host name resolved to no addresses")))
 }
 
-/// Where other brokers reach this one: where the settings say, or, if they name no listener for that, at a port of the system's choice.
-/// One that is alone needs none.
-async fn bind_for_peers(config: &BrokerConfig) -> Result<Option<(Listener, TcpListener)>, Error> {
+/// Binds the inter-broker listener. If the settings name none, it uses an ephemeral port. A
+/// standalone broker needs no such listener.
+async fn bind_for_peers(
+    config: &BrokerConfig,
+) -> Result<Option<(Listener, TcpListener)>, ServerError> {
     let listener = match config.peer_listeners.first() {
         Some(listener) => listener.clone(),
-        None if config.names_other_controllers() => {
+        None if config.has_other_controllers() => {
             let clients = config.listeners.iter();
             let mut clients = clients.filter(|one| one.name == config.inter_broker_listener);
             let host = clients
@@ -392,14 +406,14 @@ async fn bind_for_peers(config: &BrokerConfig) -> Result<Option<(Listener, TcpLi
             let tls = config.peer_tls.as_ref();
             Listener {
                 name: tls.map_or("CONTROLLER", |tls| &tls.listener).to_owned(),
-                protocol: tls.map_or(Protocol::Plaintext, |_| Protocol::Ssl),
+                protocol: tls.map_or(SecurityProtocol::Plaintext, |_| SecurityProtocol::Ssl),
                 host,
                 port: 0,
             }
         }
         None => return Ok(None),
     };
-    let failed = |error| Error::Listen {
+    let failed = |error| ServerError::Listen {
         listener: listener.to_string(),
         error,
     };
@@ -414,41 +428,46 @@ async fn bind_for_peers(config: &BrokerConfig) -> Result<Option<(Listener, TcpLi
     Ok(Some((listener, bound)))
 }
 
-/// Begins to talk to the other brokers. With it comes where they reach this one.
+/// Starts inter-broker communication. Also returns the endpoint at which other brokers reach this
+/// one.
 async fn join_peers(
     config: &BrokerConfig,
-    identity: &Identity,
+    identity: &BrokerIdentity,
     listener: Option<(Listener, TcpListener)>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
-) -> Result<(Cluster, Option<Endpoint>), Error> {
-    let controllers = identity.initial_controllers.iter().map(|one| Controller {
-        id: one.id,
-        address: Address {
-            host: one.host.clone(),
-            port: one.port,
-        },
-    });
-    let controllers: Vec<Controller> = controllers.collect();
-    let bootstrap = config.other_servers().map(|server| Address {
+) -> Result<(Cluster, Option<Endpoint>), ServerError> {
+    let controllers = identity
+        .initial_controllers
+        .iter()
+        .map(|one| InitialController {
+            id: one.id,
+            address: PeerAddress {
+                host: one.host.clone(),
+                port: one.port,
+            },
+        });
+    let controllers: Vec<InitialController> = controllers.collect();
+    let bootstrap = config.other_bootstrap_servers().map(|server| PeerAddress {
         host: server.host.clone(),
         port: server.port,
     });
-    let bootstrap: Vec<Address> = bootstrap.collect();
-    let is_alone = bootstrap.is_empty() && controllers.iter().all(|one| one.id == config.node_id);
-    let secrets = secrets(config, identity, is_alone)?;
-    let mut peers = rpc::Settings::new(config.node_id, identity.cluster_id.clone(), secrets);
-    peers.pulse_interval = Duration::from_millis(config.peer_pulse_ms);
-    peers.silence = Duration::from_millis(config.peer_silence_ms);
+    let bootstrap: Vec<PeerAddress> = bootstrap.collect();
+    let is_standalone =
+        bootstrap.is_empty() && controllers.iter().all(|one| one.id == config.node_id);
+    let secrets = secrets(config, identity, is_standalone)?;
+    let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
+    peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
+    peers.idle_timeout = Duration::from_millis(config.peer_timeout_ms);
     if let Some(settings) = &config.peer_tls {
         let certificates = load_certificates(settings)?;
-        tasks.spawn(certificates.clone().keep_fresh(stop.clone()));
+        tasks.spawn(certificates.clone().reload_loop(stop.clone()));
         if config.peer_allow_plaintext {
             tracing::warn!(
-                "millrace.peer.allow.plaintext is set: brokers without TLS are let in, too; take it away when all speak it"
+                "millrace.peer.allow.plaintext is set, so brokers without TLS are accepted; unset it once all brokers use TLS"
             );
         }
-        peers.tls = Some(rpc::Tls {
+        peers.tls = Some(rpc::PeerTls {
             certificates,
             allows_plaintext: config.peer_allow_plaintext,
         });
@@ -456,16 +475,16 @@ async fn join_peers(
     let mut endpoint = None;
     let mut listeners = Vec::new();
     if let Some((listener, bound)) = listener {
-        let address = bound.local_addr().map_err(|error| Error::Listen {
+        let address = bound.local_addr().map_err(|error| ServerError::Listen {
             listener: listener.to_string(),
             error,
         })?;
         tracing::info!(listener = listener.name, %address, "listening for brokers");
         let advertised = config.peer_advertised.as_ref();
         let host = advertised.map_or(&listener.host, |one| &one.host);
-        let reached_at = Address {
+        let advertised_address = PeerAddress {
             host: match host.as_str() {
-                "" | "0.0.0.0" | "::" => own_name().await,
+                "" | "0.0.0.0" | "::" => local_host_name().await,
                 host => host.to_owned(),
             },
             port: match advertised.map_or(0, |one| one.port) {
@@ -476,70 +495,76 @@ async fn join_peers(
         endpoint = Some(Endpoint {
             listener: listener.name.clone(),
             protocol: listener.protocol.name().to_owned(),
-            host: reached_at.host.clone(),
-            port: reached_at.port,
+            host: advertised_address.host.clone(),
+            port: advertised_address.port,
         });
-        peers.reached_at = Some(reached_at);
+        peers.advertised_address = Some(advertised_address);
         listeners.push(bound);
     }
-    let settings = cluster::Settings {
+    let settings = cluster::ClusterSettings {
         peers,
         metadata_replica: identity.metadata_replica,
         controllers,
         bootstrap,
         is_controller: config.is_controller,
-        lag: Duration::from_millis(u64::try_from(config.replica_lag_time_max_ms).unwrap_or(0)),
+        max_replica_lag: Duration::from_millis(
+            u64::try_from(config.replica_lag_time_max_ms).unwrap_or(0),
+        ),
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
     };
     let cluster = Cluster::start(settings, listeners, stop.clone(), tasks);
     Ok((cluster, endpoint))
 }
 
-fn load_certificates(settings: &TlsSettings) -> Result<Arc<Certificates>, Error> {
+fn load_certificates(settings: &TlsSettings) -> Result<Arc<Certificates>, ServerError> {
     match Certificates::load(settings.clone()) {
         Ok(certificates) => Ok(Arc::new(certificates)),
-        Err(error) => Err(Error::Tls {
+        Err(error) => Err(ServerError::Tls {
             listener: settings.listener.clone(),
             error,
         }),
     }
 }
 
-/// What brokers know each other by. Without a secret in the settings it is what everybody knows who knows the cluster's id.
+/// Loads the shared secrets that authenticate brokers. If none is configured, one is derived from
+/// the cluster ID, which is not confidential.
 fn secrets(
     config: &BrokerConfig,
-    identity: &Identity,
-    is_alone: bool,
-) -> Result<rpc::Secrets, Error> {
+    identity: &BrokerIdentity,
+    is_standalone: bool,
+) -> Result<rpc::Secrets, ServerError> {
     let mut secrets = Vec::new();
     for path in &config.peer_secret_files {
-        let read = std::fs::read(path).map_err(|error| Error::Secret {
+        let read = std::fs::read(path).map_err(|error| ServerError::Secret {
             path: path.display().to_string(),
             reason: error.to_string(),
         });
         secrets.push(read?.trim_ascii().to_vec());
     }
     if secrets.is_empty() {
-        let speaks_tls = config.peer_tls.is_some();
-        if !is_alone && speaks_tls {
+        let uses_tls = config.peer_tls.is_some();
+        if !is_standalone && uses_tls {
             tracing::info!(
-                "millrace.peer.secret.files is not set: whoever has a broker's certificate of an authority in ssl.truststore may become one"
+                "millrace.peer.secret.files is not set: any process with a broker certificate from a CA in ssl.truststore can join as a broker"
             );
-        } else if !is_alone {
+        } else if !is_standalone {
             tracing::warn!(
-                "millrace.peer.secret.files is not set: whoever reaches this broker's listener for brokers, and knows the cluster's id, is taken for a broker"
+                "millrace.peer.secret.files is not set: any process that can reach the inter-broker listener and knows the cluster ID can join as a broker"
             );
         }
         secrets.push(format!("millrace cluster {}", identity.cluster_id).into_bytes());
     }
-    rpc::Secrets::new(secrets).map_err(|error| Error::Secret {
+    rpc::Secrets::new(secrets).map_err(|error| ServerError::Secret {
         path: "millrace.peer.secret.files".to_owned(),
         reason: error.to_string(),
     })
 }
 
-/// Where clients reach this broker.
-async fn endpoints(config: &BrokerConfig, listening: &[(Listener, Listening)]) -> Vec<Endpoint> {
+/// Returns the endpoints that are advertised to clients.
+async fn endpoints(
+    config: &BrokerConfig,
+    listening: &[(Listener, BoundListener)],
+) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for advertised in &config.advertised_listeners {
         let bound = listening
@@ -553,7 +578,7 @@ async fn endpoints(config: &BrokerConfig, listening: &[(Listener, Listening)]) -
             listener: advertised.name.clone(),
             protocol: advertised.protocol.name().to_owned(),
             host: match advertised.host.as_str() {
-                "" => own_name().await,
+                "" => local_host_name().await,
                 host => host.to_owned(),
             },
             port,
@@ -562,28 +587,34 @@ async fn endpoints(config: &BrokerConfig, listening: &[(Listener, Listening)]) -
     endpoints
 }
 
-/// The metadata may have to elect its leader first.
-async fn settle(metadata: &metadata::Handle, command: Command) -> Result<(), Error> {
-    let deadline = Instant::now() + METADATA_PATIENCE;
+/// Submits a command, retrying while the metadata quorum elects a leader.
+async fn submit_with_retry(
+    metadata: &metadata::MetadataHandle,
+    command: MetadataCommand,
+) -> Result<(), ServerError> {
+    let deadline = Instant::now() + CONTROLLER_TIMEOUT;
     loop {
         match metadata.submit(command.clone()).await {
             Ok(_) => return Ok(()),
             Err(
-                millrace_raft::Failure::NotLeader { .. }
-                | millrace_raft::Failure::Refused(metadata::Refusal::NotLeader { .. }),
+                millrace_raft::RaftError::NotLeader { .. }
+                | millrace_raft::RaftError::Rejected(metadata::MetadataRejection::NotLeader {
+                    ..
+                }),
             ) => {
                 if Instant::now() >= deadline {
-                    return Err(Error::NoLeader);
+                    return Err(ServerError::NoLeader);
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            Err(error) => return Err(Error::Register(error)),
+            Err(error) => return Err(ServerError::Register(error)),
         }
     }
 }
 
-/// This machine's name, when it leads back here; clients on the same machine can do with `localhost`.
-async fn own_name() -> String {
+/// Returns this machine's host name if it resolves, and otherwise `localhost`, which works for
+/// local clients.
+async fn local_host_name() -> String {
     let name = rustix::system::uname()
         .nodename()
         .to_string_lossy()
@@ -601,10 +632,10 @@ async fn own_name() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_config::Sources;
+    use millrace_config::ConfigSources;
 
     #[test]
-    fn the_families_run_with_what_is_set_for_them() {
+    fn rocksdb_settings_are_applied() {
         let folder = tempfile::tempdir().expect("a folder");
         let overrides = [
             "node.id=1",
@@ -613,15 +644,16 @@ mod tests {
             "millrace.max.open.files=77",
             "millrace.block.cache.bytes=2000000",
         ];
-        let sources = Sources {
+        let sources = ConfigSources {
             overrides: overrides.map(str::to_owned).into(),
-            ..Sources::default()
+            ..ConfigSources::default()
         };
         let options = engine_options(&BrokerConfig::load(&sources).expect("it is valid").config);
-        assert_eq!(options.families.block_cache_bytes, 2_000_000);
+        assert_eq!(options.column_families.block_cache_bytes, 2_000_000);
         drop(Engine::open(&options, &|_| Default::default()).expect("it opens"));
-        // RocksDB writes its options down.
-        let files = std::fs::read_dir(folder.path().join("families")).expect("it is there");
+        // RocksDB records its options in a file.
+        let files =
+            std::fs::read_dir(folder.path().join("families")).expect("the directory exists");
         let mut texts = files
             .flatten()
             .filter_map(|file| std::fs::read_to_string(file.path()).ok());

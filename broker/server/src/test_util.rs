@@ -1,7 +1,7 @@
 //! An in-process broker for tests of clients and tools.
 
 use crate::server::Server;
-use millrace_config::{BrokerConfig, Sources};
+use millrace_config::{BrokerConfig, ConfigSources};
 use std::path::Path;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -20,12 +20,14 @@ pub async fn start_server(directory: &Path, overrides: &[String]) -> Server {
         "log.initial.task.delay.ms=300000".to_owned(),
     ];
     all.extend_from_slice(overrides);
-    let sources = Sources {
+    let sources = ConfigSources {
         overrides: all,
-        ..Sources::default()
+        ..ConfigSources::default()
     };
     let loaded = BrokerConfig::load(&sources).expect("valid settings");
-    Server::start(loaded.config).await.expect("the broker starts")
+    Server::start(loaded.config)
+        .await
+        .expect("the broker starts")
 }
 
 /// A broker with its own runtime and temporary directory, for synchronous tests. Stops on drop.

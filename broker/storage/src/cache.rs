@@ -1,15 +1,17 @@
-//! The bounded cache of the newest persisted entries of all groups of a shard: what readers at the tail want.
+//! The tail cache: a bounded cache of the newest persisted entries of all groups in a log
+//! directory, for readers at the end of the log.
 //!
-//! First in, first out: readers of the tail come soon or not at all. Entries that are not yet persisted stay in memory
-//! whatever the budget says; raft's bound on uncommitted bytes holds for those.
+//! Eviction is first in, first out, because tail readers arrive either soon or not at all. Entries
+//! that are not yet persisted stay in memory regardless of the budget. Raft's limit on uncommitted
+//! bytes bounds those.
 
 use super::group_log::{GroupLog, WeakGroupLog};
 use raft::eraftpb::Entry;
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
-/// What one cached entry costs beyond its data, about.
-const OVERHEAD_BYTES: usize = 160;
+/// Approximate memory that a cached entry uses in addition to its data.
+const ENTRY_OVERHEAD_BYTES: usize = 160;
 
 pub struct TailCache {
     budget_bytes: usize,
@@ -19,11 +21,11 @@ pub struct TailCache {
 #[derive(Default)]
 struct Queue {
     used_bytes: usize,
-    entries: VecDeque<Cached>,
+    entries: VecDeque<CachedEntries>,
 }
 
 /// Entries of one group that were persisted together.
-struct Cached {
+struct CachedEntries {
     log: WeakGroupLog,
     last_index: u64,
     bytes: usize,
@@ -37,24 +39,21 @@ impl TailCache {
         }
     }
 
-    /// Counts entries that have just been persisted, and lets the oldest go while there are too many.
+    /// Adds newly persisted entries, and evicts the oldest ones while the cache exceeds its budget.
     pub(super) fn admit<'a>(&self, written: impl Iterator<Item = (&'a GroupLog, &'a [Entry])>) {
         let mut victims = Vec::new();
         {
-            let mut queue = self
-                .queue
-                .lock()
-                .expect("no code in this file panics while it holds the lock");
+            let mut queue = self.queue.lock().expect("lock poisoned");
             for (log, entries) in written {
                 let Some(last) = entries.last() else {
                     continue;
                 };
                 let sizes = entries
                     .iter()
-                    .map(|entry| entry.data.len() + OVERHEAD_BYTES);
+                    .map(|entry| entry.data.len() + ENTRY_OVERHEAD_BYTES);
                 let bytes = sizes.sum();
                 queue.used_bytes += bytes;
-                queue.entries.push_back(Cached {
+                queue.entries.push_back(CachedEntries {
                     log: log.downgrade(),
                     last_index: last.index,
                     bytes,
@@ -68,7 +67,8 @@ impl TailCache {
                 victims.push(oldest);
             }
         }
-        // The queue's lock is released first: a group's lock is never waited for under it.
+        // Evict after releasing the queue lock, so that it is never held while waiting for a
+        // group's lock.
         for victim in victims {
             if let Some(log) = victim.log.upgrade() {
                 log.evict(victim.last_index);
@@ -77,9 +77,6 @@ impl TailCache {
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.queue
-            .lock()
-            .expect("no code in this file panics while it holds the lock")
-            .used_bytes
+        self.queue.lock().expect("lock poisoned").used_bytes
     }
 }

@@ -1,40 +1,42 @@
-//! Log compaction's place in storage: reading sealed runs, and putting rewritten ones in their stead.
+//! Storage support for log compaction: reading sealed runs and replacing them with rewritten ones.
 //!
-//! What to keep is decided above; here a new generation of runs is ingested beside the old one, and one durable change flips
-//! from old to new. Readers of the old one finish on it: its files live until the last iterator on them ends.
+//! The caller decides which records to keep. This module ingests a new generation of runs next to
+//! the old one, then switches to it with one durable row update. Reads in progress finish on the
+//! old generation, whose files exist until the last iterator on them is dropped.
 
+use super::column_families::RowChange;
 use super::error::Error;
-use super::families::RowChange;
-use millrace_common::ids::Offset;
 use super::keys;
-use super::rows::{GroupRow, Run};
-use super::shard::{LOCK, Shard};
-use millrace_common::ports::GroupId;
+use super::log_dir::{LOCK_POISONED, LogDir};
+use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 
-impl Shard {
-    /// A group's sealed runs, oldest first, and up to where they are compacted.
-    pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<Run>, Offset), Error> {
+impl LogDir {
+    /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
+    pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
         let group = self.group(group)?;
-        let sealed = group.sealed.lock().expect(LOCK);
+        let sealed = group.sealed.lock().expect(LOCK_POISONED);
         Ok((sealed.runs.clone(), sealed.row.cleaned_to))
     }
 
-    /// Bytes and largest timestamp of each entry that is not sealed yet, oldest first, with the offset behind it.
-    pub fn unsealed(&self, group: GroupId) -> Result<Vec<(Offset, u64, i64)>, Error> {
+    /// Returns the end offset, size in bytes and largest timestamp of each unsealed entry, oldest
+    /// first.
+    pub fn unsealed_entries(&self, group: GroupId) -> Result<Vec<(Offset, u64, i64)>, Error> {
         Ok(self.group(group)?.log.tail_spans())
     }
 
-    /// Visits the entries of one run, in order, until `visit` says false.
+    /// Visits the entries of one run in order, until `visit` returns false.
     pub fn scan_run(
         &self,
         group: GroupId,
-        run: &Run,
+        run: &SealedRun,
         visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
     ) -> Result<(), Error> {
-        let (from, to) = keys::records_of(group, run);
-        self.families.scan(
-            keys::family(group, run),
+        let (from, to) = keys::record_range(group, run);
+        self.column_families.scan(
+            keys::column_family(group, run),
             &from,
             &to,
             1 << 20,
@@ -43,13 +45,15 @@ impl Shard {
         Ok(())
     }
 
-    /// Ingests `entries`, the compacted contents of `old`, and flips to them. Offsets stay; the new runs cover the same range.
+    /// Replaces the runs `old` with `entries`, their compacted contents. Offsets are preserved, and
+    /// the new runs cover the same range.
     ///
-    /// Returns false when the group changed meanwhile (retention dropped a run, or the group is gone, or about to go); nothing is changed then.
+    /// Returns false and changes nothing if the group changed concurrently: retention dropped one
+    /// of the runs, or the group was deleted or is being moved.
     pub fn replace_runs(
         &self,
         id: GroupId,
-        old: &[Run],
+        old: &[SealedRun],
         entries: Vec<(Offset, Bytes, i64)>,
         cleaned_to: Offset,
     ) -> Result<bool, Error> {
@@ -58,67 +62,68 @@ impl Shard {
         };
         let group = self.group(id)?;
         let (generation, runs) = {
-            let sealed = group.sealed.lock().expect(LOCK);
+            let sealed = group.sealed.lock().expect(LOCK_POISONED);
             (sealed.row.generation + 1, sealed.runs.clone())
         };
-        let _placing = self.placing.read().expect(LOCK);
+        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
         drop(self.lock_rows()?);
-        let avoided = self.drop_unnamed(id, &runs)?;
+        let excluded = self.drop_orphans(id, &runs)?;
         let mut added = Vec::new();
-        let mut chunks = split(entries, self.options.run_bytes)
+        let mut chunks = split_into_runs(entries, self.options.max_run_bytes)
             .into_iter()
             .peekable();
-        let mut base = first.base;
+        let mut base = first.base_offset;
         while let Some(chunk) = chunks.next() {
-            // Runs meet without a gap although records are missing, so that every offset lies in a run.
+            // Keep the runs contiguous although records were removed, so that every offset belongs
+            // to a run.
             let next = chunks
                 .peek()
                 .and_then(|chunk| chunk.first())
-                .map_or(last.next, |(base, ..)| *base);
+                .map_or(last.next_offset, |(base, ..)| *base);
             let bytes = chunk.iter().map(|(_, data, _)| data.len() as u64).sum();
             let max_timestamp_ms = chunk
                 .iter()
                 .map(|(.., timestamp)| *timestamp)
                 .max()
                 .unwrap_or(-1);
-            let packed = self.place(id, bytes, &avoided)?;
-            let run = Run {
+            let packed = self.choose_placement(id, bytes, &excluded)?;
+            let run = SealedRun {
                 generation,
-                base,
-                next,
+                base_offset: base,
+                next_offset: next,
                 bytes,
                 max_timestamp_ms,
-                packed,
+                packed_family: packed,
             };
             let rows = chunk
                 .into_iter()
                 .map(|(base, data, _)| (keys::record(id, generation, base), data));
             let written = self
-                .families
-                .ingest(keys::family(id, &run), &mut rows.into_iter())?;
+                .column_families
+                .ingest(keys::column_family(id, &run), &mut rows.into_iter())?;
             self.counters.ingested(written);
             added.push(run);
             base = next;
         }
         if added.is_empty() {
-            added.push(Run {
+            added.push(SealedRun {
                 generation,
-                base,
-                next: last.next,
+                base_offset: base,
+                next_offset: last.next_offset,
                 bytes: 0,
                 max_timestamp_ms: -1,
-                packed: None,
+                packed_family: None,
             });
         }
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK);
-        if sealed.deleted || sealed.held || !old.iter().all(|run| sealed.runs.contains(run)) {
+        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
             let (deleted, runs) = (sealed.deleted, sealed.runs.clone());
             drop(sealed);
             match deleted {
-                false => _ = self.drop_unnamed(id, &runs)?,
-                true if self.has_copy(id) => {}
-                true => _ = self.drop_unnamed(id, &[])?,
+                false => _ = self.drop_orphans(id, &runs)?,
+                true if self.has_group_or_copy(id) => {}
+                true => _ = self.drop_orphans(id, &[])?,
             }
             return Ok(false);
         }
@@ -134,22 +139,25 @@ impl Shard {
                 .iter()
                 .map(|run| (keys::run(id, run), Some(run.encode()))),
         );
-        self.decide(&mut rows, &changes)?;
+        self.commit_rows(&mut rows, &changes)?;
         sealed.row = row;
         sealed.runs.retain(|run| !old.contains(run));
         sealed.runs.extend(added);
-        sealed.runs.sort_by_key(|run| run.base);
+        sealed.runs.sort_by_key(|run| run.base_offset);
         drop(sealed);
         for run in old {
-            let (from, to) = keys::records_of(id, run);
-            self.families
-                .drop_range(keys::family(id, run), &from, &to)?;
+            let (from, to) = keys::record_range(id, run);
+            self.column_families
+                .drop_range(keys::column_family(id, run), &from, &to)?;
         }
         Ok(true)
     }
 }
 
-fn split(entries: Vec<(Offset, Bytes, i64)>, run_bytes: u64) -> Vec<Vec<(Offset, Bytes, i64)>> {
+fn split_into_runs(
+    entries: Vec<(Offset, Bytes, i64)>,
+    run_bytes: u64,
+) -> Vec<Vec<(Offset, Bytes, i64)>> {
     let mut chunks: Vec<Vec<(Offset, Bytes, i64)>> = Vec::new();
     let mut size = u64::MAX;
     for entry in entries {

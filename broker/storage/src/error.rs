@@ -1,40 +1,45 @@
-//! What can go wrong below the partition.
+//! Errors of the storage layer.
 
-use super::{families, log, rows};
+use super::{column_families, log, rows};
 use millrace_common::ports::GroupId;
 
-/// A fault of one shard, or of one group in it. Which is which decides what goes offline: see [`Error::is_shard_fault`].
+/// A failure of a whole log directory or of one group in it. [`Error::is_log_dir_fault`] tells the
+/// two apart, which determines what goes offline.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
     Log(log::Error),
     #[error(transparent)]
-    Families(#[from] families::Error),
-    /// A row, or the join of a row and the log, makes no sense: that replica cannot be trusted.
+    ColumnFamilies(#[from] column_families::Error),
+    /// A group's metadata rows are inconsistent, with each other or with the log. The replica
+    /// cannot be trusted.
     #[error("group {group}: {reason}")]
     Group { group: GroupId, reason: String },
-    #[error("row of key {key:02x?}: {error}")]
+    #[error("metadata row with key {key:02x?}: {error}")]
     Row { key: Vec<u8>, error: rows::RowError },
-    #[error("directory holds format version {found}, this release reads version {supported}")]
+    #[error(
+        "log directory has format version {found}, but this release supports version {supported}"
+    )]
     Version { found: u8, supported: u8 },
-    #[error("group {0} does not exist in this directory")]
+    #[error("group {0} does not exist in this log directory")]
     UnknownGroup(GroupId),
-    #[error("group {0} exists already in this directory")]
+    #[error("group {0} already exists in this log directory")]
     GroupExists(GroupId),
-    #[error("group {0} is on its way to another directory")]
+    #[error("group {0} is being moved to another log directory")]
     Moving(GroupId),
 }
 
 impl Error {
-    /// Whether what the group had durably is not what it wrote: trying again does not help, the replica cannot be trusted.
-    pub fn is_damage(&self) -> bool {
+    /// Returns true if durable data differs from what was written. Retrying does not help, and the
+    /// replica cannot be trusted.
+    pub fn is_corruption(&self) -> bool {
         match self {
             Error::Log(log::Error::Corrupt { .. })
-            | Error::Families(families::Error::Corrupt { .. })
+            | Error::ColumnFamilies(column_families::Error::Corrupt { .. })
             | Error::Group { .. }
             | Error::Row { .. } => true,
             Error::Log(_)
-            | Error::Families(_)
+            | Error::ColumnFamilies(_)
             | Error::Version { .. }
             | Error::UnknownGroup(_)
             | Error::GroupExists(_)
@@ -42,16 +47,18 @@ impl Error {
         }
     }
 
-    /// Whether the whole shard can no longer be trusted, or only the group that was asked for.
-    pub fn is_shard_fault(&self) -> bool {
+    /// Returns true if the whole log directory can no longer be trusted, and false if at most the
+    /// requested group is affected.
+    pub fn is_log_dir_fault(&self) -> bool {
         match self {
-            Error::Log(log::Error::Gone { .. }) => false,
+            Error::Log(log::Error::SegmentReleased { .. }) => false,
             Error::Log(_) | Error::Version { .. } => true,
-            // RocksDB that cannot write is the shard's; a damaged block is that of who reads it.
-            Error::Families(families::Error::Io { .. }) => true,
-            Error::Families(families::Error::Corrupt { .. } | families::Error::Full { .. }) => {
-                false
-            }
+            // A RocksDB I/O error fails the log directory. A corrupt block fails only the group
+            // that reads it.
+            Error::ColumnFamilies(column_families::Error::Io { .. }) => true,
+            Error::ColumnFamilies(
+                column_families::Error::Corrupt { .. } | column_families::Error::Full { .. },
+            ) => false,
             Error::Group { .. }
             | Error::Row { .. }
             | Error::UnknownGroup(_)

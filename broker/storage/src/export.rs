@@ -1,97 +1,103 @@
-//! Records on their way to another replica: whole entries, from runs and from the log's tail.
+//! Export of committed records for another replica, from sealed runs and from the log.
 //!
-//! Entries, not batches: what is imported ends where an entry ends. An entry that lay half in a run would not be sealed whole when the
-//! other half comes with the log.
+//! The unit is the raft entry, not the record batch, so an import always ends on an entry boundary.
+//! If half of an entry were in a run, the entry could not be sealed correctly when it later arrived
+//! through the log.
 
 use super::error::Error;
-use super::group_log::{Found, Piece};
-use millrace_common::ids::Offset;
-use super::import::Import;
+use super::group_log::{EntryData, EntryRef};
+use super::import::ImportBatch;
 use super::keys;
 use super::log;
-use super::rows::Run;
-use super::shard::{Group, LOCK, Shard};
-use millrace_common::ports::GroupId;
+use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::rows::SealedRun;
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use millrace_wire::batch::BatchHeader;
 
-/// How often it is looked again because the entries were sealed, or their run replaced, between look-up and read.
-const TRIES: usize = 16;
+/// Bounds the retries when entries are sealed, or their run is replaced, between lookup and read.
+const MAX_ATTEMPTS: usize = 16;
 
-/// What a scan of a run fetches ahead.
+/// Readahead for scanning a run.
 const READAHEAD_BYTES: usize = 1 << 20;
 
-/// What is wanted of a replica.
+/// The offset range and size limit of an export.
 #[derive(Clone, Copy)]
-struct Wanted {
+struct ExportRequest {
     from: Offset,
     upto: Offset,
     max_bytes: u64,
-    /// Comes whatever its size.
-    first_entry: bool,
+    /// Return the first entry even if it exceeds `max_bytes`.
+    min_one_entry: bool,
 }
 
-impl Shard {
-    /// The entries from the one that holds `from` on, below `upto`: at least one, if there is one, and then while they fit in
-    /// `max_bytes`. `None` when what lies at `from` is not here any more: the log start has passed it.
+impl LogDir {
+    /// Returns entries below `upto`, starting with the one that contains `from`: at least one if
+    /// there is any, and more while they fit in `max_bytes`. Returns `None` if the log start offset
+    /// has advanced past `from`.
     ///
-    /// `from < upto`, and everything below `upto` is committed.
+    /// The caller guarantees that `from < upto` and that everything below `upto` is committed.
     pub fn export(
         &self,
         id: GroupId,
         from: Offset,
         upto: Offset,
         max_bytes: u64,
-    ) -> Result<Option<Import>, Error> {
+    ) -> Result<Option<ImportBatch>, Error> {
         let group = self.group(id)?;
-        let mut wanted = Wanted {
+        let mut request = ExportRequest {
             from,
             upto,
             max_bytes,
-            first_entry: true,
+            min_one_entry: true,
         };
-        let Some(mut found) = self.export_some(&group, wanted)? else {
+        let Some(mut found) = self.export_chunk(&group, request)? else {
             return Ok(None);
         };
-        // Runs may be small.
-        while found.next < upto {
+        // Runs can be small, so continue with the following ones.
+        while found.next_offset < upto {
             let bytes = found.entries.iter().map(|(_, data)| data.len() as u64);
-            wanted = Wanted {
-                from: found.next,
+            request = ExportRequest {
+                from: found.next_offset,
                 max_bytes: max_bytes.saturating_sub(bytes.sum()),
-                first_entry: found.entries.is_empty(),
-                ..wanted
+                min_one_entry: found.entries.is_empty(),
+                ..request
             };
-            match self.export_some(&group, wanted)? {
-                Some(more) if more.next > found.next => {
-                    found.next = more.next;
+            match self.export_chunk(&group, request)? {
+                Some(more) if more.next_offset > found.next_offset => {
+                    found.next_offset = more.next_offset;
                     found.entries.extend(more.entries);
                 }
                 _ => break,
             }
         }
-        // A log start may lie inside of an entry, which is then taken whole.
+        // The log start offset can fall inside an entry. That entry is exported whole.
         if let Some((base, _)) = found.entries.first() {
-            found.base = found.base.min(*base);
+            found.base_offset = found.base_offset.min(*base);
         }
         Ok(Some(found))
     }
 
-    /// Of one run, or of the log.
-    fn export_some(&self, group: &Group, wanted: Wanted) -> Result<Option<Import>, Error> {
-        let Wanted { from, upto, .. } = wanted;
-        for _ in 0..TRIES {
+    /// Exports from a single run or from the log.
+    fn export_chunk(
+        &self,
+        group: &GroupStorage,
+        request: ExportRequest,
+    ) -> Result<Option<ImportBatch>, Error> {
+        let ExportRequest { from, upto, .. } = request;
+        for _ in 0..MAX_ATTEMPTS {
             let run = {
-                let sealed = group.sealed.lock().expect(LOCK);
-                let at = sealed.runs.partition_point(|run| run.next <= from);
+                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                let at = sealed.runs.partition_point(|run| run.next_offset <= from);
                 sealed.runs.get(at).copied()
             };
             let found = match run {
-                Some(run) if run.base > from => return Ok(None),
-                Some(run) => self.export_run(group, &run, wanted)?,
-                None => match group.log.pieces(from, upto, wanted.max_bytes) {
-                    Some(pieces) => export_tail(group, pieces.pieces, wanted)?,
-                    // Sealed since it was looked for among the runs, or deleted.
+                Some(run) if run.base_offset > from => return Ok(None),
+                Some(run) => self.export_run(group, &run, request)?,
+                None => match group.log.pieces(from, upto, request.max_bytes) {
+                    Some(entries) => export_tail(group, entries.entries, request)?,
+                    // The entries were sealed or deleted after the runs were searched.
                     None => None,
                 },
             };
@@ -102,69 +108,72 @@ impl Shard {
         Ok(None)
     }
 
-    /// `None` when the run is not there any more.
+    /// Exports from one run. Returns `None` if the run no longer exists.
     fn export_run(
         &self,
-        group: &Group,
-        run: &Run,
-        wanted: Wanted,
-    ) -> Result<Option<Import>, Error> {
-        let Wanted { from, upto, .. } = wanted;
+        group: &GroupStorage,
+        run: &SealedRun,
+        request: ExportRequest,
+    ) -> Result<Option<ImportBatch>, Error> {
+        let ExportRequest { from, upto, .. } = request;
         let id = group.log.id();
-        let family = keys::family(id, run);
-        let (first, end) = keys::records_of(id, run);
-        let at = keys::record(id, run.generation, from.max(run.base));
+        let family = keys::column_family(id, run);
+        let (first, end) = keys::record_range(id, run);
+        let at = keys::record(id, run.generation, from.max(run.base_offset));
         let start = self
-            .families
+            .column_families
             .last_at_or_before(family, &first, &at)?
             .map_or(at, |(key, _)| key);
-        let mut found = nothing(from);
-        found.next = run.next.min(upto);
+        let mut found = empty_batch(from);
+        found.next_offset = run.next_offset.min(upto);
         let mut bytes = 0;
-        self.families
+        self.column_families
             .scan(family, &start, &end, READAHEAD_BYTES, &mut |key, value| {
                 let Some((_, _, base)) = keys::parse_record(key) else {
                     return true;
                 };
-                if base < from && end_of(value).is_some_and(|end| end <= from) {
+                if base < from && end_offset_of(value).is_some_and(|end| end <= from) {
                     return true;
                 }
                 bytes += value.len() as u64;
-                let is_full =
-                    bytes > wanted.max_bytes && !(wanted.first_entry && found.entries.is_empty());
+                let is_full = bytes > request.max_bytes
+                    && !(request.min_one_entry && found.entries.is_empty());
                 if base >= upto || is_full {
-                    // Not below `from` if the entry reaches back and does not fit.
-                    found.next = base.min(upto).max(from);
+                    // An entry that starts before `from` and does not fit must not move the end
+                    // below `from`.
+                    found.next_offset = base.min(upto).max(from);
                     return false;
                 }
                 found.entries.push((base, Bytes::copy_from_slice(value)));
                 true
             })?;
-        // Memory lets go of a run before its rows are dropped, so one that is still there was read whole. Of one that is not,
-        // entries may be missing, and what is shipped counts as all there was.
-        let is_there = group.sealed.lock().expect(LOCK).runs.contains(run);
-        Ok(is_there.then_some(found))
+        // A run is removed from memory before its records are dropped, so if it is still listed,
+        // the scan was complete. Otherwise entries may be missing, and the receiver would not
+        // notice.
+        let still_exists = group.sealed.lock().expect(LOCK_POISONED).runs.contains(run);
+        Ok(still_exists.then_some(found))
     }
 }
 
 fn export_tail(
-    group: &Group,
-    pieces: Vec<(Offset, Piece)>,
-    wanted: Wanted,
-) -> Result<Option<Import>, Error> {
-    let mut found = nothing(wanted.from);
+    group: &GroupStorage,
+    entries: Vec<(Offset, EntryRef)>,
+    request: ExportRequest,
+) -> Result<Option<ImportBatch>, Error> {
+    let mut found = empty_batch(request.from);
     let mut bytes = 0;
-    let mut bases = pieces.iter().map(|(base, _)| *base);
-    let read = group.log.read_all(&pieces, &mut |data| {
+    let mut bases = entries.iter().map(|(base, _)| *base);
+    let read = group.log.read_all(&entries, &mut |data| {
         let data = match data {
-            Found::InMemory(data) => data.clone(),
-            Found::Read(data) => Bytes::copy_from_slice(data),
+            EntryData::InMemory(data) => data.clone(),
+            EntryData::Read(data) => Bytes::copy_from_slice(data),
         };
         bytes += data.len() as u64;
-        let is_full = bytes > wanted.max_bytes && !(wanted.first_entry && found.entries.is_empty());
-        match (bases.next(), end_of(&data)) {
-            (Some(base), Some(end)) if end <= wanted.upto && !is_full => {
-                found.next = end;
+        let is_full =
+            bytes > request.max_bytes && !(request.min_one_entry && found.entries.is_empty());
+        match (bases.next(), end_offset_of(&data)) {
+            (Some(base), Some(end)) if end <= request.upto && !is_full => {
+                found.next_offset = end;
                 found.entries.push((base, data));
                 true
             }
@@ -172,23 +181,24 @@ fn export_tail(
         }
     });
     match read {
-        // Sealed and recycled since it was looked up. What was read before it stands.
-        Ok(()) | Err(log::Error::Gone { .. }) => {}
+        // The segment was sealed and recycled after the lookup. The entries read so far are still
+        // valid.
+        Ok(()) | Err(log::Error::SegmentReleased { .. }) => {}
         Err(error) => return Err(error.into()),
     }
     Ok((!found.entries.is_empty()).then_some(found))
 }
 
-fn nothing(at: Offset) -> Import {
-    Import {
-        base: at,
-        next: at,
+fn empty_batch(at: Offset) -> ImportBatch {
+    ImportBatch {
+        base_offset: at,
+        next_offset: at,
         entries: Vec::new(),
     }
 }
 
-/// The offset behind an entry's last batch.
-fn end_of(mut data: &[u8]) -> Option<Offset> {
+/// Returns the offset after an entry's last batch.
+fn end_offset_of(mut data: &[u8]) -> Option<Offset> {
     let mut end = None;
     while !data.is_empty() {
         let header = BatchHeader::decode(data).ok()?;

@@ -1,110 +1,123 @@
-//! Catching up in bulk: the records of another replica's runs become runs of this one.
+//! Bulk catch-up: records exported by another replica are stored directly as sealed runs.
 //!
-//! Order: runs, oldest first, each ingested and then durable by its row -> the snapshot, installed as one step with the batch
-//! that carries it. A crash between two arrows leaves committed records that the next try need not fetch again, and an
-//! uncommitted tail in the log that the snapshot, or the leader's entries, replace.
+//! The runs are imported first, oldest first. Each is ingested and then made durable by its
+//! metadata row. Then the snapshot is installed in one step, as part of the write that carries it.
+//! A crash between steps leaves committed records, which the next attempt need not fetch again, and
+//! possibly an uncommitted tail in the log, which the snapshot or the leader's entries replace.
 //!
-//! **Invariant:** an imported record is committed, so it may reach beyond where this replica's own log begins, or ends: what
-//! lies in a run is not sealed a second time.
+//! **Invariant:** imported records are committed, so a run may extend past the start or even the
+//! end of this replica's own log. Records that are already in a run are not sealed again.
 
-use millrace_common::entry::SnapshotHeader;
 use super::error::Error;
-use millrace_common::ids::Offset;
 use super::keys;
-use super::rows::Run;
-use super::shard::{LOCK, Shard};
-use millrace_common::ports::GroupId;
+use super::log_dir::{LOCK_POISONED, LogDir};
+use super::rows::SealedRun;
 use bytes::Bytes;
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use millrace_wire::batch::BatchHeader;
 
-/// Consecutive entries of another replica's log, sealed or not, all of them committed.
+/// Consecutive committed entries from another replica, where they may or may not be sealed.
 #[derive(Clone, Debug)]
-pub struct Import {
-    pub base: Offset,
-    /// The offset behind the last one; entries that log compaction removed leave gaps.
-    pub next: Offset,
-    /// Each with its base offset, ascending.
+pub struct ImportBatch {
+    pub base_offset: Offset,
+    /// The offset after the last entry. Entries removed by log compaction leave gaps.
+    pub next_offset: Offset,
+    /// The entries with their base offsets, in ascending order.
     pub entries: Vec<(Offset, Bytes)>,
 }
 
-impl Shard {
-    /// From where on records must be imported before a snapshot with `header` is installed. `None` when all are here.
-    pub fn import_from(
+impl LogDir {
+    /// Returns the first offset that must be imported before a snapshot with `header` can be
+    /// installed, or `None` if no records are missing.
+    pub fn import_start_offset(
         &self,
         group: GroupId,
         header: &SnapshotHeader,
     ) -> Result<Option<Offset>, Error> {
         let group = self.group(group)?;
-        let sealed_to = group.sealed.lock().expect(LOCK).sealed_to();
+        let sealed_to = group
+            .sealed
+            .lock()
+            .expect(LOCK_POISONED)
+            .sealed_end_offset();
         let from = sealed_to.max(header.log_start);
         Ok((from < header.next_offset).then_some(from))
     }
 
-    /// Makes one run of `import`, durable on return. What is here already is left out; false when that is all of it.
+    /// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
+    /// and returns false if all of them are.
     ///
-    /// Not to be called while the same group is sealed or compacted: one caller does the upkeep of a group.
-    pub fn import_run(&self, id: GroupId, import: Import) -> Result<bool, Error> {
+    /// Must not run concurrently with sealing or compaction of the same group. A single task
+    /// performs all maintenance of a group.
+    pub fn import_run(&self, id: GroupId, import: ImportBatch) -> Result<bool, Error> {
         let group = self.group(id)?;
-        let _placing = self.placing.read().expect(LOCK);
-        let sealed_to = group.sealed.lock().expect(LOCK).sealed_to();
-        if import.next <= sealed_to {
+        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
+        let sealed_to = group
+            .sealed
+            .lock()
+            .expect(LOCK_POISONED)
+            .sealed_end_offset();
+        if import.next_offset <= sealed_to {
             return Ok(false);
         }
-        self.sweep(&group)?;
-        let base = import.base.max(sealed_to);
+        self.sweep_orphans(&group)?;
+        let base = import.base_offset.max(sealed_to);
         let mut rows = Vec::with_capacity(import.entries.len());
-        let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base);
+        let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base_offset);
         for (entry, data) in import.entries {
             let malformed = |reason: &str| Error::Group {
                 group: id,
-                reason: format!("entry at offset {entry}, to be imported, {reason}"),
+                reason: format!("imported entry at offset {entry} {reason}"),
             };
-            if entry < at || entry >= import.next {
+            if entry < at || entry >= import.next_offset {
                 return Err(malformed("is out of order"));
             }
             let mut rest = &data[..];
             while !rest.is_empty() {
-                let header = BatchHeader::decode(rest).map_err(|_| malformed("is no batch"))?;
+                let header = BatchHeader::decode(rest)
+                    .map_err(|_| malformed("is not a valid record batch"))?;
                 max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
                 at = Offset(header.next_offset());
                 rest = &rest[header.size_bytes..];
             }
-            if at > import.next {
-                return Err(malformed("reaches beyond its run"));
+            if at > import.next_offset {
+                return Err(malformed("extends past the end of its run"));
             }
             if entry >= base {
                 bytes += data.len() as u64;
                 rows.push((keys::record(id, 0, entry), data));
             } else if at > base {
-                return Err(malformed("is here in part"));
+                return Err(malformed("partly overlaps an existing run"));
             }
         }
-        let avoided = group.sealed.lock().expect(LOCK).avoided.clone();
-        let run = Run {
+        let excluded = group.sealed.lock().expect(LOCK_POISONED).excluded.clone();
+        let run = SealedRun {
             generation: 0,
-            base,
-            next: import.next,
+            base_offset: base,
+            next_offset: import.next_offset,
             bytes,
             max_timestamp_ms,
-            packed: self.place(id, bytes, &avoided)?,
+            packed_family: self.choose_placement(id, bytes, &excluded)?,
         };
         if !rows.is_empty() {
-            group.sealed.lock().expect(LOCK).swept = false;
-            self.families
-                .ingest(keys::family(id, &run), &mut rows.into_iter())?;
+            group.sealed.lock().expect(LOCK_POISONED).swept = false;
+            self.column_families
+                .ingest(keys::column_family(id, &run), &mut rows.into_iter())?;
         }
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK);
+        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
         if sealed.deleted {
             drop(sealed);
-            super::shard::finish_deletion(&*self.families, id)?;
+            super::log_dir::finish_deletion(&*self.column_families, id)?;
             return Err(Error::UnknownGroup(id));
         }
-        if sealed.held {
-            // Swept before the next one is made.
+        if sealed.frozen {
+            // The ingested records are now orphans. They are swept before the next run is created.
             return Err(Error::Moving(id));
         }
-        self.decide(&mut rows, &[(keys::run(id, &run), Some(run.encode()))])?;
+        self.commit_rows(&mut rows, &[(keys::run(id, &run), Some(run.encode()))])?;
         sealed.runs.push(run);
         sealed.swept = true;
         Ok(true)

@@ -1,21 +1,21 @@
-//! All keys' bytes. Numbers are big-endian so that rows sort as their numbers do.
+//! Key encoding for the column families. Integers are big-endian, so keys sort in numeric order.
 //!
-//! | family | key | value |
+//! | column family | key | value |
 //! |---|---|---|
 //! | records, packed | group u64, generation u32, base offset u64 | the entry's batches |
 //! | rows | `g` group u64 | [`super::rows::GroupRow`] |
-//! | rows | `r` group u64, generation u32, base offset u64 | [`super::rows::Run`] |
-//! | rows | `x` group u64 | nothing: a group that is being deleted |
-//! | rows | `m` group u64 | [`super::rows::MoveId`]: a copy of a group that another directory holds, on its way in |
-//! | rows | `l` group u64 | [`super::rows::MoveId`]: a group that another directory is about to take over, or has |
-//! | rows | `v` | the format version of the whole shard |
+//! | rows | `r` group u64, generation u32, base offset u64 | [`super::rows::SealedRun`] |
+//! | rows | `x` group u64 | empty: the group is being deleted |
+//! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
+//! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
+//! | rows | `v` | the format version of the log directory |
 
-use super::families::{Family, PACKED_FAMILIES, RECORD_FAMILIES};
+use super::column_families::{ColumnFamily, PACKED_FAMILIES, RECORD_FAMILIES};
+use super::rows::SealedRun;
 use millrace_common::ids::Offset;
-use super::rows::Run;
 use millrace_common::ports::GroupId;
 
-pub const FORMAT: &[u8] = b"v";
+pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 const GROUP: u8 = b'g';
 const RUN: u8 = b'r';
 const DELETING: u8 = b'x';
@@ -26,23 +26,23 @@ pub fn group(group: GroupId) -> Vec<u8> {
     prefixed(GROUP, group)
 }
 
-/// All group rows.
+/// Returns the key range of all group rows.
 pub fn groups() -> (Vec<u8>, Vec<u8>) {
     (vec![GROUP], vec![GROUP + 1])
 }
 
-pub fn run(group: GroupId, run: &Run) -> Vec<u8> {
+pub fn run(group: GroupId, run: &SealedRun) -> Vec<u8> {
     let mut key = vec![RUN];
-    key.extend(record(group, run.generation, run.base));
+    key.extend(record(group, run.generation, run.base_offset));
     key
 }
 
-/// All runs of all groups.
+/// Returns the key range of all run rows.
 pub fn runs() -> (Vec<u8>, Vec<u8>) {
     (vec![RUN], vec![RUN + 1])
 }
 
-/// All runs of one group.
+/// Returns the key range of one group's run rows.
 pub fn runs_of(group: GroupId) -> (Vec<u8>, Vec<u8>) {
     (prefixed(RUN, group), prefixed(RUN, GroupId(group.0 + 1)))
 }
@@ -51,7 +51,7 @@ pub fn deleting(group: GroupId) -> Vec<u8> {
     prefixed(DELETING, group)
 }
 
-/// All groups whose deletion has begun.
+/// Returns the key range of all deletion markers.
 pub fn all_deleting() -> (Vec<u8>, Vec<u8>) {
     (vec![DELETING], vec![DELETING + 1])
 }
@@ -80,20 +80,20 @@ pub fn record(group: GroupId, generation: u32, base: Offset) -> Vec<u8> {
     key
 }
 
-/// A run's records, as a range of keys.
-pub fn records_of(group: GroupId, run: &Run) -> (Vec<u8>, Vec<u8>) {
+/// Returns the key range of a run's records.
+pub fn record_range(group: GroupId, run: &SealedRun) -> (Vec<u8>, Vec<u8>) {
     (
-        record(group, run.generation, run.base),
-        record(group, run.generation, run.next),
+        record(group, run.generation, run.base_offset),
+        record(group, run.generation, run.next_offset),
     )
 }
 
-/// Group, generation and base offset of a run's or a record's key.
+/// Parses a run row's key into group, generation and base offset.
 pub fn parse_run(key: &[u8]) -> Option<(GroupId, u32, Offset)> {
     parse_record(key.strip_prefix(&[RUN])?)
 }
 
-/// The same of a record's key.
+/// Parses a record's key into group, generation and base offset.
 pub fn parse_record(key: &[u8]) -> Option<(GroupId, u32, Offset)> {
     let group = u64::from_be_bytes(key.get(..8)?.try_into().ok()?);
     let generation = u32::from_be_bytes(key.get(8..12)?.try_into().ok()?);
@@ -101,21 +101,22 @@ pub fn parse_record(key: &[u8]) -> Option<(GroupId, u32, Offset)> {
     Some((GroupId(group), generation, Offset(base)))
 }
 
-/// The group of a key that is a letter and a group.
+/// Parses a key that consists of a one-byte prefix and a group ID.
 pub fn parse_group(key: &[u8]) -> Option<GroupId> {
     Some(GroupId(u64::from_be_bytes(key.get(1..)?.try_into().ok()?)))
 }
 
-/// The family that holds a run.
-pub fn family(group: GroupId, run: &Run) -> Family {
-    run.packed.map_or(record_family(group), Family::Packed)
+/// Returns the column family that holds a run.
+pub fn column_family(group: GroupId, run: &SealedRun) -> ColumnFamily {
+    run.packed_family
+        .map_or(record_family(group), ColumnFamily::Packed)
 }
 
-pub fn record_family(group: GroupId) -> Family {
-    Family::Records((group.0 % u64::from(RECORD_FAMILIES)) as u8)
+pub fn record_family(group: GroupId) -> ColumnFamily {
+    ColumnFamily::Records((group.0 % u64::from(RECORD_FAMILIES)) as u8)
 }
 
-/// The packed families, the one first that a group's runs go to as long as it takes them.
+/// Returns all packed column families, starting with the group's preferred one.
 pub fn packed_families(group: GroupId) -> impl Iterator<Item = u8> {
     (0..PACKED_FAMILIES).map(move |n| {
         let at = group.0.wrapping_add(u64::from(n)) % u64::from(PACKED_FAMILIES);
@@ -123,15 +124,15 @@ pub fn packed_families(group: GroupId) -> impl Iterator<Item = u8> {
     })
 }
 
-/// Wherever runs of a group may lie.
-pub fn families(group: GroupId) -> impl Iterator<Item = Family> {
-    let packed = packed_families(group).map(Family::Packed);
+/// Returns every column family that can hold runs of a group.
+pub fn column_families(group: GroupId) -> impl Iterator<Item = ColumnFamily> {
+    let packed = packed_families(group).map(ColumnFamily::Packed);
     std::iter::once(record_family(group)).chain(packed)
 }
 
-fn prefixed(letter: u8, group: GroupId) -> Vec<u8> {
+fn prefixed(prefix: u8, group: GroupId) -> Vec<u8> {
     let mut key = Vec::with_capacity(21);
-    key.push(letter);
+    key.push(prefix);
     key.extend(group.0.to_be_bytes());
     key
 }

@@ -1,29 +1,39 @@
-//! The shared log, the column families, and the in-memory twin of both. The only folder that names RocksDB.
+//! The storage layer: a shared log, the column families behind it, and in-memory fakes of both. No
+//! other layer depends on RocksDB.
 //!
-//! [`shard`] is one directory: a [`log`] that all its groups share, [`families`] above it, and per group a [`group_log`]
-//! that `raft` reads. [`seal`] moves committed runs from log to family, [`read`] finds records in either, [`retention`] and
-//! [`compact`] give space back, [`export`] and [`import`] are the way of records to another replica, [`moving`] that of a replica to another directory,
-//! [`inspect`] looks on. [`writer`] gives a shard its threads; the simulation goes without.
+//! A [`log_dir`] holds one [`log`] that all its raft groups share, a set of [`column_families`],
+//! and one [`group_log`] per group, which `raft` reads. New entries are appended to the shared log.
+//! Later, *sealing* copies a range of a partition's committed entries into a column family, where
+//! it is called a *sealed run*, so that log segments can be recycled.
 //!
-//! **Invariant:** nothing here decides what an offset means to a client; batches pass through as bytes.
+//! - [`seal`] moves committed entries from the log into sealed runs.
+//! - [`read`] finds records in either place.
+//! - [`retention`] and [`compact`] reclaim space.
+//! - [`export`] and [`import`] transfer records to another replica.
+//! - [`moving`] moves a replica to another log directory.
+//! - [`inspect`] gives tools read-only access.
+//! - [`writer`] runs the write and sync threads of a log directory. The simulation does not use it.
+//!
+//! **Invariant:** this layer does not decide what an offset means to a client. Record batches pass
+//! through it as bytes.
 
 pub mod cache;
+pub mod column_families;
 pub mod compact;
 pub mod disk;
 pub mod error;
 pub mod export;
-pub mod families;
 pub mod group_log;
 pub mod import;
 pub mod keys;
 pub mod log;
+pub mod log_dir;
 pub mod moving;
 mod placement;
 pub mod read;
 pub mod retention;
 pub mod rows;
 pub mod seal;
-pub mod shard;
 pub mod stats;
 pub mod writer;
 

@@ -1,49 +1,52 @@
-//! Reading a partition by offset or timestamp: from the log's tail, or from the family that its run was sealed into.
+//! Reads from a partition by offset or timestamp, from the log or from sealed runs.
 //!
-//! Only whole batches come out, with the bytes that went in.
+//! Reads return only whole record batches, byte for byte as they were written.
 
+use super::column_families::ColumnFamily;
 use super::error::Error;
-use super::families::Family;
-use super::group_log::{Found, Piece};
-use millrace_common::ids::Offset;
+use super::group_log::{EntryData, EntryRef};
 use super::keys;
 use super::log;
-use super::rows::Run;
-use super::shard::{Group, LOCK, Shard};
-use millrace_common::ports::GroupId;
+use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::rows::SealedRun;
 use bytes::{Bytes, BytesMut};
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use millrace_wire::batch::BatchHeader;
 use std::sync::TryLockError;
 
-/// How often a look-up is repeated because the entry was sealed, or its run replaced, between look-up and read.
-const TRIES: usize = 16;
+/// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
+const MAX_ATTEMPTS: usize = 16;
 
-/// Cold reads fetch this much ahead, and the kernel goes on from there. What a fetch does not take of it is read again for the next.
+/// Readahead for cold reads. The kernel's own readahead continues from there. Bytes that one fetch
+/// does not use are read again by the next.
 const READAHEAD_BYTES: usize = 128 << 10;
 
-/// So much is copied in less time than it takes to wake a thread up.
-const AT_ONCE_BYTES: u64 = 128 << 10;
+/// Copying this many bytes is faster than waking another thread.
+const MAX_INLINE_READ_BYTES: u64 = 128 << 10;
 
-/// What a reader may see.
+/// The offset range and size limit of a read.
 #[derive(Clone, Copy, Debug)]
-pub struct Range {
+pub struct ReadRange {
     pub from: Offset,
-    /// Only batches that end at or below: the high watermark, or the last stable offset.
+    /// Only batches that end at or below this offset are returned. It is the high watermark or the
+    /// last stable offset.
     pub upto: Offset,
-    /// At least one batch comes even if it is larger (KIP-74).
+    /// The first batch is returned even if it exceeds this limit (KIP-74).
     pub max_bytes: u64,
 }
 
-impl Shard {
-    /// Batches from the one that holds `range.from`, or the first behind it, in one piece. Empty at the end.
-    pub fn read(&self, group: GroupId, range: Range) -> Result<Bytes, Error> {
+impl LogDir {
+    /// Reads batches into one buffer, starting with the batch that contains `range.from` or the
+    /// first one after it. Returns an empty buffer at the end of the range.
+    pub fn read(&self, group: GroupId, range: ReadRange) -> Result<Bytes, Error> {
         let group = self.group(group)?;
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             if range.from >= range.upto {
                 return Ok(Bytes::new());
             }
             let attempt = match group.log.pieces(range.from, range.upto, range.max_bytes) {
-                Some(pieces) => read_tail(&group, &pieces.pieces, range)?,
+                Some(entries) => read_tail(&group, &entries.entries, range)?,
                 None => self.read_sealed(&group, range)?,
             };
             if let Some(read) = attempt {
@@ -57,55 +60,61 @@ impl Shard {
         })
     }
 
-    /// The same of what is in memory, if it is little. `None` when that does not answer it.
-    pub fn read_at_once(&self, group: GroupId, range: Range) -> Result<Option<Bytes>, Error> {
+    /// Like [`LogDir::read`], but never touches the disk. Returns `None` unless the result is small
+    /// and entirely cached.
+    pub fn read_cached(&self, group: GroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
         let group = self.group(group)?;
-        let pieces = group.log.pieces(range.from, range.upto, range.max_bytes);
-        let Some(pieces) = pieces.map(|found| found.pieces) else {
+        let entries = group.log.pieces(range.from, range.upto, range.max_bytes);
+        let Some(entries) = entries.map(|found| found.entries) else {
             return Ok(None);
         };
-        let is_cached = |(_, piece): &(Offset, Piece)| matches!(piece, Piece::Cached(_));
-        let bytes: u64 = pieces.iter().map(|(_, piece)| piece.len()).sum();
-        match bytes <= AT_ONCE_BYTES && !pieces.is_empty() && pieces.iter().all(is_cached) {
-            true => read_tail(&group, &pieces, range),
+        let is_cached = |(_, entry): &(Offset, EntryRef)| matches!(entry, EntryRef::Cached(_));
+        let bytes: u64 = entries.iter().map(|(_, entry)| entry.len()).sum();
+        match bytes <= MAX_INLINE_READ_BYTES && !entries.is_empty() && entries.iter().all(is_cached)
+        {
+            true => read_tail(&group, &entries, range),
             false => Ok(None),
         }
     }
 
-    /// The first batch with a timestamp of at least `timestamp_ms`, or an earlier one of the same entry.
+    /// Returns the first batch with a timestamp of at least `timestamp_ms`, or an earlier batch of
+    /// the same entry.
     pub fn read_by_timestamp(
         &self,
         group: GroupId,
         timestamp_ms: i64,
-        range: Range,
+        range: ReadRange,
     ) -> Result<Bytes, Error> {
         let found = self.group(group)?;
         for attempt in 1.. {
-            let runs = found.sealed.lock().expect(LOCK).runs.clone();
+            let runs = found.sealed.lock().expect(LOCK_POISONED).runs.clone();
             let mut base = None;
-            // The record that a run's timestamp is of may be deleted: the next run may have one all the same.
-            let may_hold =
-                |run: &&Run| run.max_timestamp_ms >= timestamp_ms && run.next > range.from;
-            for run in runs.iter().filter(may_hold) {
-                base = self.first_reaching(group, run, timestamp_ms, range.from)?;
+            // The record with a run's largest timestamp may have been deleted, so later runs must
+            // be searched too.
+            let may_match = |run: &&SealedRun| {
+                run.max_timestamp_ms >= timestamp_ms && run.next_offset > range.from
+            };
+            for run in runs.iter().filter(may_match) {
+                base = self.find_timestamp_in_run(group, run, timestamp_ms, range.from)?;
                 if base.is_some() {
                     break;
                 }
             }
-            let of_log = || {
+            let in_log = || {
                 let (from, upto) = (range.from, range.upto);
-                let piece = found.log.piece_by_timestamp(timestamp_ms, from, upto);
-                piece.map(|(base, _)| base)
+                let entry = found.log.entry_by_timestamp(timestamp_ms, from, upto);
+                entry.map(|(base, _)| base)
             };
-            let base = base.or_else(of_log);
-            // What was sealed, replaced or dropped meanwhile was in neither place.
-            if attempt < TRIES && found.sealed.lock().expect(LOCK).runs != runs {
+            let base = base.or_else(in_log);
+            // Retry if the runs changed, because entries that were sealed or replaced concurrently
+            // could have been missed in both places.
+            if attempt < MAX_ATTEMPTS && found.sealed.lock().expect(LOCK_POISONED).runs != runs {
                 continue;
             }
             let Some(base) = base else {
                 return Ok(Bytes::new());
             };
-            let range = Range {
+            let range = ReadRange {
                 from: base.max(range.from),
                 max_bytes: 1,
                 ..range
@@ -115,11 +124,12 @@ impl Shard {
         Ok(Bytes::new())
     }
 
-    /// The entry of a run with the first batch, of those that reach `from`, that has such a timestamp.
-    fn first_reaching(
+    /// Finds the first batch in a run that reaches `from` and has a timestamp of at least
+    /// `timestamp_ms`. Returns the base offset of its entry.
+    fn find_timestamp_in_run(
         &self,
         group: GroupId,
-        run: &Run,
+        run: &SealedRun,
         timestamp_ms: i64,
         from: Offset,
     ) -> Result<Option<Offset>, Error> {
@@ -127,9 +137,9 @@ impl Shard {
         let is_hit = |batch: BatchHeader| {
             batch.max_timestamp_ms >= timestamp_ms && batch.last_offset() >= from.0
         };
-        let (first, end) = keys::records_of(group, run);
-        self.families.scan(
-            keys::family(group, run),
+        let (first, end) = keys::record_range(group, run);
+        self.column_families.scan(
+            keys::column_family(group, run),
             &first,
             &end,
             READAHEAD_BYTES,
@@ -143,7 +153,7 @@ impl Shard {
         Ok(found)
     }
 
-    /// The largest timestamp in runs and entries that reach into `from..upto`.
+    /// Returns the largest timestamp of the runs and entries that overlap `from..upto`.
     pub fn max_timestamp(
         &self,
         group: GroupId,
@@ -151,19 +161,21 @@ impl Shard {
         upto: Offset,
     ) -> Result<Option<i64>, Error> {
         let group = self.group(group)?;
-        // First: what is sealed meanwhile is in a run before it leaves the log.
-        let of_log = group.log.max_timestamp(from, upto);
-        let sealed = group.sealed.lock().expect(LOCK);
+        // Check the log first: an entry that is sealed concurrently appears in a run before it
+        // leaves the log.
+        let in_log = group.log.max_timestamp(from, upto);
+        let sealed = group.sealed.lock().expect(LOCK_POISONED);
         let runs = sealed
             .runs
             .iter()
-            .filter(|run| run.next > from && run.base < upto);
-        let of_runs = runs.map(|run| run.max_timestamp_ms).max();
-        Ok(of_runs.max(of_log).filter(|timestamp| *timestamp >= 0))
+            .filter(|run| run.next_offset > from && run.base_offset < upto);
+        let in_runs = runs.map(|run| run.max_timestamp_ms).max();
+        Ok(in_runs.max(in_log).filter(|timestamp| *timestamp >= 0))
     }
 
-    /// About how many bytes of batches there are between the two: whole runs count, and whole entries, until there are `enough`. Never waits for a disk; while
-    /// what is sealed changes, its runs count for one byte.
+    /// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
+    /// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, the
+    /// estimate omits the runs but is at least one byte.
     pub fn bytes_between(
         &self,
         group: GroupId,
@@ -172,120 +184,134 @@ impl Shard {
         enough: u64,
     ) -> Result<u64, Error> {
         let group = self.group(group)?;
-        let of_log = group.log.bytes_between(from, upto, enough);
-        if of_log >= enough {
-            return Ok(of_log);
+        let in_log = group.log.bytes_between(from, upto, enough);
+        if in_log >= enough {
+            return Ok(in_log);
         }
         let sealed = match group.sealed.try_lock() {
-            Err(TryLockError::WouldBlock) => return Ok(of_log.max(1)),
-            sealed => sealed.expect(LOCK),
+            Err(TryLockError::WouldBlock) => return Ok(in_log.max(1)),
+            sealed => sealed.expect(LOCK_POISONED),
         };
         let runs = sealed
             .runs
             .iter()
-            .filter(|run| run.next > from && run.base < upto);
-        Ok(of_log + runs.map(|run| run.bytes).sum::<u64>())
+            .filter(|run| run.next_offset > from && run.base_offset < upto);
+        Ok(in_log + runs.map(|run| run.bytes).sum::<u64>())
     }
 
-    /// `None` when the run is not there any more: sealing, retention or compaction moved on.
-    fn read_sealed(&self, group: &Group, range: Range) -> Result<Option<Bytes>, Error> {
+    /// Reads from sealed runs. Returns `None` if sealing, retention or compaction changed them
+    /// concurrently.
+    fn read_sealed(&self, group: &GroupStorage, range: ReadRange) -> Result<Option<Bytes>, Error> {
         let id = group.log.id();
-        let mut gathered = Gathered::new(range);
+        let mut collector = BatchCollector::new(range);
         let mut from = range.from;
         loop {
             let run = {
-                let sealed = group.sealed.lock().expect(LOCK);
-                let at = sealed.runs.partition_point(|run| run.next <= from);
+                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                let at = sealed.runs.partition_point(|run| run.next_offset <= from);
                 sealed.runs.get(at).copied()
             };
-            let Some(run) = run.filter(|run| run.base < range.upto) else {
-                // Behind the last run the log goes on.
-                let rest = Range { from, ..range };
-                return read_behind_runs(group, gathered, rest);
+            let Some(run) = run.filter(|run| run.base_offset < range.upto) else {
+                // The records after the last run are in the log.
+                let rest = ReadRange { from, ..range };
+                return read_after_runs(group, collector, rest);
             };
-            let more = self.read_run(id, &run, from, &mut gathered)?;
-            // Memory lets go of a run before its rows are dropped, so one that is still there was read whole.
-            if !group.sealed.lock().expect(LOCK).runs.contains(&run) {
+            let more = self.read_run(id, &run, from, &mut collector)?;
+            // A run is removed from memory before its records are dropped, so if it is still
+            // listed, the scan was complete.
+            if !group
+                .sealed
+                .lock()
+                .expect(LOCK_POISONED)
+                .runs
+                .contains(&run)
+            {
                 return Ok(None);
             }
-            from = run.next;
+            from = run.next_offset;
             if !more {
-                return Ok(Some(gathered.into_bytes()));
+                return Ok(Some(collector.into_bytes()));
             }
         }
     }
 
-    /// False when no more is wanted: what comes behind must not be read either, or records would be passed over.
+    /// Reads from one run. Returns false if the collector is done. The caller must then stop, or it
+    /// would skip records.
     fn read_run(
         &self,
         id: GroupId,
-        run: &Run,
+        run: &SealedRun,
         from: Offset,
-        gathered: &mut Gathered,
+        collector: &mut BatchCollector,
     ) -> Result<bool, Error> {
-        let family: Family = keys::family(id, run);
-        let (first, end) = keys::records_of(id, run);
-        let at = keys::record(id, run.generation, from.max(run.base));
+        let family: ColumnFamily = keys::column_family(id, run);
+        let (first, end) = keys::record_range(id, run);
+        let at = keys::record(id, run.generation, from.max(run.base_offset));
         let start = self
-            .families
+            .column_families
             .last_at_or_before(family, &first, &at)?
             .map_or(at, |(key, _)| key);
-        gathered.expect(run.bytes);
-        let readahead_bytes = READAHEAD_BYTES.min(gathered.range.max_bytes as usize);
+        collector.set_size_hint(run.bytes);
+        let readahead_bytes = READAHEAD_BYTES.min(collector.range.max_bytes as usize);
         let mut more = true;
-        self.families
+        self.column_families
             .scan(family, &start, &end, readahead_bytes, &mut |_, value| {
-                more = gathered.take(Found::Read(value));
+                more = collector.push_entry(EntryData::Read(value));
                 more
             })?;
         Ok(more)
     }
 }
 
-fn read_behind_runs(
-    group: &Group,
-    gathered: Gathered,
-    range: Range,
+fn read_after_runs(
+    group: &GroupStorage,
+    collector: BatchCollector,
+    range: ReadRange,
 ) -> Result<Option<Bytes>, Error> {
-    // What was wanted may all have been compacted away, and runs go on above it: the log does not know this place.
-    if !gathered.is_empty() || range.from >= range.upto {
-        return Ok(Some(gathered.into_bytes()));
+    // If compaction removed the whole range and later runs exist, the log no longer covers these
+    // offsets.
+    if !collector.is_empty() || range.from >= range.upto {
+        return Ok(Some(collector.into_bytes()));
     }
     match group.log.pieces(range.from, range.upto, range.max_bytes) {
-        Some(pieces) => read_tail(group, &pieces.pieces, range),
+        Some(entries) => read_tail(group, &entries.entries, range),
         None => Ok(None),
     }
 }
 
 fn read_tail(
-    group: &Group,
-    pieces: &[(Offset, Piece)],
-    range: Range,
+    group: &GroupStorage,
+    entries: &[(Offset, EntryRef)],
+    range: ReadRange,
 ) -> Result<Option<Bytes>, Error> {
-    let mut gathered = Gathered::new(range);
-    gathered.expect(pieces.iter().map(|(_, piece)| piece.len()).sum());
-    match group.log.read_all(pieces, &mut |data| gathered.take(data)) {
+    let mut collector = BatchCollector::new(range);
+    collector.set_size_hint(entries.iter().map(|(_, entry)| entry.len()).sum());
+    match group
+        .log
+        .read_all(entries, &mut |data| collector.push_entry(data))
+    {
         Ok(()) => {}
-        // Sealed and recycled since it was looked up. What was read before it stands.
-        Err(log::Error::Gone { .. }) if gathered.is_empty() => return Ok(None),
-        Err(log::Error::Gone { .. }) => {}
+        // The segment was sealed and recycled after the lookup. The batches read so far are still
+        // valid.
+        Err(log::Error::SegmentReleased { .. }) if collector.is_empty() => return Ok(None),
+        Err(log::Error::SegmentReleased { .. }) => {}
         Err(error) => return Err(error.into()),
     }
-    Ok(Some(gathered.into_bytes()))
+    Ok(Some(collector.into_bytes()))
 }
 
-/// The batches that were read so far, in one piece.
-struct Gathered {
-    range: Range,
-    /// What is in memory is not copied while it is alone.
+/// Collects the batches of a read into one buffer.
+struct BatchCollector {
+    range: ReadRange,
+    /// Data from a single cached entry is shared instead of copied.
     shared: Bytes,
     copied: BytesMut,
     expected: usize,
 }
 
-impl Gathered {
-    fn new(range: Range) -> Gathered {
-        Gathered {
+impl BatchCollector {
+    fn new(range: ReadRange) -> BatchCollector {
+        BatchCollector {
             range,
             shared: Bytes::new(),
             copied: BytesMut::new(),
@@ -293,8 +319,8 @@ impl Gathered {
         }
     }
 
-    /// At most so many more will come.
-    fn expect(&mut self, bytes: u64) {
+    /// Records that at most `bytes` more will be added, to size the buffer.
+    fn set_size_hint(&mut self, bytes: u64) {
         let more = bytes.min(self.range.max_bytes) as usize;
         self.expected = self.len() + more;
     }
@@ -307,9 +333,10 @@ impl Gathered {
         self.len() == 0
     }
 
-    /// Adds the batches of one entry that lie in the range. False when no more are wanted.
-    fn take(&mut self, found: Found<'_>) -> bool {
-        let data = found.data();
+    /// Adds those batches of an entry that are within the range. Returns false once the read is
+    /// complete.
+    fn push_entry(&mut self, entry: EntryData<'_>) -> bool {
+        let data = entry.data();
         let (range, so_far) = (self.range, self.len() as u64);
         let (mut start, mut end) = (None, 0);
         let mut at = 0;
@@ -333,13 +360,13 @@ impl Gathered {
             at += size;
         }
         if let Some(start) = start {
-            self.add(&found, start..end);
+            self.add(&entry, start..end);
         }
         more && (self.len() as u64) < range.max_bytes
     }
 
-    fn add(&mut self, found: &Found<'_>, range: std::ops::Range<usize>) {
-        if let Found::InMemory(data) = found
+    fn add(&mut self, entry: &EntryData<'_>, range: std::ops::Range<usize>) {
+        if let EntryData::InMemory(data) = entry
             && self.is_empty()
         {
             self.shared = data.slice(range);
@@ -351,21 +378,22 @@ impl Gathered {
             self.copied = BytesMut::with_capacity(self.expected.max(needed));
             self.copied.extend_from_slice(&shared);
         }
-        self.copied.extend_from_slice(&found.data()[range]);
+        self.copied.extend_from_slice(&entry.data()[range]);
     }
 
     fn into_bytes(self) -> Bytes {
         let copied = self.copied;
         match copied.is_empty() {
             true => self.shared,
-            // It may be held for long, and whoever counts what is held counts what it has.
+            // Shrink a mostly empty buffer. It may be held for a long time, and memory accounting
+            // counts its length, not its capacity.
             false if copied.len() < copied.capacity() / 2 => Bytes::copy_from_slice(&copied),
             false => copied.freeze(),
         }
     }
 }
 
-/// The headers of an entry's batches. They were checked when they came in.
+/// Iterates over the batch headers of an entry. The batches were validated when they were appended.
 fn batches(data: &[u8]) -> impl Iterator<Item = BatchHeader> + '_ {
     let mut rest = data;
     std::iter::from_fn(move || {

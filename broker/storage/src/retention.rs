@@ -1,30 +1,34 @@
-//! Giving space back: where the log start should move by age and size, and dropping what lies below it.
+//! Retention: computes the new log start offset from age and size limits, and drops the data below
+//! it.
 //!
-//! Deciding and dropping are apart because the move itself is replicated: the leader decides, proposes a log start, and each
-//! replica drops when it applies it. Whole runs go, and with them whole files; the tail goes entry by entry.
+//! The two steps are separate because the log start offset is replicated. The leader computes and
+//! proposes it, and each replica drops data after applying it. Sealed data expires in whole runs,
+//! which frees whole files. Unsealed data expires entry by entry.
 
+use super::column_families::ColumnFamily;
 use super::error::Error;
-use super::families::Family;
-use millrace_common::ids::Offset;
 use super::keys;
-use super::rows::Run;
+use super::log_dir::{LOCK_POISONED, LogDir};
+use super::rows::SealedRun;
 use super::seal::{Checkpoint, RowUpdate, SealReport};
-use super::shard::{LOCK, Shard};
+use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 
-/// `retention.ms` and `retention.bytes`; `None` is without limit (-1).
+/// `retention.ms` and `retention.bytes`. `None` means unlimited (-1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     pub max_age_ms: Option<i64>,
     pub max_bytes: Option<u64>,
 }
 
-impl Shard {
-    /// Where the log start belongs, at most at `high_watermark`. `None` when it may stay.
+impl LogDir {
+    /// Returns the log start offset that `retention` calls for, at most `high_watermark`, or `None`
+    /// if it does not need to advance.
     ///
-    /// As in Kafka, a piece goes by age when its newest record is too old, and by size when what is behind it is enough.
-    pub fn retained_from(
+    /// Runs and entries are treated like Kafka's segments. One expires by age when its newest
+    /// record is too old, and by size when the data after it still reaches the limit.
+    pub fn retention_start_offset(
         &self,
         group: GroupId,
         retention: Retention,
@@ -33,83 +37,87 @@ impl Shard {
         high_watermark: Offset,
     ) -> Result<Option<Offset>, Error> {
         let group = self.group(group)?;
-        let runs = group.sealed.lock().expect(LOCK).runs.clone();
+        let runs = group.sealed.lock().expect(LOCK_POISONED).runs.clone();
         let sealed = runs
             .iter()
-            .map(|run| (run.next, run.bytes, run.max_timestamp_ms));
-        let mut pieces: Vec<(Offset, u64, i64)> = sealed.collect();
-        let sealed_to = pieces.last().map_or(Offset(0), |(next, ..)| *next);
-        // Sealed between the two look-ups: counted once.
-        pieces.extend(
+            .map(|run| (run.next_offset, run.bytes, run.max_timestamp_ms));
+        let mut spans: Vec<(Offset, u64, i64)> = sealed.collect();
+        let sealed_to = spans.last().map_or(Offset(0), |(next, ..)| *next);
+        // Do not count an entry twice if it is in a run and still in the log.
+        spans.extend(
             group
                 .log
                 .tail_spans()
                 .into_iter()
                 .filter(|(next, ..)| *next > sealed_to),
         );
-        pieces.retain(|(next, ..)| *next > log_start);
-        let mut bytes_left: u64 = pieces.iter().map(|(_, bytes, _)| bytes).sum();
+        spans.retain(|(next, ..)| *next > log_start);
+        let mut bytes_left: u64 = spans.iter().map(|(_, bytes, _)| bytes).sum();
         let mut start = log_start;
-        for (next, bytes, max_timestamp_ms) in pieces {
+        for (next, bytes, max_timestamp_ms) in spans {
             let too_old = retention
                 .max_age_ms
                 .is_some_and(|age| max_timestamp_ms >= 0 && now_ms - max_timestamp_ms > age);
-            let too_much = retention
+            let too_large = retention
                 .max_bytes
                 .is_some_and(|max| bytes_left - bytes >= max);
-            // Without a date it goes with the next one that has one.
-            let is_undated = retention.max_age_ms.is_some() && max_timestamp_ms < 0;
-            if next > high_watermark || !(too_old || too_much || is_undated) {
+            // A span without a timestamp expires together with the next one that has a timestamp.
+            let has_no_timestamp = retention.max_age_ms.is_some() && max_timestamp_ms < 0;
+            if next > high_watermark || !(too_old || too_large || has_no_timestamp) {
                 break;
             }
             bytes_left -= bytes;
-            if too_old || too_much {
+            if too_old || too_large {
                 start = next;
             }
         }
         Ok((start > log_start).then_some(start))
     }
 
-    /// Whether runs lie below the group's log start.
-    pub fn has_expired(&self, group: GroupId, log_start: Offset) -> bool {
+    /// Returns true if the group has a run entirely below `log_start`.
+    pub fn has_expired_runs(&self, group: GroupId, log_start: Offset) -> bool {
         self.group(group).is_ok_and(|group| {
             group
                 .sealed
                 .lock()
-                .expect(LOCK)
+                .expect(LOCK_POISONED)
                 .runs
                 .first()
-                .is_some_and(|run| run.next <= log_start)
+                .is_some_and(|run| run.next_offset <= log_start)
         })
     }
 
-    /// Drops the runs that lie below the log start of `checkpoint`: rows first, then the files that they spoke of.
+    /// Drops the runs below the log start offset of `checkpoint`: first their rows, then their
+    /// files.
     pub fn expire(&self, checkpoint: &Checkpoint) -> Result<u64, Error> {
-        self.expire_some(std::slice::from_ref(checkpoint), u64::MAX)
+        self.expire_groups(std::slice::from_ref(checkpoint), u64::MAX)
     }
 
-    /// The same of several groups, oldest runs first, until about `max_bytes` are dropped; returns how many were. One change of
-    /// rows covers them all, and one change of a family's files all of a group's: each is a sync beside those of the log.
-    pub fn expire_some(&self, checkpoints: &[Checkpoint], max_bytes: u64) -> Result<u64, Error> {
+    /// Like [`LogDir::expire`] for several groups. Drops the oldest runs first, stops at about
+    /// `max_bytes`, and returns the bytes dropped.
+    ///
+    /// All groups share one row update, and each group needs one file removal per column family.
+    /// This matters because each of those is a sync that competes with the log's.
+    pub fn expire_groups(&self, checkpoints: &[Checkpoint], max_bytes: u64) -> Result<u64, Error> {
         let mut bytes = 0;
         let mut updates = Vec::new();
         let mut expired = Vec::new();
         for checkpoint in checkpoints {
-            // Deleted meanwhile.
+            // The group was deleted concurrently.
             let Ok(group) = self.group(checkpoint.group) else {
                 continue;
             };
             let log_start = checkpoint.log_start();
             let mut removed = Vec::new();
-            for run in &group.sealed.lock().expect(LOCK).runs {
-                if run.next > log_start || bytes >= max_bytes {
+            for run in &group.sealed.lock().expect(LOCK_POISONED).runs {
+                if run.next_offset > log_start || bytes >= max_bytes {
                     break;
                 }
                 bytes += run.bytes;
                 removed.push(*run);
             }
             if !removed.is_empty() {
-                let mut update = RowUpdate::of(group.clone(), checkpoint);
+                let mut update = RowUpdate::new(group.clone(), checkpoint);
                 update.removed = removed.clone();
                 updates.push(update);
                 expired.push((group, removed));
@@ -119,8 +127,8 @@ impl Shard {
         let mut bytes = 0;
         let mut failed = None;
         for (group, removed) in expired {
-            let sealed = group.sealed.lock().expect(LOCK);
-            // It moved past its checkpoint, or was deleted: nothing was written for it.
+            let sealed = group.sealed.lock().expect(LOCK_POISONED);
+            // No row was written if the group was deleted or has advanced past its checkpoint.
             if sealed.deleted || removed.iter().any(|run| sealed.runs.contains(run)) {
                 continue;
             }
@@ -137,31 +145,32 @@ impl Shard {
         }
     }
 
-    /// Drops the files of runs that no row speaks of any more, and all older ones.
-    fn drop_runs(&self, id: GroupId, removed: &[Run]) -> Result<(), Error> {
-        let mut ends: BTreeMap<(Family, u32), Offset> = BTreeMap::new();
+    /// Drops the files of runs whose rows were deleted, and all older files.
+    fn drop_runs(&self, id: GroupId, removed: &[SealedRun]) -> Result<(), Error> {
+        let mut ends: BTreeMap<(ColumnFamily, u32), Offset> = BTreeMap::new();
         for run in removed {
             let end = ends
-                .entry((keys::family(id, run), run.generation))
-                .or_insert(run.next);
-            *end = run.next.max(*end);
+                .entry((keys::column_family(id, run), run.generation))
+                .or_insert(run.next_offset);
+            *end = run.next_offset.max(*end);
         }
         for ((family, generation), end) in ends {
-            // From the beginning of its generation: a crash may have left files whose rows are gone.
+            // Start at the beginning of the generation, because a crash may have left older files
+            // without rows.
             let from = keys::record(id, generation, Offset(0));
             let to = keys::record(id, generation, end);
-            self.families.drop_range(family, &from, &to)?;
+            self.column_families.drop_range(family, &from, &to)?;
         }
         Ok(())
     }
 
-    /// Bytes of a group's records, sealed and not.
+    /// Returns the size of a group's records, sealed and unsealed.
     pub fn group_bytes(&self, group: GroupId) -> Result<u64, Error> {
         let group = self.group(group)?;
         let sealed: u64 = group
             .sealed
             .lock()
-            .expect(LOCK)
+            .expect(LOCK_POISONED)
             .runs
             .iter()
             .map(|run| run.bytes)

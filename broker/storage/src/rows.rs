@@ -1,66 +1,71 @@
-//! The small rows: what is known of a group below its log, and what runs it has been sealed into.
+//! Metadata rows: the state of each group at its log truncation point, and its sealed runs.
 //!
-//! A row says itself where the log takes over from it, because families and log become durable at different times.
-//! Every row ends in a CRC32C of what stands before it.
+//! The column families and the log become durable at different times, so a group row records the
+//! log positions from which replay continues. Every row ends with a CRC32C of its preceding bytes.
 
-use super::families::PACKED_FAMILIES;
-use millrace_common::ids::Offset;
+use super::column_families::PACKED_FAMILIES;
 use super::log::Position;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use millrace_common::ids::Offset;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, HardState};
 
-/// The version of the rows' format, the first byte of each.
+/// The row format version, stored as the first byte of each row.
 const VERSION: u8 = 1;
 
-/// Everything that a group needs to start from, below its log.
+/// The state from which a group starts before its log is replayed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupRow {
-    /// The newest when the row was written; a hard state in the log at or behind `hard_state_from` is newer.
+    /// The hard state when the row was written. A hard state in the log at or after
+    /// `hard_state_from` supersedes it.
     pub hard_state: HardState,
     pub hard_state_from: Position,
-    /// The entry before the first one in the log. `truncated_index <= applied <= hard_state.commit`
+    /// The index of the entry before the first one in the log. Invariant: `truncated_index <=
+    /// applied <= hard_state.commit`.
     pub truncated_index: u64,
     pub truncated_term: u64,
-    /// The offset behind that entry.
+    /// The offset after the entry at `truncated_index`.
     pub next_offset: Offset,
-    /// Entries of this group before this position are not part of it any more (sealed, or older than a snapshot).
+    /// Replay ignores the group's entries before this position. They are sealed, or older than a
+    /// snapshot.
     pub entries_from: Position,
     /// The membership as of `applied`.
     pub conf_state: ConfState,
-    /// The newest generation that log compaction has made; records are sealed into generation 0.
+    /// The newest generation that log compaction has created. Sealing always writes generation 0.
     pub generation: u32,
-    /// Up to where the log has been compacted; records below are unique by key.
+    /// The offset up to which the log is compacted. Records below it have unique keys.
     pub cleaned_to: Offset,
-    /// The state machine's own bytes, and the index they are as of.
+    /// The index as of which `state_machine`, the serialized state machine, was taken.
     pub applied: u64,
-    pub machine: Bytes,
+    pub state_machine: Bytes,
 }
 
-/// A sealed piece of a partition, in one of the families.
+/// A sealed run: a range of a partition's committed entries, stored in one column family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Run {
+pub struct SealedRun {
     pub generation: u32,
-    pub base: Offset,
-    /// The offset behind its last one.
-    pub next: Offset,
+    pub base_offset: Offset,
+    /// The offset after the last record.
+    pub next_offset: Offset,
     pub bytes: u64,
     pub max_timestamp_ms: i64,
-    /// The packed family that it lies in; `None` where it has a file of its own in its group's record family.
-    pub packed: Option<u8>,
+    /// The packed column family that holds the run, or `None` if the run has a dedicated file in
+    /// its group's record column family.
+    pub packed_family: Option<u8>,
 }
 
-/// One try to move a replica between two directories: random, so that what another try left is never taken for it.
+/// Identifies one attempt to move a replica between log directories. It is random, so that
+/// leftovers of another attempt are never mistaken for this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MoveId(pub u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RowError {
-    #[error("row is damaged: its checksum does not match")]
+    #[error("row is corrupt: checksum mismatch")]
     Checksum,
-    #[error("row has format version {0}, this release reads version {VERSION}")]
+    #[error("row has format version {0}, but this release supports version {VERSION}")]
     Version(u8),
-    #[error("row is cut short or malformed")]
+    #[error("row is truncated or malformed")]
     Malformed,
 }
 
@@ -70,7 +75,7 @@ impl GroupRow {
             .conf_state
             .write_to_bytes()
             .expect("a ConfState has no required fields");
-        let mut out = BytesMut::with_capacity(128 + conf_state.len() + self.machine.len());
+        let mut out = BytesMut::with_capacity(128 + conf_state.len() + self.state_machine.len());
         out.put_u8(VERSION);
         out.put_u64(self.hard_state.term);
         out.put_u64(self.hard_state.vote);
@@ -84,12 +89,12 @@ impl GroupRow {
         out.put_i64(self.cleaned_to.0);
         out.put_u64(self.applied);
         put_bytes(&mut out, &conf_state);
-        put_bytes(&mut out, &self.machine);
-        seal(out)
+        put_bytes(&mut out, &self.state_machine);
+        append_checksum(out)
     }
 
     pub fn decode(row: &[u8]) -> Result<GroupRow, RowError> {
-        let mut row = open(row)?;
+        let mut row = verify_row(row)?;
         let row = &mut row;
         let mut hard_state = HardState::new();
         hard_state.term = get_u64(row)?;
@@ -105,7 +110,7 @@ impl GroupRow {
         let applied = get_u64(row)?;
         let conf_state =
             ConfState::parse_from_bytes(get_bytes(row)?).map_err(|_| RowError::Malformed)?;
-        let machine = Bytes::copy_from_slice(get_bytes(row)?);
+        let state_machine = Bytes::copy_from_slice(get_bytes(row)?);
         if !row.is_empty() {
             return Err(RowError::Malformed);
         }
@@ -120,40 +125,40 @@ impl GroupRow {
             generation,
             cleaned_to,
             applied,
-            machine,
+            state_machine,
         })
     }
 }
 
-impl Run {
+impl SealedRun {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::with_capacity(48);
         out.put_u8(VERSION);
         out.put_u32(self.generation);
-        out.put_i64(self.base.0);
-        out.put_i64(self.next.0);
+        out.put_i64(self.base_offset.0);
+        out.put_i64(self.next_offset.0);
         out.put_u64(self.bytes);
         out.put_i64(self.max_timestamp_ms);
-        out.put_u8(self.packed.map_or(0, |n| n + 1));
-        seal(out)
+        out.put_u8(self.packed_family.map_or(0, |n| n + 1));
+        append_checksum(out)
     }
 
-    pub fn decode(row: &[u8]) -> Result<Run, RowError> {
-        let mut row = open(row)?;
+    pub fn decode(row: &[u8]) -> Result<SealedRun, RowError> {
+        let mut row = verify_row(row)?;
         let row = &mut row;
-        let run = Run {
+        let run = SealedRun {
             generation: get_u32(row)?,
-            base: Offset(get_u64(row)? as i64),
-            next: Offset(get_u64(row)? as i64),
+            base_offset: Offset(get_u64(row)? as i64),
+            next_offset: Offset(get_u64(row)? as i64),
             bytes: get_u64(row)?,
             max_timestamp_ms: get_u64(row)? as i64,
-            packed: match row {
+            packed_family: match row {
                 [0] => None,
                 [n] if *n <= PACKED_FAMILIES => Some(n - 1),
                 _ => return Err(RowError::Malformed),
             },
         };
-        if run.next < run.base {
+        if run.next_offset < run.base_offset {
             Err(RowError::Malformed)
         } else {
             Ok(run)
@@ -166,11 +171,11 @@ impl MoveId {
         let mut out = BytesMut::with_capacity(13);
         out.put_u8(VERSION);
         out.put_u64(self.0);
-        seal(out)
+        append_checksum(out)
     }
 
     pub fn decode(row: &[u8]) -> Result<MoveId, RowError> {
-        let mut row = open(row)?;
+        let mut row = verify_row(row)?;
         let id = get_u64(&mut row)?;
         match row.is_empty() {
             true => Ok(MoveId(id)),
@@ -179,13 +184,13 @@ impl MoveId {
     }
 }
 
-fn seal(mut out: BytesMut) -> Vec<u8> {
+fn append_checksum(mut out: BytesMut) -> Vec<u8> {
     let crc = crc32c::crc32c(&out);
     out.put_u32(crc);
     out.to_vec()
 }
 
-fn open(row: &[u8]) -> Result<&[u8], RowError> {
+fn verify_row(row: &[u8]) -> Result<&[u8], RowError> {
     let (body, crc) = row.split_last_chunk::<4>().ok_or(RowError::Malformed)?;
     if crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
         return Err(RowError::Checksum);
@@ -203,7 +208,7 @@ fn put_position(out: &mut BytesMut, position: Position) {
 }
 
 fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    out.put_u32(u32::try_from(bytes.len()).expect("a row's part is far below 4 GiB"));
+    out.put_u32(u32::try_from(bytes.len()).expect("a row field is far smaller than 4 GiB"));
     out.put_slice(bytes);
 }
 
@@ -241,7 +246,7 @@ mod tests {
             prop::collection::vec(any::<u64>(), 0..5),
             prop::collection::vec(any::<u8>(), 0..200),
         )
-            .prop_map(|(n, (a, b, generation), voters, machine)| GroupRow {
+            .prop_map(|(n, (a, b, generation), voters, state_machine)| GroupRow {
                 hard_state: HardState {
                     term: n[0],
                     vote: n[1],
@@ -266,29 +271,29 @@ mod tests {
                 generation,
                 cleaned_to: Offset(n[5] as i64),
                 applied: n[3],
-                machine: machine.into(),
+                state_machine: state_machine.into(),
             })
     }
 
     proptest! {
         #[test]
-        fn a_group_row_decodes_to_what_was_encoded(row in any_row()) {
+        fn group_row_round_trips(row in any_row()) {
             prop_assert_eq!(GroupRow::decode(&row.encode()), Ok(row));
         }
 
         #[test]
-        fn a_run_decodes_to_what_was_encoded(generation: u32, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, packed in prop::option::of(0..PACKED_FAMILIES)) {
-            let run = Run { generation, base: Offset(base), next: Offset(base + len), bytes, max_timestamp_ms: ts, packed };
-            prop_assert_eq!(Run::decode(&run.encode()), Ok(run));
+        fn run_row_round_trips(generation: u32, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, packed in prop::option::of(0..PACKED_FAMILIES)) {
+            let run = SealedRun { generation, base_offset: Offset(base), next_offset: Offset(base + len), bytes, max_timestamp_ms: ts, packed_family: packed };
+            prop_assert_eq!(SealedRun::decode(&run.encode()), Ok(run));
         }
 
         #[test]
-        fn a_move_decodes_to_what_was_encoded(id: u64) {
+        fn move_id_round_trips(id: u64) {
             prop_assert_eq!(MoveId::decode(&MoveId(id).encode()), Ok(MoveId(id)));
         }
 
         #[test]
-        fn a_flipped_bit_is_refused(row in any_row(), at: prop::sample::Index) {
+        fn flipped_bit_is_rejected(row in any_row(), at: prop::sample::Index) {
             let mut bytes = row.encode();
             let bit = at.index(bytes.len() * 8);
             bytes[bit / 8] ^= 1 << (bit % 8);
@@ -296,11 +301,11 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_refused_without_a_panic(bytes: Vec<u8>) {
-            let _ = (GroupRow::decode(&bytes), Run::decode(&bytes), MoveId::decode(&bytes));
+        fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
+            let _ = (GroupRow::decode(&bytes), SealedRun::decode(&bytes), MoveId::decode(&bytes));
             let mut checked = bytes.clone();
             checked.extend(crc32c::crc32c(&bytes).to_be_bytes());
-            let _ = (GroupRow::decode(&checked), Run::decode(&checked), MoveId::decode(&checked));
+            let _ = (GroupRow::decode(&checked), SealedRun::decode(&checked), MoveId::decode(&checked));
         }
     }
 }

@@ -1,91 +1,103 @@
-//! The way from the log into the families.
+//! Sealing: moves committed entries from the shared log into sealed runs in the column families.
 //!
-//! Order, each arrow safe to crash on: committed, persisted run -> file synced and ingested -> run row, truncation, commit
-//! index and state written as one change and flushed -> `first_index` moves in memory -> segment recycled.
+//! A crash is safe after any of these steps:
 //!
-//! What a crash leaves between the first two arrows is a file that no row speaks of; it is swept before that partition is
-//! sealed again. The commit index becomes durable together with the truncation, so raft never starts with a commit below
-//! `first_index - 1`.
+//! 1. Select entries that are committed and persisted.
+//! 2. Write them to a file, sync it and ingest it.
+//! 3. Write the run row, truncation point, commit index and state machine as one update, and flush.
+//! 4. Advance `first_index` in memory.
+//! 5. Recycle the log segment.
+//!
+//! A crash between steps 2 and 3 leaves an orphaned file, which is swept before the partition is
+//! sealed again. The commit index becomes durable together with the truncation point, so raft never
+//! starts with a commit index below `first_index - 1`.
 
-use millrace_common::entry::SnapshotHeader;
+use super::column_families::{ColumnFamily, RowChange};
 use super::error::Error;
-use super::families::{Family, RowChange};
-use super::group_log::{CutPoint, Found, Piece, Sealable};
-use millrace_common::ids::Offset;
+use super::group_log::{EntryData, EntryRef, SealableEntries, TruncationPoint};
 use super::keys;
 use super::log::Position;
-use super::rows::{GroupRow, Run};
-use super::shard::{Group, LOCK, Shard, finish_deletion};
-use millrace_common::ports::GroupId;
+use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir, finish_deletion};
+use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use raft::eraftpb::ConfState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Runs of about so many bytes share a change of rows, and the small ones a file; what one call holds in memory.
-const PACK_BYTES: u64 = 32 << 20;
+/// Runs totaling about this size share one row update, and the small ones share one file. This
+/// bounds the memory that one call uses.
+const MAX_SEAL_BATCH_BYTES: u64 = 32 << 20;
 
-/// Of a large run so much is read at a time: it is still in the processor's cache when it is written.
-const STEP_BYTES: u64 = 256 << 10;
+/// A large run is read in chunks of this size, so that the data is still in the CPU cache when it
+/// is written.
+const READ_CHUNK_BYTES: u64 = 256 << 10;
 
-/// The state of a group's machine at one moment, taken by the worker that owns it.
+/// A point-in-time copy of a group's state machine, taken by the worker that owns the group.
 #[derive(Clone, Debug)]
 pub struct Checkpoint {
     pub group: GroupId,
     pub applied: u64,
     /// The membership as of `applied`.
     pub conf_state: ConfState,
-    /// The machine's snapshot; begins with a [`SnapshotHeader`].
-    pub machine: Bytes,
+    /// The state machine snapshot. It starts with a [`SnapshotHeader`].
+    pub state_machine: Bytes,
 }
 
 impl Checkpoint {
     pub fn log_start(&self) -> Offset {
-        SnapshotHeader::decode(&self.machine).map_or(Offset(0), |header| header.log_start)
+        SnapshotHeader::decode(&self.state_machine).map_or(Offset(0), |header| header.log_start)
     }
 }
 
-/// How much of the log a round of sealing looks at.
+/// The part of the log that a sealing round covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum SealScope {
     All,
-    /// Where all groups are busy it makes room in half the time, and followers that are a little behind still find their entries.
+    /// When all groups are busy, this frees space in half the time, and slightly lagging followers
+    /// still find their entries in the log.
     OlderHalf,
 }
 
-/// What one call of [`Shard::seal`] did.
+/// The result of one call to [`LogDir::seal`].
 #[derive(Clone, Debug, Default)]
 pub struct SealReport {
     pub groups: u64,
-    /// Those of them that have fewer entries in the log now. What lies below a log start goes without a run.
-    pub shortened: u64,
+    /// The number of groups whose log was truncated. Entries below the log start offset are
+    /// truncated without creating a run.
+    pub truncated: u64,
     pub runs: u64,
     pub bytes: u64,
-    /// Groups that could not be cut just now: their newest entries are on their way to the log.
+    /// The number of groups that could not be truncated because their newest entries are still
+    /// being written.
     pub busy: u64,
-    /// Groups whose records could not be moved, and why; they stay in the log.
-    pub damaged: Vec<(GroupId, Error)>,
+    /// The groups whose records could not be sealed, with the error. Their records stay in the log.
+    pub corrupt: Vec<(GroupId, Error)>,
 }
 
-/// One group's change of its rows.
+/// A pending update of one group's metadata rows.
 pub(super) struct RowUpdate<'a> {
-    pub group: Arc<Group>,
+    pub group: Arc<GroupStorage>,
     pub checkpoint: &'a Checkpoint,
-    /// The log is cut behind this entry; the group's truncated index where it stays.
+    /// The log is truncated through this index. A value at or below the group's truncated index
+    /// leaves the log unchanged.
     pub through_index: u64,
-    pub added: Vec<Run>,
-    pub removed: Vec<Run>,
+    pub added: Vec<SealedRun>,
+    pub removed: Vec<SealedRun>,
 }
 
-impl Shard {
-    /// The groups that keep the oldest segment of the log from being recycled.
-    pub fn oldest_groups(&self) -> Vec<GroupId> {
-        let oldest = self.log.lock().expect(LOCK).oldest_segment();
-        let holds =
-            |group: &Arc<Group>| group.oldest_needed().is_some_and(|at| at.segment <= oldest);
+impl LogDir {
+    /// Returns the groups that prevent the oldest log segment from being recycled.
+    pub fn groups_pinning_oldest_segment(&self) -> Vec<GroupId> {
+        let oldest = self.log.lock().expect(LOCK_POISONED).oldest_segment();
+        let pins_oldest = |group: &Arc<GroupStorage>| {
+            group.oldest_needed().is_some_and(|at| at.segment <= oldest)
+        };
         self.all_groups()
             .iter()
-            .filter(|group| holds(group))
+            .filter(|group| pins_oldest(group))
             .map(|group| group.log.id())
             .collect()
     }
@@ -94,110 +106,112 @@ impl Shard {
         self.log_bytes() > self.options.log_budget_bytes
     }
 
-    /// What a round moves at most of so many groups.
-    pub fn most_sealed(&self, groups: usize, reach: Reach) -> u64 {
-        let reached = match reach {
-            Reach::All => self.log_bytes(),
-            Reach::OlderHalf => self.log_bytes() / 2,
+    /// Returns an upper bound on the bytes that one round seals for `groups` groups.
+    pub fn max_seal_bytes(&self, groups: usize, scope: SealScope) -> u64 {
+        let in_scope = match scope {
+            SealScope::All => self.log_bytes(),
+            SealScope::OlderHalf => self.log_bytes() / 2,
         };
-        reached.min(self.options.run_bytes * groups as u64)
+        in_scope.min(self.options.max_run_bytes * groups as u64)
     }
 
-    /// The last segment whose entries are moved.
-    fn last_reached(&self, reach: Reach) -> u64 {
-        match reach {
-            Reach::All => u64::MAX,
-            Reach::OlderHalf => {
-                let log = self.log.lock().expect(LOCK);
+    /// Returns the last segment that a round with this scope covers.
+    fn last_segment_in_scope(&self, scope: SealScope) -> u64 {
+        match scope {
+            SealScope::All => u64::MAX,
+            SealScope::OlderHalf => {
+                let log = self.log.lock().expect(LOCK_POISONED);
                 let (oldest, active) = (log.oldest_segment(), log.active_segment());
                 oldest + (active - oldest).saturating_sub(1) / 2
             }
         }
     }
 
-    /// Moves what is committed, up to one run of each group, out of the log.
+    /// Seals committed entries, creating at most one run per group.
     ///
-    /// A group whose records cannot be moved because they are damaged is named in the report, and holds up no other.
+    /// A group whose records are corrupt is listed in the report and does not block the others.
     pub fn seal(&self, checkpoints: &[Checkpoint]) -> Result<SealReport, Error> {
-        self.seal_paced(checkpoints, Reach::All, &mut |_| ())
+        self.seal_throttled(checkpoints, SealScope::All, &mut |_| ())
     }
 
-    /// The same as far as it reaches; `pace` is told of each so many bytes before they are written, and may take its time.
-    pub fn seal_paced(
+    /// Like [`LogDir::seal`], but limited to `scope`. Calls `throttle` with a byte count before
+    /// writing those bytes. `throttle` may block.
+    pub fn seal_throttled(
         &self,
         checkpoints: &[Checkpoint],
-        reach: Reach,
-        pace: &mut dyn FnMut(u64),
+        scope: SealScope,
+        throttle: &mut dyn FnMut(u64),
     ) -> Result<SealReport, Error> {
-        let _placing = self.placing.read().expect(LOCK);
-        let last_segment = self.last_reached(reach);
+        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
+        let last_segment = self.last_segment_in_scope(scope);
         let mut report = SealReport::default();
-        let mut pack = Pack::default();
-        let mut cuts = Vec::new();
+        let mut batch = SealBatch::default();
+        let mut truncations = Vec::new();
         for checkpoint in checkpoints {
             let Ok(group) = self.group(checkpoint.group) else {
                 continue;
             };
-            self.sweep(&group)?;
-            let found = group.log.sealable(
+            self.sweep_orphans(&group)?;
+            let sealable = group.log.sealable(
                 checkpoint.applied,
                 checkpoint.log_start(),
-                self.options.run_bytes,
+                self.options.max_run_bytes,
                 last_segment,
             );
-            let mut update = RowUpdate::of(group.clone(), checkpoint);
-            let Some(mut found) = found else {
-                // Nothing to move, but its hard state may be what holds the segment.
-                cuts.push(update);
+            let mut update = RowUpdate::new(group.clone(), checkpoint);
+            let Some(mut sealable) = sealable else {
+                // There is nothing to seal, but the group's hard state may be pinning the segment.
+                truncations.push(update);
                 continue;
             };
-            let mut sealed = group.sealed.lock().expect(LOCK);
-            // What was imported is in a run already.
-            let sealed_to = sealed.sealed_to();
-            found.pieces.pieces.retain(|(base, _)| *base >= sealed_to);
-            update.through_index = found.through_index;
-            if found.pieces.pieces.is_empty() {
-                cuts.push(update);
+            let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+            // Skip entries that an import has already stored in a run.
+            let sealed_to = sealed.sealed_end_offset();
+            sealable.refs.entries.retain(|(base, _)| *base >= sealed_to);
+            update.through_index = sealable.through_index;
+            if sealable.refs.entries.is_empty() {
+                truncations.push(update);
                 continue;
             }
-            let bytes = found.bytes;
-            let place = self.place(checkpoint.group, bytes, &sealed.avoided);
+            let bytes = sealable.bytes;
+            let placement = self.choose_placement(checkpoint.group, bytes, &sealed.excluded);
             sealed.swept = false;
             drop(sealed);
-            let moved = match place {
-                Ok(Some(packed)) => pack.read(&group, &found, packed),
-                Ok(None) => self.write_run(&group, &found, pace)?,
+            let result = match placement {
+                Ok(Some(packed)) => batch.add_run(&group, &sealable, packed),
+                Ok(None) => self.write_run(&group, &sealable, throttle)?,
                 Err(error) => Err(error),
             };
-            let run = match moved {
+            let run = match result {
                 Ok(run) => run,
-                Err(error) if error.is_damage() => {
-                    report.damaged.push((checkpoint.group, error));
+                Err(error) if error.is_corruption() => {
+                    report.corrupt.push((checkpoint.group, error));
                     continue;
                 }
                 Err(error) => return Err(error),
             };
             report.bytes += bytes;
             update.added.push(run);
-            pack.updates.push(update);
-            pack.bytes += bytes;
-            if pack.bytes >= PACK_BYTES {
-                self.write_pack(std::mem::take(&mut pack), &mut report, pace)?;
+            batch.updates.push(update);
+            batch.bytes += bytes;
+            if batch.bytes >= MAX_SEAL_BATCH_BYTES {
+                self.write_batch(std::mem::take(&mut batch), &mut report, throttle)?;
             }
         }
-        self.write_pack(pack, &mut report, pace)?;
-        self.write_rows(cuts, &mut report)?;
+        self.write_batch(batch, &mut report, throttle)?;
+        self.write_rows(truncations, &mut report)?;
         self.counters.sealed(report.runs, report.bytes);
         Ok(report)
     }
 
-    /// Recycles the oldest segment that no group needs any more; false when there was none. Nothing is written to the log meanwhile, and a disk that is
-    /// busy takes its time.
-    pub fn release_next(&self) -> Result<bool, Error> {
-        // Under the log's lock every written entry is known with its place, so none is overlooked.
-        let mut log = self.log.lock().expect(LOCK);
-        // In the order in which a copy becomes a group: it is in one of the two all the time.
-        let mut groups = self.arriving_groups();
+    /// Recycles the oldest segment if no group needs it, and returns whether it did. Blocks appends
+    /// while it runs, which can take a while on a busy disk.
+    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
+        // While the log is locked, every written entry has a known location, so none is missed.
+        let mut log = self.log.lock().expect(LOCK_POISONED);
+        // List the incoming groups first. A completed move adds the group before it removes the
+        // incoming copy, so this order cannot miss it.
+        let mut groups = self.incoming_groups();
         groups.extend(self.all_groups());
         let needed = groups
             .iter()
@@ -210,43 +224,48 @@ impl Shard {
         Ok(released.is_some())
     }
 
-    /// A file of its own, read from the log as it is written. The outer error is the family's; the inner one the log's, and leaves a file that no row speaks of.
+    /// Streams a run from the log into a dedicated file. The outer error comes from the column
+    /// family. The inner error comes from reading the log, and leaves an orphaned file.
     fn write_run(
         &self,
-        group: &Group,
-        found: &Sealable,
-        pace: &mut dyn FnMut(u64),
-    ) -> Result<Result<Run, Error>, Error> {
-        let (mut bytes, mut unread) = (0, None);
-        let rows = steps(&found.pieces.pieces)
-            .map_while(|step| {
-                read_rows(group, step)
-                    .map_err(|error| unread = Some(error))
+        group: &GroupStorage,
+        sealable: &SealableEntries,
+        throttle: &mut dyn FnMut(u64),
+    ) -> Result<Result<SealedRun, Error>, Error> {
+        let (mut bytes, mut read_error) = (0, None);
+        let rows = chunks(&sealable.refs.entries)
+            .map_while(|chunk| {
+                read_rows(group, chunk)
+                    .map_err(|error| read_error = Some(error))
                     .ok()
             })
             .flatten()
             .inspect(|(_, data)| bytes += data.len() as u64);
         let family = keys::record_family(group.log.id());
-        let written = self.families.ingest(family, &mut paced(rows, pace))?;
+        let written = self
+            .column_families
+            .ingest(family, &mut throttled(rows, throttle))?;
         self.counters.ingested(written);
-        Ok(unread.map_or(Ok(run_of(found, bytes, None)), Err))
+        Ok(read_error.map_or(Ok(new_run(sealable, bytes, None)), Err))
     }
 
-    fn write_pack(
+    fn write_batch(
         &self,
-        pack: Pack,
+        batch: SealBatch,
         report: &mut SealReport,
-        pace: &mut dyn FnMut(u64),
+        throttle: &mut dyn FnMut(u64),
     ) -> Result<(), Error> {
-        for (family, mut rows) in pack.rows {
+        for (family, mut rows) in batch.rows {
             rows.sort_by(|a, b| a.0.cmp(&b.0));
-            let bytes = self.families.ingest(family, &mut paced(rows, pace))?;
+            let bytes = self
+                .column_families
+                .ingest(family, &mut throttled(rows, throttle))?;
             self.counters.ingested(bytes);
         }
-        self.write_rows(pack.updates, report)
+        self.write_rows(batch.updates, report)
     }
 
-    /// The one durable step: all rows of these groups at once. Then memory follows.
+    /// Writes the rows of all these groups in one durable update, then updates the in-memory state.
     pub(super) fn write_rows(
         &self,
         updates: Vec<RowUpdate<'_>>,
@@ -259,10 +278,14 @@ impl Shard {
         let mut ready = Vec::with_capacity(updates.len());
         let mut busy = Vec::new();
         {
-            let log = self.log.lock().expect(LOCK);
+            let log = self.log.lock().expect(LOCK_POISONED);
             let (position, synced) = (log.position(), log.synced_position());
             for update in updates {
-                match update.group.log.cut_point(update.through_index, synced) {
+                match update
+                    .group
+                    .log
+                    .truncation_point(update.through_index, synced)
+                {
                     Some(cut) => ready.push((update.row(&cut, position), cut, update)),
                     None => busy.push(update),
                 }
@@ -272,24 +295,26 @@ impl Shard {
         let mut rows = self.lock_rows()?;
         let (ready, stale): (Vec<_>, Vec<_>) = ready
             .into_iter()
-            .partition(|(row, _, update)| update.collect(row, &mut changes));
-        self.decide(&mut rows, &changes)?;
+            .partition(|(row, _, update)| update.add_changes(row, &mut changes));
+        self.commit_rows(&mut rows, &changes)?;
         for (row, cut, update) in ready {
             report.groups += 1;
             report.runs += update.added.len() as u64;
             let group = update.group.clone();
-            // First to where its records are now, then from where they were: who reads finds them all the time.
-            update.adopt(row);
-            report.shortened += u64::from(group.log.cut_through(cut.through, &cut.hard_state));
+            // Publish the new runs before truncating the log, so that readers can always find the
+            // records.
+            update.apply(row);
+            report.truncated += u64::from(group.log.truncate_through(cut.through, &cut.hard_state));
         }
         for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
-            // Deleted meanwhile: what was just ingested must not outlive it. Where it came back, that is swept before it is sealed.
+            // If the group was deleted concurrently, drop the records just ingested. If it was also
+            // recreated, have them swept before it is next sealed.
             let id = update.group.log.id();
-            let is_deleted = update.group.sealed.lock().expect(LOCK).deleted;
-            if is_deleted && !self.has_copy(id) {
-                finish_deletion(&*self.families, id)?;
-            } else if is_deleted && let Ok(anew) = self.group(id) {
-                anew.sealed.lock().expect(LOCK).swept = false;
+            let is_deleted = update.group.sealed.lock().expect(LOCK_POISONED).deleted;
+            if is_deleted && !self.has_group_or_copy(id) {
+                finish_deletion(&*self.column_families, id)?;
+            } else if is_deleted && let Ok(recreated) = self.group(id) {
+                recreated.sealed.lock().expect(LOCK_POISONED).swept = false;
             }
         }
         Ok(())
@@ -298,36 +323,41 @@ impl Shard {
 
 type Row = (Vec<u8>, Bytes);
 
-fn paced(
+fn throttled(
     rows: impl IntoIterator<Item = Row>,
-    pace: &mut dyn FnMut(u64),
+    throttle: &mut dyn FnMut(u64),
 ) -> impl Iterator<Item = Row> {
     rows.into_iter()
-        .inspect(move |(_, data)| pace(data.len() as u64))
+        .inspect(move |(_, data)| throttle(data.len() as u64))
 }
 
-/// Runs that wait for their rows, and the records of the small ones on their way into a shared file.
+/// Runs whose rows are not yet written, and the records of the small runs, which will share a file.
 #[derive(Default)]
-struct Pack<'a> {
-    rows: BTreeMap<Family, Vec<(Vec<u8>, Bytes)>>,
+struct SealBatch<'a> {
+    rows: BTreeMap<ColumnFamily, Vec<(Vec<u8>, Bytes)>>,
     updates: Vec<RowUpdate<'a>>,
     bytes: u64,
 }
 
-impl Pack<'_> {
-    fn read(&mut self, group: &Group, found: &Sealable, packed: u8) -> Result<Run, Error> {
-        let rows = read_rows(group, &found.pieces.pieces)?;
+impl SealBatch<'_> {
+    fn add_run(
+        &mut self,
+        group: &GroupStorage,
+        sealable: &SealableEntries,
+        packed: u8,
+    ) -> Result<SealedRun, Error> {
+        let rows = read_rows(group, &sealable.refs.entries)?;
         let bytes = rows.iter().map(|(_, data)| data.len() as u64).sum();
-        let run = run_of(found, bytes, Some(packed));
-        let family = keys::family(group.log.id(), &run);
+        let run = new_run(sealable, bytes, Some(packed));
+        let family = keys::column_family(group.log.id(), &run);
         self.rows.entry(family).or_default().extend(rows);
         Ok(run)
     }
 }
 
 impl<'a> RowUpdate<'a> {
-    /// A change that so far only brings the group's state up to date.
-    pub fn of(group: Arc<Group>, checkpoint: &'a Checkpoint) -> RowUpdate<'a> {
+    /// Creates an update that only saves the group's checkpoint.
+    pub fn new(group: Arc<GroupStorage>, checkpoint: &'a Checkpoint) -> RowUpdate<'a> {
         RowUpdate {
             group,
             checkpoint,
@@ -337,9 +367,10 @@ impl<'a> RowUpdate<'a> {
         }
     }
 
-    fn row(&self, cut: &CutPoint, position: Position) -> GroupRow {
+    fn row(&self, cut: &TruncationPoint, position: Position) -> GroupRow {
         let mut hard_state = cut.hard_state.clone();
-        // The row stands for the hard states in the log below it: a replica that forgot what was committed could forget who else votes by now.
+        // The row supersedes earlier hard states in the log, so it must keep the commit index. A
+        // replica that lost it could forget a committed membership change.
         hard_state.commit = hard_state.commit.max(self.checkpoint.applied);
         GroupRow {
             hard_state,
@@ -347,23 +378,26 @@ impl<'a> RowUpdate<'a> {
             truncated_index: cut.through,
             truncated_term: cut.term,
             next_offset: cut.next_offset,
-            entries_from: cut.kept_at.unwrap_or(position),
+            entries_from: cut.first_kept_position.unwrap_or(position),
             conf_state: self.checkpoint.conf_state.clone(),
             applied: self.checkpoint.applied,
-            machine: self.checkpoint.machine.clone(),
-            // The rest is as it was: filled in under the lock of the group's rows.
+            state_machine: self.checkpoint.state_machine.clone(),
+            // These fields keep their current values, which are filled in later under the group's
+            // lock.
             generation: 0,
             cleaned_to: Offset(0),
         }
     }
 
-    /// False when the group was deleted, another directory takes it over, or it has moved past this state: a snapshot was installed, or is staged and will be.
-    fn collect(&self, row: &GroupRow, changes: &mut Vec<RowChange>) -> bool {
-        let sealed = self.group.sealed.lock().expect(LOCK);
+    /// Appends this update's row changes to `changes`. Returns false and adds nothing if the group
+    /// was deleted, is being moved to another directory, or has advanced past this state because a
+    /// snapshot was installed or staged.
+    fn add_changes(&self, row: &GroupRow, changes: &mut Vec<RowChange>) -> bool {
+        let sealed = self.group.sealed.lock().expect(LOCK_POISONED);
         if sealed.deleted
-            || sealed.held
+            || sealed.frozen
             || row.truncated_index > row.applied
-            // Taken of a replica that was deleted since, and made anew.
+            // The checkpoint is from a replica that has since been deleted and recreated.
             || row.applied > self.group.log.last_index()
             || sealed.row.applied > row.applied
             || sealed.row.truncated_index > row.truncated_index
@@ -386,55 +420,60 @@ impl<'a> RowUpdate<'a> {
         true
     }
 
-    /// Memory follows the rows.
-    fn adopt(self, row: GroupRow) {
-        let mut sealed = self.group.sealed.lock().expect(LOCK);
+    /// Applies the update to the in-memory state, once its rows are durable.
+    fn apply(self, row: GroupRow) {
+        let mut sealed = self.group.sealed.lock().expect(LOCK_POISONED);
         sealed.row = GroupRow {
             generation: sealed.row.generation,
             cleaned_to: sealed.row.cleaned_to,
             ..row
         };
-        // What another one ingested and could not adopt is still to be swept.
+        // Without a new run, orphans from an earlier failed update may still need to be swept.
         sealed.swept |= !self.added.is_empty();
         sealed.runs.retain(|run| !self.removed.contains(run));
         sealed.runs.extend(self.added);
-        sealed.runs.sort_by_key(|run| run.base);
+        sealed.runs.sort_by_key(|run| run.base_offset);
     }
 }
 
-/// In parts of [`STEP_BYTES`], or of one entry more.
-fn steps(pieces: &[(Offset, Piece)]) -> impl Iterator<Item = &[(Offset, Piece)]> {
+/// Splits entries into chunks of about [`READ_CHUNK_BYTES`]. A chunk exceeds that by at most one
+/// entry.
+fn chunks(entries: &[(Offset, EntryRef)]) -> impl Iterator<Item = &[(Offset, EntryRef)]> {
     let mut bytes = 0;
-    pieces.split_inclusive(move |(_, piece)| {
-        bytes += piece.len();
-        let is_enough = bytes >= STEP_BYTES;
-        bytes %= STEP_BYTES;
+    entries.split_inclusive(move |(_, entry)| {
+        bytes += entry.len();
+        let is_enough = bytes >= READ_CHUNK_BYTES;
+        bytes %= READ_CHUNK_BYTES;
         is_enough
     })
 }
 
-fn read_rows(group: &Group, pieces: &[(Offset, Piece)]) -> Result<Vec<Row>, Error> {
-    let mut rows = Vec::with_capacity(pieces.len());
-    group.log.read_all(pieces, &mut |found| {
+fn read_rows(group: &GroupStorage, entries: &[(Offset, EntryRef)]) -> Result<Vec<Row>, Error> {
+    let mut rows = Vec::with_capacity(entries.len());
+    group.log.read_all(entries, &mut |found| {
         let data = match found {
-            Found::InMemory(data) => data.clone(),
-            // It was read together with other groups' entries, which must not be kept along with it.
-            Found::Read(data) => Bytes::copy_from_slice(data),
+            EntryData::InMemory(data) => data.clone(),
+            // Copy the data, because the read buffer also holds other groups' entries and must not
+            // be retained.
+            EntryData::Read(data) => Bytes::copy_from_slice(data),
         };
-        rows.push((keys::record(group.log.id(), 0, pieces[rows.len()].0), data));
+        rows.push((keys::record(group.log.id(), 0, entries[rows.len()].0), data));
         true
     })?;
     Ok(rows)
 }
 
-fn run_of(found: &Sealable, bytes: u64, packed: Option<u8>) -> Run {
-    let pieces = &found.pieces;
-    Run {
+fn new_run(sealable: &SealableEntries, bytes: u64, packed: Option<u8>) -> SealedRun {
+    let entries = &sealable.refs;
+    SealedRun {
         generation: 0,
-        base: pieces.pieces.first().map_or(pieces.next, |(base, _)| *base),
-        next: pieces.next,
+        base_offset: entries
+            .entries
+            .first()
+            .map_or(entries.next_offset, |(base, _)| *base),
+        next_offset: entries.next_offset,
         bytes,
-        max_timestamp_ms: pieces.max_timestamp_ms,
-        packed,
+        max_timestamp_ms: entries.max_timestamp_ms,
+        packed_family: packed,
     }
 }

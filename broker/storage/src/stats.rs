@@ -1,6 +1,7 @@
-//! What a shard has done since it was opened, as counters that only grow: what metrics and benchmarks read.
+//! Monotonic counters of a log directory's activity since it was opened, for metrics and
+//! benchmarks.
 
-use millrace_common::metrics::{Histogram, Times};
+use millrace_common::metrics::{Histogram, HistogramSnapshot};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -12,26 +13,26 @@ pub(super) struct Counters {
     stall_times: Histogram,
     sealed_bytes: AtomicU64,
     sealed_runs: AtomicU64,
-    family_bytes: AtomicU64,
+    column_family_bytes: AtomicU64,
     expired_bytes: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stats {
-    /// Written to the shared log: records with their headers.
+pub struct LogDirStats {
+    /// Bytes written to the shared log, including record headers.
     pub log_bytes: u64,
-    /// fdatasyncs of the shared log.
+    /// The number of fdatasync calls on the shared log.
     pub log_syncs: u64,
-    /// How long those took that the log thread made.
-    pub sync_times: Times,
-    /// How long writes waited for the sealer, of those that did.
-    pub stall_times: Times,
-    /// Records moved into families, and in how many runs.
+    /// Durations of the syncs issued by the log thread.
+    pub sync_times: HistogramSnapshot,
+    /// Durations of write stalls, in which a write waited for sealing.
+    pub stall_times: HistogramSnapshot,
+    /// Bytes of records sealed, and the number of runs created.
     pub sealed_bytes: u64,
     pub sealed_runs: u64,
-    /// Written to families by ingestion: sealed and compacted runs with their index.
-    pub family_bytes: u64,
-    /// Records that retention dropped from families.
+    /// Bytes ingested into column families: sealed and compacted runs, including their indexes.
+    pub column_family_bytes: u64,
+    /// Bytes of records that retention dropped from column families.
     pub expired_bytes: u64,
 }
 
@@ -48,12 +49,12 @@ impl Counters {
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub fn sync_took(&self, took: Duration) {
-        self.sync_times.record(took);
+    pub fn record_sync_time(&self, elapsed: Duration) {
+        self.sync_times.record(elapsed);
     }
 
-    pub fn stalled(&self, took: Duration) {
-        self.stall_times.record(took);
+    pub fn stalled(&self, elapsed: Duration) {
+        self.stall_times.record(elapsed);
     }
 
     pub fn sealed(&self, runs: u64, bytes: u64) {
@@ -62,23 +63,23 @@ impl Counters {
     }
 
     pub fn ingested(&self, bytes: u64) {
-        self.family_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.column_family_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub fn expired(&self, bytes: u64) {
         self.expired_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub fn read(&self) -> Stats {
+    pub fn read(&self) -> LogDirStats {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Stats {
+        LogDirStats {
             log_bytes: get(&self.log_bytes),
             log_syncs: get(&self.log_syncs),
             sync_times: self.sync_times.read(),
             stall_times: self.stall_times.read(),
             sealed_bytes: get(&self.sealed_bytes),
             sealed_runs: get(&self.sealed_runs),
-            family_bytes: get(&self.family_bytes),
+            column_family_bytes: get(&self.column_family_bytes),
             expired_bytes: get(&self.expired_bytes),
         }
     }

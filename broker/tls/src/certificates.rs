@@ -1,4 +1,4 @@
-//! The certificates in use, and those that take their place.
+//! The active certificates of a listener, and their reloading.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -10,26 +10,27 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 use tokio_util::sync::CancellationToken;
 
-use super::material::{self, Error, Identity, Reason, Texts};
-use super::trust::Authorities;
-use super::validity::{Validity, shown};
+use super::material::{self, LoadFailure, PemSources, TlsIdentity, TlsLoadError};
+use super::trust::TrustStore;
+use super::validity::{Validity, format_time};
 use millrace_config::TlsSettings;
 
-/// How often files are looked at. They are read whole: what a volume of Kubernetes shows changes by a link above them.
+/// How often the files are checked. They are read in full, because a Kubernetes volume is updated
+/// by swapping a symlink in a parent directory.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Between two lines about a certificate that ends soon.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// Minimum interval between warnings about an expiring certificate.
+const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// Of one listener.
+/// The key, certificate chain and trusted CAs of one listener.
 pub struct Certificates {
     settings: TlsSettings,
-    current: RwLock<Arc<Current>>,
+    current: RwLock<Arc<LoadedCertificates>>,
 }
 
-struct Current {
+struct LoadedCertificates {
     digest: [u8; 32],
     validity: Validity,
-    authorities: Arc<Authorities>,
+    authorities: Arc<TrustStore>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
 }
@@ -43,35 +44,37 @@ impl std::fmt::Debug for Certificates {
 }
 
 impl Certificates {
-    /// Reads files.
-    pub fn load(settings: TlsSettings) -> Result<Certificates, Error> {
-        let current = Current::load(&settings, &Texts::read(&settings)?)?;
+    /// Loads the certificates. Performs blocking file I/O.
+    pub fn load(settings: TlsSettings) -> Result<Certificates, TlsLoadError> {
+        let current = LoadedCertificates::load(&settings, &PemSources::read(&settings)?)?;
         Ok(Certificates {
             current: RwLock::new(Arc::new(current)),
             settings,
         })
     }
 
-    /// Reads the files again. Whether something new is in use; what cannot be used changes nothing.
-    pub fn refresh(&self) -> Result<bool, Error> {
-        let texts = Texts::read(&self.settings)?;
-        if texts.digest() == self.current().digest {
+    /// Rereads the files and returns whether new certificates are now in use. On error, the current
+    /// ones are kept.
+    pub fn refresh(&self) -> Result<bool, TlsLoadError> {
+        let sources = PemSources::read(&self.settings)?;
+        if sources.digest() == self.current().digest {
             return Ok(false);
         }
-        let new = Arc::new(Current::load(&self.settings, &texts)?);
+        let new = Arc::new(LoadedCertificates::load(&self.settings, &sources)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(true)
     }
 
-    /// Looks at the files until the end, and tells of what changed, of what cannot be used, and of what ends soon.
-    pub async fn keep_fresh(self: Arc<Self>, stop: CancellationToken) {
+    /// Polls the files until `stop` is cancelled, logging reloads, invalid files and upcoming
+    /// expiry.
+    pub async fn reload_loop(self: Arc<Self>, stop: CancellationToken) {
         let listener = self.settings.listener.clone();
-        let mut complained_of = String::new();
-        let mut reminded: Option<Instant> = None;
+        let mut last_error = String::new();
+        let mut last_warning: Option<Instant> = None;
         loop {
-            let is_due = reminded.is_none_or(|at| at.elapsed() >= REMINDER_INTERVAL);
-            if is_due && self.remind() {
-                reminded = Some(Instant::now());
+            let is_due = last_warning.is_none_or(|at| at.elapsed() >= EXPIRY_WARNING_INTERVAL);
+            if is_due && self.warn_if_expiring() {
+                last_warning = Some(Instant::now());
             }
             tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => {}
@@ -83,89 +86,93 @@ impl Certificates {
                 continue;
             };
             match refreshed {
-                Ok(false) => complained_of.clear(),
+                Ok(false) => last_error.clear(),
                 Ok(true) => {
-                    let valid_until = shown(self.valid_until());
-                    tracing::info!(listener, valid_until, "new certificates are in use");
-                    complained_of.clear();
-                    reminded = None;
+                    let valid_until = format_time(self.valid_until());
+                    tracing::info!(listener, valid_until, "reloaded TLS certificates");
+                    last_error.clear();
+                    last_warning = None;
                 }
-                Err(error) if error.to_string() == complained_of => {}
+                Err(error) if error.to_string() == last_error => {}
                 Err(error) => {
-                    tracing::error!(listener, %error, "new certificates cannot be used: those before stay");
-                    complained_of = error.to_string();
+                    tracing::error!(listener, %error, "cannot load the new TLS certificates; keeping the current ones");
+                    last_error = error.to_string();
                 }
             }
         }
     }
 
-    /// Whether there was something to say.
-    fn remind(&self) -> bool {
+    /// Logs a message if the certificate has expired or expires soon, and returns whether it did.
+    fn warn_if_expiring(&self) -> bool {
         let validity = self.current().validity;
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = since_1970.map_or(0, |since| since.as_secs());
-        let (listener, until) = (&self.settings.listener, shown(validity.until));
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = since_epoch.map_or(0, |since| since.as_secs());
+        let (listener, until) = (&self.settings.listener, format_time(validity.until));
         if now >= validity.until {
             tracing::error!(
                 listener,
                 until,
-                "the certificate has expired: no new connection comes about before it is renewed"
+                "the certificate has expired: new connections will fail until it is renewed"
             );
-        } else if validity.ends_soon(now) {
+        } else if validity.expires_soon(now) {
             tracing::warn!(listener, until, "the certificate expires soon: renew it");
         }
-        validity.ends_soon(now)
+        validity.expires_soon(now)
     }
 
     pub fn listener(&self) -> &str {
         &self.settings.listener
     }
 
-    /// When the first of the certificates that are shown expires, in seconds since 1970.
+    /// Returns the earliest expiry time in the certificate chain, in seconds since the Unix epoch.
     pub fn valid_until(&self) -> u64 {
         self.current().validity.until
     }
 
-    /// Who is believed.
-    pub fn authorities(&self) -> Arc<Authorities> {
+    /// Returns the trusted CAs.
+    pub fn authorities(&self) -> Arc<TrustStore> {
         self.current().authorities.clone()
     }
 
-    /// For connections that are accepted from who shows a certificate, too.
+    /// Returns the configuration for accepted connections, which requires a client certificate.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.current().server.clone()
     }
 
-    /// For connections to others with certificates of the same authorities.
+    /// Returns the configuration for outbound connections to peers with certificates from the
+    /// trusted CAs.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.current().client.clone()
     }
 
-    fn current(&self) -> Arc<Current> {
+    fn current(&self) -> Arc<LoadedCertificates> {
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
         current.clone()
     }
 }
 
-impl Current {
-    fn load(settings: &TlsSettings, texts: &Texts) -> Result<Current, Error> {
-        let of_keystore = |reason| material::error(settings, &settings.keystore, reason);
-        let of_truststore = |reason| material::error(settings, &settings.truststore, reason);
+impl LoadedCertificates {
+    fn load(
+        settings: &TlsSettings,
+        sources: &PemSources,
+    ) -> Result<LoadedCertificates, TlsLoadError> {
+        let keystore_error = |reason| material::error(settings, &settings.keystore, reason);
+        let truststore_error = |reason| material::error(settings, &settings.truststore, reason);
         let password = settings.key_password.as_ref();
         let password = password.map(|password| password.0.as_str());
-        let identity = Identity::parse(&texts.keystore, password).map_err(of_keystore)?;
-        let roots = material::authorities(&texts.truststore).map_err(of_truststore)?;
+        let identity = TlsIdentity::parse(&sources.keystore, password).map_err(keystore_error)?;
+        let roots = material::authorities(&sources.truststore).map_err(truststore_error)?;
         let provider = Arc::new(provider());
-        let authorities = Arc::new(Authorities {
+        let authorities = Arc::new(TrustStore {
             roots: Arc::new(roots),
             algorithms: provider.signature_verification_algorithms,
-            checks_hosts: settings.checks_hosts,
+            checks_hosts: settings.verifies_hostnames,
         });
         let validity = identity.validity;
-        let client = client(&provider, &authorities, &identity).map_err(of_keystore)?;
-        let server = server(&provider, &authorities, identity).map_err(of_keystore)?;
-        Ok(Current {
-            digest: texts.digest(),
+        let client = client(&provider, &authorities, &identity).map_err(keystore_error)?;
+        let server = server(&provider, &authorities, identity).map_err(keystore_error)?;
+        Ok(LoadedCertificates {
+            digest: sources.digest(),
             validity,
             authorities,
             server: Arc::new(server),
@@ -176,7 +183,7 @@ impl Current {
 
 #[expect(
     deprecated,
-    reason = "it has no key exchange that withstands quantum computers; `aws-lc-rs` has, and takes three times as long to build"
+    reason = "`ring` has no post-quantum key exchange; `aws-lc-rs` does, but takes three times as long to build"
 )]
 pub(super) fn provider() -> CryptoProvider {
     ring::default_provider()
@@ -184,42 +191,42 @@ pub(super) fn provider() -> CryptoProvider {
 
 fn client(
     provider: &Arc<CryptoProvider>,
-    authorities: &Arc<Authorities>,
-    identity: &Identity,
-) -> Result<ClientConfig, Reason> {
+    authorities: &Arc<TrustStore>,
+    identity: &TlsIdentity,
+) -> Result<ClientConfig, LoadFailure> {
     let mut client = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(Reason::Tls)?
+        .map_err(LoadFailure::Tls)?
         .dangerous()
         .with_custom_certificate_verifier(authorities.clone())
         .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
-        .map_err(of_key)?;
+        .map_err(key_error)?;
     client.resumption = Resumption::disabled();
     Ok(client)
 }
 
 fn server(
     provider: &Arc<CryptoProvider>,
-    authorities: &Authorities,
-    identity: Identity,
-) -> Result<ServerConfig, Reason> {
+    authorities: &TrustStore,
+    identity: TlsIdentity,
+) -> Result<ServerConfig, LoadFailure> {
     let roots = authorities.roots.clone();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone());
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(Reason::Tls)?
-        .with_client_cert_verifier(verifier.build().map_err(Reason::Verifier)?)
+        .map_err(LoadFailure::Tls)?
+        .with_client_cert_verifier(verifier.build().map_err(LoadFailure::Verifier)?)
         .with_single_cert(identity.chain, identity.key)
-        .map_err(of_key)?;
-    // A session that is resumed is begun without certificates.
+        .map_err(key_error)?;
+    // Disable resumption, because a resumed session skips certificate verification.
     server.send_tls13_tickets = 0;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(server)
 }
 
-fn of_key(error: rustls::Error) -> Reason {
+fn key_error(error: rustls::Error) -> LoadFailure {
     match error {
-        rustls::Error::InconsistentKeys(_) => Reason::OtherKey,
-        error => Reason::Tls(error),
+        rustls::Error::InconsistentKeys(_) => LoadFailure::KeyMismatch,
+        error => LoadFailure::Tls(error),
     }
 }

@@ -1,79 +1,82 @@
-//! What a failed handshake means, and what to do about it: for the log of whoever refused, and of whoever was refused.
+//! Turns TLS handshake failures into log messages that state the cause and the fix, on both the
+//! rejecting and the rejected side.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-use super::validity::shown;
+use super::validity::format_time;
 
-/// `None` where TLS is not the reason.
+/// Explains a TLS error. Returns `None` if the error was not caused by TLS.
 pub fn explain(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     Some(match error {
-        Error::AlertReceived(alert) => was_refused(*alert),
-        Error::InvalidMessage(_) => "it does not speak TLS".to_owned(),
+        Error::AlertReceived(alert) => explain_alert(*alert),
+        Error::InvalidMessage(_) => "the peer does not use TLS".to_owned(),
         Error::PeerIncompatible(reason) => {
-            format!("it speaks another TLS than 1.3 as it is spoken here: {reason:?}")
+            format!("the peer's TLS is incompatible with this broker's TLS 1.3: {reason:?}")
         }
         error => explain_certificate(error),
     })
 }
 
-/// What is wrong with a certificate that was shown here.
+/// Explains why this broker rejected a peer's certificate.
 pub fn explain_certificate(error: &Error) -> String {
     use CertificateError as Why;
-    let why = match error {
+    let cause = match error {
         Error::NoCertificatesPresented => {
-            return "it shows no certificate: name one in ssl.keystore.location there".to_owned();
+            return "the peer presented no certificate: set ssl.keystore.location on the peer"
+                .to_owned();
         }
-        Error::InvalidCertificate(why) => why,
+        Error::InvalidCertificate(cause) => cause,
         other => return format!("TLS failed: {other}"),
     };
-    match why {
+    match cause {
         Why::ExpiredContext { not_after, .. } => format!(
-            "its certificate has expired, at {}: renew it there",
-            shown(not_after.as_secs())
+            "the peer's certificate expired at {}: renew it",
+            format_time(not_after.as_secs())
         ),
         Why::NotValidYetContext { not_before, .. } => format!(
-            "its certificate is not valid before {}: look at the clocks",
-            shown(not_before.as_secs())
+            "the peer's certificate is not valid before {}: check the clocks",
+            format_time(not_before.as_secs())
         ),
-        Why::UnknownIssuer => "its certificate is not signed by an authority of ssl.truststore here: add that authority here, or have it signed by one that is".to_owned(),
+        Why::UnknownIssuer => "the peer's certificate is not signed by a CA in this broker's ssl.truststore: add its CA there, or reissue it from a trusted CA".to_owned(),
         Why::NotValidForNameContext { expected, presented } => format!(
-            "its certificate is for {}, and it is found at {}: have one made with that in subjectAltName there",
+            "the peer's certificate is for {}, but it is reached at {}: reissue it with that host in subjectAltName",
             match presented.is_empty() {
                 true => "no host".to_owned(),
                 false => presented.join(", "),
             },
             expected.to_str()
         ),
-        Why::InvalidPurposeContext { .. } | Why::InvalidPurpose => "its certificate is not for both ends of a connection, as a broker's must be: have one made there whose extendedKeyUsage has serverAuth and clientAuth".to_owned(),
-        other => format!("its certificate is not accepted: {other}"),
+        Why::InvalidPurposeContext { .. } | Why::InvalidPurpose => "the peer's certificate is not valid for both server and client use: reissue it with serverAuth and clientAuth in extendedKeyUsage".to_owned(),
+        other => format!("the peer's certificate is invalid: {other}"),
     }
 }
 
-/// The other side says little: just of which kind the reason is. Its own log has more.
-fn was_refused(alert: AlertDescription) -> String {
-    let why = match alert {
+/// Explains an alert from the peer. An alert only gives the category of the problem; the peer's log
+/// has details.
+fn explain_alert(alert: AlertDescription) -> String {
+    let cause = match alert {
         AlertDescription::CertificateExpired => {
-            "which has expired there, or is not valid yet: renew it here, or look at the clocks"
+            "which it considers expired or not yet valid: renew it, or check the clocks"
         }
         AlertDescription::UnknownCA => {
-            "whose authority is not in its ssl.truststore: add it there, or have it signed by one that is"
+            "whose CA is not in the peer's ssl.truststore: add the CA there, or reissue the certificate from a trusted CA"
         }
         AlertDescription::BadCertificate => {
-            "which is not for the host at which this one is found: have one made with that in subjectAltName here"
+            "which does not match the host at which this broker is reached: reissue it with that host in subjectAltName"
         }
         AlertDescription::CertificateRequired => {
-            "which was not shown: name it in ssl.keystore.location here"
+            "because none was presented: set ssl.keystore.location on this broker"
         }
         AlertDescription::UnsupportedCertificate => {
-            "which is not for both ends of a connection: have one made here whose extendedKeyUsage has serverAuth and clientAuth"
+            "which is not valid for both server and client use: reissue it with serverAuth and clientAuth in extendedKeyUsage"
         }
         AlertDescription::ProtocolVersion => {
-            return "it does not speak TLS 1.3 to this broker".to_owned();
+            return "the peer did not accept TLS 1.3 from this broker".to_owned();
         }
-        other => return format!("it ended TLS: {other:?}; its log may say why"),
+        other => return format!("the peer sent TLS alert {other:?}; its log may have details"),
     };
-    format!("it refuses this broker's certificate, {why}")
+    format!("the peer rejected this broker's certificate, {cause}")
 }

@@ -1,14 +1,19 @@
-//! TLS 1.3: what a listener shows, whom it believes, and why somebody is refused.
+//! TLS 1.3 support: loading certificates, verifying peers and explaining handshake failures.
 //!
-//! [`Certificates`] hold a key, certificates and authorities as the settings name them, are read anew when their files change, and make
-//! the configurations of `rustls` for both ends of a connection. Brokers use them among themselves (`peers/secure.rs`); clients' listeners
-//! will. Nothing here opens a connection.
+//! [`Certificates`] holds the key, certificate chain and trusted CAs named in the settings. It
+//! reloads them when their files change, and builds the `rustls` client and server configurations.
+//! Only inter-broker connections use it so far; client listeners will. This module opens no
+//! connections itself.
 //!
-//! **Invariants:** a connection is begun by certificates on both sides, each checked by the other's authorities at that moment: no session is
-//! ever resumed without it. What replaces certificates in use is complete and fits together, or they stay.
+//! **Invariants:**
 //!
-//! `ring` is beneath: with `rustls` it takes 86 s of a processor to build, and `aws-lc-rs` 206 s. That one also has key exchange that withstands
-//! quantum computers, for which `rustls` prefers it; to change over, change `certificates::provider` and the features of the crates.
+//! - Both sides of every connection present a certificate, which is checked against the other
+//!   side's current CAs. Sessions are never resumed.
+//! - New certificates replace the current ones only if they are complete and consistent.
+//!
+//! The crypto provider is `ring`, which together with `rustls` takes 86 CPU-seconds to build,
+//! against 206 for `aws-lc-rs`. `rustls` prefers the latter because it offers post-quantum key
+//! exchange. To switch, change `certificates::provider` and the crate features.
 
 mod certificates;
 mod explain;
@@ -24,5 +29,5 @@ mod tests;
 
 pub use certificates::Certificates;
 pub use explain::{explain, explain_certificate};
-pub use material::Error;
-pub use trust::Authorities;
+pub use material::TlsLoadError;
+pub use trust::TrustStore;

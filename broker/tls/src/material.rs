@@ -1,4 +1,4 @@
-//! Keys and certificates out of files or settings.
+//! Loads keys and certificates from files or from inline settings.
 
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -11,65 +11,67 @@ use super::pem::{self, Section};
 use super::validity::Validity;
 use millrace_config::{Pem, TlsSettings};
 
-/// A file of authorities may hold some hundred of them.
+/// Maximum file size. A CA bundle may hold several hundred certificates.
 const MAX_BYTES: u64 = 4 << 20;
 
-/// What cannot be used, and why.
+/// A keystore or truststore that cannot be used, with its location and the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{place}: {reason}")]
-pub struct Error {
+pub struct TlsLoadError {
     place: String,
-    reason: Reason,
+    reason: LoadFailure,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Reason {
+pub(super) enum LoadFailure {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("it has more than {MAX_BYTES} bytes")]
+    #[error("the file is larger than {MAX_BYTES} bytes")]
     TooLong,
-    #[error("it is no text, and so no PEM")]
+    #[error("the file is not text, so it cannot be PEM")]
     NotText,
     #[error("{0}")]
-    Pem(#[from] pem::Malformed),
+    Pem(#[from] pem::PemError),
     #[error(
-        "it has no private key; write it there beside the certificate, as `cat tls.key tls.crt` does"
+        "no private key found; put it in the same PEM as the certificate, for example with `cat tls.key tls.crt`"
     )]
     NoKey,
-    #[error("it has {0} private keys; leave the one of the first certificate")]
-    ManyKeys(usize),
-    #[error("it has no certificate")]
+    #[error("found {0} private keys; keep only the key of the first certificate")]
+    MultipleKeys(usize),
+    #[error("no certificate found")]
     NoCertificate,
-    #[error("its key is encrypted; write the password in ssl.key.password")]
+    #[error("the private key is encrypted; set ssl.key.password")]
     NoPassword,
-    #[error("its key cannot be decrypted by ssl.key.password: {0}")]
+    #[error("cannot decrypt the private key with ssl.key.password: {0}")]
     Decrypt(pkcs8::Error),
-    #[error("its key does not belong to its first certificate, which must be this broker's own")]
-    OtherKey,
-    #[error("a certificate in it has no validity that can be read: {0}")]
+    #[error(
+        "the private key does not match the first certificate, which must be this broker's own"
+    )]
+    KeyMismatch,
+    #[error("cannot read a certificate's validity period: {0}")]
     Validity(pkcs8::der::Error),
-    #[error("it cannot be used: {0}")]
+    #[error("invalid key or certificate: {0}")]
     Tls(rustls::Error),
-    #[error("it cannot be used: {0}")]
+    #[error("cannot build a certificate verifier: {0}")]
     Verifier(rustls::server::VerifierBuilderError),
 }
 
-/// What is shown, and who is believed, as it was read at one moment.
-pub(super) struct Texts {
+/// The PEM text of the keystore and the truststore, read together.
+pub(super) struct PemSources {
     pub(super) keystore: String,
     pub(super) truststore: String,
 }
 
-impl Texts {
-    pub(super) fn read(settings: &TlsSettings) -> Result<Texts, Error> {
+impl PemSources {
+    pub(super) fn read(settings: &TlsSettings) -> Result<PemSources, TlsLoadError> {
         let of = |pem| read(pem).map_err(|reason| error(settings, pem, reason));
-        Ok(Texts {
+        Ok(PemSources {
             keystore: of(&settings.keystore)?,
             truststore: of(&settings.truststore)?,
         })
     }
 
-    /// Tells other ones from these, without keeping the key.
+    /// Returns a hash for detecting changes without keeping the private key in memory.
     pub(super) fn digest(&self) -> [u8; 32] {
         let mut hasher = blake3::Hasher::new();
         for text in [&self.keystore, &self.truststore] {
@@ -80,42 +82,42 @@ impl Texts {
     }
 }
 
-pub(super) fn error(settings: &TlsSettings, pem: &Pem, reason: Reason) -> Error {
+pub(super) fn error(settings: &TlsSettings, pem: &Pem, reason: LoadFailure) -> TlsLoadError {
     let place = match pem {
         Pem::File(path) => path.display().to_string(),
         Pem::Text(_) if *pem == settings.keystore => "ssl.keystore.certificate.chain".to_owned(),
         Pem::Text(_) => "ssl.truststore.certificates".to_owned(),
     };
-    Error { place, reason }
+    TlsLoadError { place, reason }
 }
 
-fn read(pem: &Pem) -> Result<String, Reason> {
+fn read(pem: &Pem) -> Result<String, LoadFailure> {
     match pem {
         Pem::Text(text) => Ok(text.clone()),
         Pem::File(path) => read_file(path),
     }
 }
 
-fn read_file(path: &Path) -> Result<String, Reason> {
+fn read_file(path: &Path) -> Result<String, LoadFailure> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(Reason::TooLong);
+        return Err(LoadFailure::TooLong);
     }
-    String::from_utf8(bytes).map_err(|_| Reason::NotText)
+    String::from_utf8(bytes).map_err(|_| LoadFailure::NotText)
 }
 
-/// What a broker shows of itself.
-pub(super) struct Identity {
+/// A broker's certificate chain and private key.
+pub(super) struct TlsIdentity {
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) key: PrivateKeyDer<'static>,
-    /// Of all certificates of the chain together.
+    /// The period in which all certificates of the chain are valid.
     pub(super) validity: Validity,
 }
 
-impl Identity {
-    pub(super) fn parse(text: &str, password: Option<&str>) -> Result<Identity, Reason> {
+impl TlsIdentity {
+    pub(super) fn parse(text: &str, password: Option<&str>) -> Result<TlsIdentity, LoadFailure> {
         let (mut chain, mut keys) = (Vec::new(), Vec::new());
         for Section { label, der } in pem::sections(text)? {
             match label.as_str() {
@@ -129,40 +131,40 @@ impl Identity {
         }
         let count = keys.len();
         let key = match keys.pop() {
-            None => return Err(Reason::NoKey),
-            Some(_) if count > 1 => return Err(Reason::ManyKeys(count)),
+            None => return Err(LoadFailure::NoKey),
+            Some(_) if count > 1 => return Err(LoadFailure::MultipleKeys(count)),
             Some(key) => key,
         };
         let validities: Result<Vec<Validity>, _> =
-            chain.iter().map(|one| Validity::of(one)).collect();
-        let validities = validities.map_err(Reason::Validity)?.into_iter();
-        let validity = validities.reduce(Validity::and);
-        Ok(Identity {
-            validity: validity.ok_or(Reason::NoCertificate)?,
+            chain.iter().map(|one| Validity::from_der(one)).collect();
+        let validities = validities.map_err(LoadFailure::Validity)?.into_iter();
+        let validity = validities.reduce(Validity::intersect);
+        Ok(TlsIdentity {
+            validity: validity.ok_or(LoadFailure::NoCertificate)?,
             chain,
             key,
         })
     }
 }
 
-fn decrypt(der: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, Reason> {
-    let password = password.ok_or(Reason::NoPassword)?;
-    let info = EncryptedPrivateKeyInfoRef::try_from(der).map_err(Reason::Decrypt)?;
-    let key = info.decrypt(password).map_err(Reason::Decrypt)?;
+fn decrypt(der: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, LoadFailure> {
+    let password = password.ok_or(LoadFailure::NoPassword)?;
+    let info = EncryptedPrivateKeyInfoRef::try_from(der).map_err(LoadFailure::Decrypt)?;
+    let key = info.decrypt(password).map_err(LoadFailure::Decrypt)?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }
 
-/// Who is believed.
-pub(super) fn authorities(text: &str) -> Result<RootCertStore, Reason> {
+/// Parses the trusted CA certificates.
+pub(super) fn authorities(text: &str) -> Result<RootCertStore, LoadFailure> {
     let mut roots = RootCertStore::empty();
     for Section { label, der } in pem::sections(text)? {
-        // `openssl x509 -trustout` writes the second one.
+        // `openssl x509 -trustout` writes the second label.
         if label == "CERTIFICATE" || label == "TRUSTED CERTIFICATE" {
-            roots.add(der.into()).map_err(Reason::Tls)?;
+            roots.add(der.into()).map_err(LoadFailure::Tls)?;
         }
     }
     match roots.is_empty() {
-        true => Err(Reason::NoCertificate),
+        true => Err(LoadFailure::NoCertificate),
         false => Ok(roots),
     }
 }

@@ -1,4 +1,4 @@
-//! PEM as files have it, and as settings do, where lines may have become one.
+//! A PEM parser that also accepts PEM joined into a single line, as it often is in settings.
 
 use base64ct::{Base64, Encoding as _};
 
@@ -12,36 +12,36 @@ pub(super) struct Section {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
-    #[error("it has no end of {0:?}, which begins in it")]
-    Endless(String),
-    #[error("{0:?} in it is not base64")]
+pub enum PemError {
+    #[error("PEM section {0:?} has no END line")]
+    Unterminated(String),
+    #[error("PEM section {0:?} is not valid base64")]
     NotBase64(String),
     #[error(
-        "its key is encrypted in OpenSSL's old way; `openssl pkcs8 -topk8 -in <this file> -out <new file>` writes it anew"
+        "the private key uses OpenSSL's legacy encryption; convert it with `openssl pkcs8 -topk8 -in <this file> -out <new file>`"
     )]
-    OldEncryption,
+    LegacyEncryption,
 }
 
-/// All of them, in order. What stands between them is passed over.
-pub(super) fn sections(text: &str) -> Result<Vec<Section>, Malformed> {
+/// Returns all PEM sections in order, skipping any text between them.
+pub(super) fn sections(text: &str) -> Result<Vec<Section>, PemError> {
     let mut sections = Vec::new();
     let mut rest = text;
-    while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
-        let endless = || Malformed::Endless(begun.chars().take(32).collect());
-        let (label, begun) = begun.split_once(MARK).ok_or_else(endless)?;
+    while let Some((_, after_begin)) = rest.split_once("-----BEGIN ") {
+        let unterminated = || PemError::Unterminated(after_begin.chars().take(32).collect());
+        let (label, after_begin) = after_begin.split_once(MARK).ok_or_else(unterminated)?;
         let end = format!("-----END {label}{MARK}");
-        let (body, behind) = begun.split_once(&end).ok_or_else(endless)?;
+        let (body, after_end) = after_begin.split_once(&end).ok_or_else(unterminated)?;
         if body.contains("ENCRYPTED") {
-            return Err(Malformed::OldEncryption);
+            return Err(PemError::LegacyEncryption);
         }
         let body: String = body.split_whitespace().collect();
-        let der = Base64::decode_vec(&body).map_err(|_| Malformed::NotBase64(label.to_owned()))?;
+        let der = Base64::decode_vec(&body).map_err(|_| PemError::NotBase64(label.to_owned()))?;
         sections.push(Section {
             label: label.to_owned(),
             der,
         });
-        rest = behind;
+        rest = after_end;
     }
     Ok(sections)
 }
@@ -50,13 +50,13 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section>, Malformed> {
 mod tests {
     use super::*;
 
-    fn found(text: &str) -> Result<Vec<(String, Vec<u8>)>, Malformed> {
+    fn found(text: &str) -> Result<Vec<(String, Vec<u8>)>, PemError> {
         let sections = sections(text)?.into_iter();
         Ok(sections.map(|one| (one.label, one.der)).collect())
     }
 
     #[test]
-    fn lines_may_have_become_one() {
+    fn pem_joined_into_one_line_is_accepted() {
         let expected = Ok(vec![
             ("CERTIFICATE".to_owned(), b"a mill".to_vec()),
             ("PRIVATE KEY".to_owned(), b"race".to_vec()),
@@ -69,19 +69,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_no_base64_is_refused() {
+    fn truncated_or_invalid_pem_is_rejected() {
         let check = |text: &str, expected| assert_eq!(found(text), Err(expected));
         check(
             "-----BEGIN X-----\nYSBt",
-            Malformed::Endless("X-----\nYSBt".to_owned()),
+            PemError::Unterminated("X-----\nYSBt".to_owned()),
         );
         check(
             "-----BEGIN X-----\n?\n-----END X-----",
-            Malformed::NotBase64("X".to_owned()),
+            PemError::NotBase64("X".to_owned()),
         );
         check(
             "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nYSBt\n-----END RSA PRIVATE KEY-----",
-            Malformed::OldEncryption,
+            PemError::LegacyEncryption,
         );
     }
 }

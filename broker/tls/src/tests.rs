@@ -1,4 +1,4 @@
-//! What is read, and what takes its place.
+//! Tests of certificate loading and reloading.
 
 use std::path::Path;
 
@@ -7,18 +7,19 @@ use expect_test::{Expect, expect};
 use super::Certificates;
 use millrace_config::{Password, Pem, TlsSettings};
 
+use crate::test_util::authority::{CertificateAuthority, CertificateFlaw};
 use crate::test_util::settings;
-use crate::test_util::authority::{Authority, Flaw};
 
 #[track_caller]
-fn refused(settings: TlsSettings, expected: Expect) {
+fn assert_rejected(settings: TlsSettings, expected: Expect) {
     match Certificates::load(settings) {
-        Ok(_) => panic!("it is taken"),
+        Ok(_) => panic!("invalid certificates were accepted"),
         Err(error) => expected.assert_eq(&error.to_string()),
     }
 }
 
-/// A key made by `openssl ecparam -genkey -name prime256v1`, encrypted by `openssl pkcs8 -topk8` with the password `grist`, and its certificate.
+/// A key and its certificate. The key was generated with `openssl ecparam -genkey -name prime256v1`
+/// and encrypted with `openssl pkcs8 -topk8`, using the password `grist`.
 const ENCRYPTED: &str = include_str!("tests/encrypted.pem");
 
 #[test]
@@ -28,13 +29,13 @@ fn an_encrypted_key_needs_its_password() {
         ..settings(ENCRYPTED.to_owned(), ENCRYPTED.to_owned())
     };
     assert!(Certificates::load(of(Some("grist"))).is_ok());
-    refused(
+    assert_rejected(
         of(None),
         expect![
             "ssl.keystore.certificate.chain: its key is encrypted; write the password in ssl.key.password"
         ],
     );
-    refused(
+    assert_rejected(
         of(Some("chaff")),
         expect![
             "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: PKCS#5 decryption failed"
@@ -43,17 +44,22 @@ fn an_encrypted_key_needs_its_password() {
 }
 
 #[test]
-fn what_does_not_fit_together_is_refused() {
-    let authority = Authority::new("mill");
+fn inconsistent_keystore_or_truststore_is_rejected() {
+    let authority = CertificateAuthority::new("mill");
     let (one, other) = (
-        authority.sign("localhost", Flaw::None),
-        authority.sign("localhost", Flaw::None),
+        authority.sign("localhost", CertificateFlaw::None),
+        authority.sign("localhost", CertificateFlaw::None),
     );
     let begin = "-----BEGIN CERTIFICATE-----";
-    let (key, _) = one.split_once(begin).expect("it has both");
-    let (_, certificate) = other.split_once(begin).expect("it has both");
-    let check =
-        |keystore: String, expected| refused(settings(keystore, authority.pem.clone()), expected);
+    let (key, _) = one
+        .split_once(begin)
+        .expect("the PEM has a key and a certificate");
+    let (_, certificate) = other
+        .split_once(begin)
+        .expect("the PEM has a key and a certificate");
+    let check = |keystore: String, expected| {
+        assert_rejected(settings(keystore, authority.pem.clone()), expected)
+    };
     check(
         format!("{key}{begin}{certificate}"),
         expect![
@@ -76,11 +82,11 @@ fn what_does_not_fit_together_is_refused() {
             "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first certificate"
         ],
     );
-    refused(
+    assert_rejected(
         settings(one.clone(), "nobody".to_owned()),
         expect!["ssl.truststore.certificates: it has no certificate"],
     );
-    refused(
+    assert_rejected(
         TlsSettings {
             keystore: Pem::File(Path::new("/nowhere/keystore.pem").to_owned()),
             ..settings(one, authority.pem.clone())
@@ -92,26 +98,30 @@ fn what_does_not_fit_together_is_refused() {
 #[test]
 fn files_that_changed_are_used_and_broken_ones_are_not() {
     let folder = tempfile::tempdir().expect("a folder");
-    let authority = Authority::new("mill");
+    let authority = CertificateAuthority::new("mill");
     let file = folder.path().join("keystore.pem");
     let write = |text: &str| std::fs::write(&file, text).expect("written");
-    write(&authority.sign("localhost", Flaw::None));
+    write(&authority.sign("localhost", CertificateFlaw::None));
     let certificates = Certificates::load(TlsSettings {
         keystore: Pem::File(file.clone()),
         ..settings(String::new(), authority.pem.clone())
     });
-    let certificates = certificates.expect("they are fine");
+    let certificates = certificates.expect("the certificates are valid");
     let until = certificates.valid_until();
     assert!(!certificates.refresh().expect("nothing changed"));
 
     write("half of it");
     assert!(certificates.refresh().is_err());
-    std::fs::remove_file(&file).expect("it was there");
+    std::fs::remove_file(&file).expect("the file exists");
     assert!(certificates.refresh().is_err());
-    assert_eq!(certificates.valid_until(), until, "those before stay");
+    assert_eq!(
+        certificates.valid_until(),
+        until,
+        "the previous certificates are kept"
+    );
 
-    write(&authority.sign("localhost", Flaw::Expired));
+    write(&authority.sign("localhost", CertificateFlaw::Expired));
     assert!(certificates.refresh().expect("it can be read"));
-    // The second of February 2020.
+    // February 2, 2020.
     assert_eq!(certificates.valid_until(), 1_580_601_600);
 }

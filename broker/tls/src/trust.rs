@@ -1,4 +1,4 @@
-//! Whom the other side of a connection is believed to be.
+//! Verification of peer certificates.
 
 use std::sync::Arc;
 
@@ -9,67 +9,77 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Authorities, and what is asked of a certificate beside their signature.
+/// The trusted CAs and the rules for verifying a peer's certificate.
 #[derive(Debug)]
-pub struct Authorities {
+pub struct TrustStore {
     pub(super) roots: Arc<RootCertStore>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// Whether a certificate must be for the host at which its owner is found.
+    /// Whether a certificate must match the host at which the peer is reached.
     pub(super) checks_hosts: bool,
 }
 
-impl Authorities {
-    /// Whether who connected is a broker of these hosts. Its certificate has been accepted as a client's; one that is just that is a user's,
-    /// and proves nothing here. Of a broker without a host nothing more is known.
+impl TrustStore {
+    /// Verifies that an accepted connection comes from a broker at one of `hosts`. The chain was
+    /// already accepted as a client certificate, but a client-only certificate could belong to a
+    /// user, so it must also be valid as a server certificate. The host check is skipped if no
+    /// hosts are known for the broker.
     pub fn check_broker(
         &self,
-        shown: &[CertificateDer<'_>],
+        chain: &[CertificateDer<'_>],
         hosts: &[String],
     ) -> Result<(), Error> {
-        let [own, others @ ..] = shown else {
+        let [end_entity, intermediates @ ..] = chain else {
             return Err(Error::NoCertificatesPresented);
         };
-        let certificate = ParsedCertificate::try_from(own)?;
-        self.check_signature(&certificate, others, UnixTime::now())?;
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        self.check_signature(&certificate, intermediates, UnixTime::now())?;
         if !self.checks_hosts || hosts.is_empty() {
             return Ok(());
         }
-        let mut refused = Error::General(format!("no certificate can be for {hosts:?}"));
+        let mut last_error = Error::General(format!(
+            "none of {hosts:?} is a valid host name for a certificate"
+        ));
         for host in hosts {
             let Ok(name) = ServerName::try_from(host.as_str()) else {
                 continue;
             };
             match verify_server_name(&certificate, &name) {
                 Ok(()) => return Ok(()),
-                Err(error) => refused = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(refused)
+        Err(last_error)
     }
 
     fn check_signature(
         &self,
         certificate: &ParsedCertificate<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
         let algorithms = self.algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(certificate, &self.roots, others, now, algorithms)
+        verify_server_cert_signed_by_trust_anchor(
+            certificate,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        )
     }
 }
 
-/// What a broker that connects asks of the one that it reaches.
-impl ServerCertVerifier for Authorities {
+/// Verifies the accepting broker's certificate on an outbound connection.
+impl ServerCertVerifier for TrustStore {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let certificate = ParsedCertificate::try_from(own)?;
-        self.check_signature(&certificate, others, now)?;
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        self.check_signature(&certificate, intermediates, now)?;
         if self.checks_hosts {
             verify_server_name(&certificate, name)?;
         }

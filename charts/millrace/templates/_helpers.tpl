@@ -1,4 +1,4 @@
-{{/* Of all objects: the release's name, with the chart's where that does not have it. */}}
+{{/* The base name of all objects: the release name, with "-millrace" appended if it lacks it. */}}
 {{- define "millrace.name" -}}
 {{- if contains "millrace" .Release.Name -}}
 {{- .Release.Name | trunc 53 | trimSuffix "-" -}}
@@ -11,7 +11,7 @@
 {{- .Values.serviceAccount.name | default (include "millrace.name" .) -}}
 {{- end -}}
 
-{{/* They select the pods, and never change. */}}
+{{/* The pod selector labels. They must never change, because selectors are immutable. */}}
 {{- define "millrace.selector" -}}
 app.kubernetes.io/name: millrace-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -30,7 +30,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- printf "%s:%s" $image.repository ($image.tag | default (index . 1).Chart.AppVersion) -}}
 {{- end -}}
 
-{{/* Where a pod of the operator runs, and as whom. */}}
+{{/* The security context and scheduling settings of the operator's pods. */}}
 {{- define "millrace.pod" -}}
 securityContext:
   runAsNonRoot: true

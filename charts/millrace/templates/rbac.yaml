@@ -1,6 +1,6 @@
 {{- $name := include "millrace.name" . }}
 {{- $subjects := list (dict "kind" "ServiceAccount" "name" (include "millrace.serviceAccount" .) "namespace" .Release.Namespace) }}
-# Which of several operators works.
+# Leader election between operator replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -31,7 +31,7 @@ roleRef:
 subjects:
   {{- toYaml $subjects | nindent 2 }}
 ---
-# Clusters and topics, and what they are made of: everywhere, or in one namespace.
+# Clusters, topics and the objects created for them, in all namespaces or only in watchNamespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace)) }}
 metadata:
@@ -45,14 +45,14 @@ rules:
   - apiGroups: [millrace.dev]
     resources: [kafkaclusters, kafkatopics]
     verbs: [get, list, watch]
-  # The finalizer of topics that are to be deleted in Kafka, too.
+  # Manages the finalizer of KafkaTopics with deletionPolicy Delete.
   - apiGroups: [millrace.dev]
     resources: [kafkatopics]
     verbs: [patch]
   - apiGroups: [millrace.dev]
     resources: [kafkaclusters/status, kafkatopics/status]
     verbs: [patch]
-  # What it makes belongs to the cluster, and keeps that from going first.
+  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster owns.
   - apiGroups: [millrace.dev]
     resources: [kafkaclusters/finalizers]
     verbs: [update]
@@ -71,15 +71,15 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, watch, create, patch, delete]
-  # Brokers restart when their pod is deleted, and are told their rack by an annotation.
+  # Deletes pods to restart brokers, and annotates pods with their rack.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
-  # Volumes grow; one that outlived its cluster says which one that was.
+  # Expands volumes, and finds the previous cluster of a retained volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch]
-  # The secret that brokers share is made once. None is ever read.
+  # Creates the brokers' shared peer secret once. The operator never reads Secrets.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
@@ -103,7 +103,7 @@ roleRef:
 subjects:
   {{- toYaml $subjects | nindent 2 }}
 ---
-# In which rack a broker stands is written on its node, and nodes are in no namespace: each operator has a role of its own.
+# Racks come from node labels. Nodes are cluster-scoped, so each release needs its own ClusterRole.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,24 +1,24 @@
-//! Two columns: the options and what they mean, within eighty characters.
+//! Formats the help text as two columns, options and descriptions, within 80 characters.
 
-use super::{Opt, Spec, Takes};
+use super::{Arity, Opt, ToolSpec};
 
-const LEFT: usize = 39;
-const RIGHT: usize = 39;
+const OPTION_WIDTH: usize = 39;
+const DESCRIPTION_WIDTH: usize = 39;
 
-impl Spec {
+impl ToolSpec {
     pub fn help(&self) -> String {
         let mut options: Vec<&Opt> = self.all().collect();
         options.sort_by_key(|option| option.name);
         let mut text = row("Option", "Description");
         text.push_str(&row("------", "-----------"));
         for option in options {
-            let left = match option.takes {
-                Takes::Nothing => format!("--{}", option.name),
-                Takes::Value(what) => format!("--{} <{what}>", option.name),
-                Takes::MaybeValue(what) => format!("--{} [{what}]", option.name),
+            let left = match option.arity {
+                Arity::Flag => format!("--{}", option.name),
+                Arity::Value(placeholder) => format!("--{} <{placeholder}>", option.name),
+                Arity::OptionalValue(placeholder) => format!("--{} [{placeholder}]", option.name),
             };
-            let left = wrap(&left, LEFT);
-            let right = wrap(option.about, RIGHT);
+            let left = wrap(&left, OPTION_WIDTH);
+            let right = wrap(option.about, DESCRIPTION_WIDTH);
             for line in 0..left.len().max(right.len()) {
                 let cell = |lines: &[String]| lines.get(line).cloned().unwrap_or_default();
                 text.push_str(&row(&cell(&left), &cell(&right)));
@@ -30,10 +30,13 @@ impl Spec {
 }
 
 fn row(left: &str, right: &str) -> String {
-    format!("{left:LEFT$}  {right}").trim_end().to_owned() + "\n"
+    format!("{left:OPTION_WIDTH$}  {right}")
+        .trim_end()
+        .to_owned()
+        + "\n"
 }
 
-/// At blanks; lines after the first are set in by two.
+/// Wraps text at spaces, indenting continuation lines by two.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for paragraph in text.split('\n') {
@@ -62,13 +65,13 @@ mod tests {
 
     #[test]
     fn help_is_sorted_and_stays_within_eighty_columns() {
-        const SPEC: Spec = Spec {
+        const SPEC: ToolSpec = ToolSpec {
             about: "",
             options: &[
                 value(
                     "topic",
                     "String: a name that is rather long",
-                    "The topic to create, alter, describe or delete.",
+                    "A description that does not fit on a single line.",
                 ),
                 flag("list", "List all."),
             ],

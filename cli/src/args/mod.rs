@@ -1,7 +1,8 @@
-//! Options as Kafka's tools take them, with the messages of the library that Kafka uses for them: people's scripts know them.
+//! An option parser that accepts the same syntax as Kafka's tools.
 //!
-//! `--name value` and `--name=value`; an option may be given again; no abbreviations. What belongs to no option is refused: Kafka
-//! ignores it, and `--delete --topic a b` would seem to have deleted both.
+//! Both `--name value` and `--name=value` work, options can be repeated, and abbreviations are not
+//! accepted. Unlike in Kafka, a stray positional argument is an error: if it were ignored,
+//! `--delete --topic a b` would appear to have deleted both topics.
 
 mod help;
 
@@ -9,92 +10,101 @@ use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+/// Whether an option takes a value.
 #[derive(Clone, Copy, Debug)]
-pub enum Takes {
-    Nothing,
-    /// What the value stands for, as help shows it: `String: topic`.
+pub enum Arity {
+    Flag,
+    /// A required value, with the placeholder shown in the help text.
     Value(&'static str),
-    /// The value may be left out.
-    MaybeValue(&'static str),
+    /// An optional value, with its placeholder.
+    OptionalValue(&'static str),
 }
 
+/// The definition of one option.
 #[derive(Clone, Copy, Debug)]
 pub struct Opt {
     pub name: &'static str,
-    pub takes: Takes,
+    pub arity: Arity,
     pub about: &'static str,
 }
 
 pub const fn flag(name: &'static str, about: &'static str) -> Opt {
     Opt {
         name,
-        takes: Takes::Nothing,
+        arity: Arity::Flag,
         about,
     }
 }
 
-pub const fn value(name: &'static str, what: &'static str, about: &'static str) -> Opt {
+pub const fn value(name: &'static str, placeholder: &'static str, about: &'static str) -> Opt {
     Opt {
         name,
-        takes: Takes::Value(what),
+        arity: Arity::Value(placeholder),
         about,
     }
 }
 
+/// A tool's description and the options it accepts.
 #[derive(Clone, Copy, Debug)]
-pub struct Spec {
+pub struct ToolSpec {
     pub about: &'static str,
     pub options: &'static [Opt],
 }
 
-const HELP: Opt = flag("help", "Print usage information.");
-const VERSION: Opt = flag("version", "Display the version of these tools.");
+const HELP: Opt = flag("help", "Show this help.");
+const VERSION: Opt = flag("version", "Show the version of these tools.");
 
+/// The parsed options of one invocation.
 #[derive(Clone, Debug)]
 pub struct Args {
-    spec: Spec,
+    spec: ToolSpec,
     given: BTreeMap<&'static str, Vec<Option<String>>>,
 }
 
-impl Spec {
+impl ToolSpec {
     fn all(&self) -> impl Iterator<Item = &'static Opt> {
         self.options.iter().chain([&HELP, &VERSION])
     }
 
-    /// `--help` and `--version` end here, in the failure that prints them.
+    /// Parses the arguments. `--help` and `--version` return a [`Failure`] that holds their output.
     pub fn parse(&self, args: &[String]) -> Result<Args, Failure> {
-        let (words, parsed) = self.split(args)?;
-        match words.first() {
-            Some(word) => Err(Failure::plain(format!("{word} belongs to no option"))),
+        let (positionals, parsed) = self.split(args)?;
+        match positionals.first() {
+            Some(positional) => Err(Failure::on_stderr(format!(
+                "unexpected argument '{positional}': it is not the value of any option"
+            ))),
             None => Ok(parsed),
         }
     }
 
-    /// The same of a tool that is told what to do by one word, which may stand before or behind options.
+    /// Like [`Self::parse`], for a tool that takes one subcommand, which may come before or after
+    /// the options.
     pub fn parse_command(
         &self,
         args: &[String],
         commands: &[&'static str],
     ) -> Result<(Option<&'static str>, Args), Failure> {
-        let (words, parsed) = self.split(args)?;
-        let Some(word) = words.first() else {
+        let (positionals, parsed) = self.split(args)?;
+        let Some(positional) = positionals.first() else {
             return Ok((None, parsed));
         };
-        let Some(command) = commands.iter().find(|command| *command == word) else {
-            let choices = commands.join("','");
-            return Err(Failure::plain(format!(
-                "invalid choice: '{word}' (choose from '{choices}')"
+        let Some(command) = commands.iter().find(|command| *command == positional) else {
+            let choices = commands.join(", ");
+            return Err(Failure::on_stderr(format!(
+                "unknown command '{positional}'; expected one of: {choices}"
             )));
         };
-        match words.get(1) {
-            Some(word) => Err(Failure::plain(format!("unrecognized arguments: '{word}'"))),
+        match positionals.get(1) {
+            Some(positional) => Err(Failure::on_stderr(format!(
+                "unexpected argument '{positional}' after the command"
+            ))),
             None => Ok((Some(command), parsed)),
         }
     }
 
-    /// What belongs to no option, and the options.
+    /// Splits the arguments into positional arguments and options.
     fn split<'a>(&self, args: &'a [String]) -> Result<(Vec<&'a str>, Args), Failure> {
-        let mut words = Vec::new();
+        let mut positionals = Vec::new();
         let mut given: BTreeMap<&'static str, Vec<Option<String>>> = BTreeMap::new();
         let mut tokens = args.iter().peekable();
         while let Some(token) = tokens.next() {
@@ -102,7 +112,7 @@ impl Spec {
                 .strip_prefix("--")
                 .or_else(|| token.strip_prefix('-').filter(|rest| !rest.is_empty()))
             else {
-                words.push(token.as_str());
+                positionals.push(token.as_str());
                 continue;
             };
             let (name, attached) = match option.split_once('=') {
@@ -110,23 +120,25 @@ impl Spec {
                 None => (option, None),
             };
             let Some(known) = self.all().find(|known| known.name == name) else {
-                return Err(Failure::plain(format!("{name} is not a recognized option")));
+                return Err(Failure::on_stderr(format!(
+                    "unknown option --{name}; see --help"
+                )));
             };
-            let value = match (known.takes, attached) {
-                (Takes::Nothing, None) => None,
-                (Takes::Nothing, Some(_)) => {
-                    return Err(Failure::plain(format!("Option {name} takes no argument")));
+            let value = match (known.arity, attached) {
+                (Arity::Flag, None) => None,
+                (Arity::Flag, Some(_)) => {
+                    return Err(Failure::on_stderr(format!(
+                        "--{name} does not take a value"
+                    )));
                 }
-                (Takes::Value(_) | Takes::MaybeValue(_), Some(value)) => Some(value),
-                (Takes::Value(_), None) => match tokens.next() {
+                (Arity::Value(_) | Arity::OptionalValue(_), Some(value)) => Some(value),
+                (Arity::Value(_), None) => match tokens.next() {
                     Some(value) => Some(value.clone()),
                     None => {
-                        return Err(Failure::plain(format!(
-                            "Option {name} requires an argument"
-                        )));
+                        return Err(Failure::on_stderr(format!("--{name} needs a value")));
                     }
                 },
-                (Takes::MaybeValue(_), None) => {
+                (Arity::OptionalValue(_), None) => {
                     tokens.next_if(|next| !next.starts_with('-')).cloned()
                 }
             };
@@ -134,17 +146,21 @@ impl Spec {
         }
         let args = Args { spec: *self, given };
         if args.has("help") {
-            return Err(Failure::plain(format!("{}\n{}", self.about, self.help())));
+            return Err(Failure::on_stderr(format!(
+                "{}\n{}",
+                self.about,
+                self.help()
+            )));
         }
         if args.has("version") {
             return Err(Failure::version());
         }
-        Ok((words, args))
+        Ok((positionals, args))
     }
 
-    /// What is wrong with the options as a whole, and which there are.
+    /// Returns a usage error: the message, followed by the option table.
     pub fn usage(&self, message: impl AsRef<str>) -> Failure {
-        Failure::plain(format!("{}\n{}", message.as_ref(), self.help()))
+        Failure::on_stderr(format!("{}\n{}", message.as_ref(), self.help()))
     }
 }
 
@@ -157,13 +173,13 @@ impl Args {
         self.spec.usage(message)
     }
 
-    /// The only value of an option.
+    /// Returns the value of an option, or an error if the option was repeated.
     pub fn value(&self, name: &str) -> Result<Option<&str>, Failure> {
         match self.given.get(name).map(Vec::as_slice) {
             None | Some([]) => Ok(None),
             Some([value]) => Ok(value.as_deref()),
-            Some(_) => Err(Failure::plain(format!(
-                "Found multiple arguments for option {name}, but you asked for only one"
+            Some(_) => Err(Failure::on_stderr(format!(
+                "--{name} can be given only once"
             ))),
         }
     }
@@ -182,28 +198,26 @@ impl Args {
         };
         match text.parse() {
             Ok(number) => Ok(Some(number)),
-            Err(_) => Err(Failure::plain(format!(
-                "Cannot parse argument '{text}' of option {name}"
+            Err(_) => Err(Failure::on_stderr(format!(
+                "invalid value '{text}' for --{name}: not a number, or out of range"
             ))),
         }
     }
 
     pub fn require(&self, names: &[&str]) -> Result<(), Failure> {
         match names.iter().find(|name| !self.has(name)) {
-            Some(missing) => Err(self.usage(format!("Missing required argument \"[{missing}]\""))),
+            Some(missing) => Err(self.usage(format!("missing required option --{missing}"))),
             None => Ok(()),
         }
     }
 
-    /// `name` must not stand beside any of `others`.
+    /// Fails if `name` is combined with any of `others`.
     pub fn forbid(&self, name: &str, others: &[&str]) -> Result<(), Failure> {
         if !self.has(name) {
             return Ok(());
         }
         match others.iter().find(|other| self.has(other)) {
-            Some(other) => Err(self.usage(format!(
-                "Option \"[{name}]\" can't be used with option \"[{other}]\""
-            ))),
+            Some(other) => Err(self.usage(format!("--{name} cannot be combined with --{other}"))),
             None => Ok(()),
         }
     }
@@ -213,14 +227,14 @@ impl Args {
 mod tests {
     use super::*;
 
-    const SPEC: Spec = Spec {
-        about: "This tool helps.",
+    const SPEC: ToolSpec = ToolSpec {
+        about: "A test tool.",
         options: &[
             flag("list", "List all."),
             value("topic", "String: topic", "The topic."),
             Opt {
                 name: "codec",
-                takes: Takes::MaybeValue("String: codec"),
+                arity: Arity::OptionalValue("String: codec"),
                 about: "The codec.",
             },
         ],
@@ -232,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn options_take_values_after_a_blank_or_an_equals_sign() {
+    fn value_follows_a_space_or_equals_sign() {
         let args = parse("--topic a --list").expect("options");
         assert_eq!(args.value("topic").expect("one"), Some("a"));
         assert!(args.has("list"));
@@ -244,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_stands_anywhere_among_the_options() {
+    fn command_may_appear_anywhere() {
         let check = |line: &str| {
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             let parsed = SPEC.parse_command(&args, &["start", "stop"]);
@@ -255,36 +269,39 @@ mod tests {
         assert_eq!(check("--list"), Ok(None));
         assert_eq!(
             check("go"),
-            Err("invalid choice: 'go' (choose from 'start','stop')".to_owned())
+            Err("unknown command 'go'; expected one of: start, stop".to_owned())
         );
         assert_eq!(
             check("start stop"),
-            Err("unrecognized arguments: 'stop'".to_owned())
+            Err("unexpected argument 'stop' after the command".to_owned())
         );
     }
 
-    fn refused(line: &str) -> String {
-        parse(line).expect_err("refused").stderr
+    fn parse_error(line: &str) -> String {
+        parse(line).expect_err("invalid options").stderr
     }
 
     #[test]
-    fn mistakes_are_named_as_kafkas_library_names_them() {
-        assert_eq!(refused("--topic a b"), "b belongs to no option");
-        assert_eq!(refused("--foo"), "foo is not a recognized option");
-        assert_eq!(refused("--topic"), "Option topic requires an argument");
+    fn usage_errors_name_the_option() {
+        assert_eq!(
+            parse_error("--topic a b"),
+            "unexpected argument 'b': it is not the value of any option"
+        );
+        assert_eq!(parse_error("--foo"), "unknown option --foo; see --help");
+        assert_eq!(parse_error("--topic"), "--topic needs a value");
         let twice = parse("--topic a --topic b")
             .expect("options")
             .value("topic")
             .expect_err("twice");
-        assert_eq!(
-            twice.stderr,
-            "Found multiple arguments for option topic, but you asked for only one"
-        );
+        assert_eq!(twice.stderr, "--topic can be given only once");
         let number = parse("--topic a")
             .expect("options")
             .number::<i32>("topic")
             .expect_err("none");
-        assert_eq!(number.stderr, "Cannot parse argument 'a' of option topic");
+        assert_eq!(
+            number.stderr,
+            "invalid value 'a' for --topic: not a number, or out of range"
+        );
         let missing = parse("--list")
             .expect("options")
             .require(&["list", "topic"])
@@ -292,7 +309,7 @@ mod tests {
         assert!(
             missing
                 .stderr
-                .starts_with("Missing required argument \"[topic]\"\nOption ")
+                .starts_with("missing required option --topic\nOption ")
         );
         let both = parse("--list --topic a")
             .expect("options")
@@ -300,7 +317,7 @@ mod tests {
             .expect_err("both");
         assert!(
             both.stderr
-                .starts_with("Option \"[topic]\" can't be used with option \"[list]\"\n")
+                .starts_with("--topic cannot be combined with --list\n")
         );
     }
 }

@@ -1,10 +1,10 @@
-//! What settings belong to.
+//! Config entities: the topics, brokers, users and other objects that configs and quotas apply to.
 
 use crate::args::Args;
 use crate::failure::Failure;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum EntityType {
     Topics,
     Brokers,
     BrokerLoggers,
@@ -15,119 +15,130 @@ pub enum Kind {
     Groups,
 }
 
-impl Kind {
-    const ALL: [Kind; 8] = [
-        Kind::Topics,
-        Kind::Brokers,
-        Kind::BrokerLoggers,
-        Kind::Users,
-        Kind::Clients,
-        Kind::Ips,
-        Kind::ClientMetrics,
-        Kind::Groups,
+impl EntityType {
+    const ALL: [EntityType; 8] = [
+        EntityType::Topics,
+        EntityType::Brokers,
+        EntityType::BrokerLoggers,
+        EntityType::Users,
+        EntityType::Clients,
+        EntityType::Ips,
+        EntityType::ClientMetrics,
+        EntityType::Groups,
     ];
 
-    /// As `--entity-type` spells it.
+    /// Returns the name used by `--entity-type`.
     pub fn plural(self) -> &'static str {
         match self {
-            Kind::Topics => "topics",
-            Kind::Brokers => "brokers",
-            Kind::BrokerLoggers => "broker-loggers",
-            Kind::Users => "users",
-            Kind::Clients => "clients",
-            Kind::Ips => "ips",
-            Kind::ClientMetrics => "client-metrics",
-            Kind::Groups => "groups",
+            EntityType::Topics => "topics",
+            EntityType::Brokers => "brokers",
+            EntityType::BrokerLoggers => "broker-loggers",
+            EntityType::Users => "users",
+            EntityType::Clients => "clients",
+            EntityType::Ips => "ips",
+            EntityType::ClientMetrics => "client-metrics",
+            EntityType::Groups => "groups",
         }
     }
 
-    /// Whether there are settings for all that say nothing else: an entity without a name.
+    /// Returns whether this type has a default entity, whose configs apply wherever an entity has
+    /// no override.
     pub fn has_default(self) -> bool {
         match self {
-            Kind::Brokers | Kind::Users | Kind::Clients | Kind::Ips => true,
-            Kind::Topics | Kind::BrokerLoggers | Kind::ClientMetrics | Kind::Groups => false,
+            EntityType::Brokers | EntityType::Users | EntityType::Clients | EntityType::Ips => true,
+            EntityType::Topics
+            | EntityType::BrokerLoggers
+            | EntityType::ClientMetrics
+            | EntityType::Groups => false,
         }
     }
 
-    /// As the short options spell it.
+    /// Returns the name of the shorthand option, such as `topic` for `--topic`.
     pub fn singular(self) -> &'static str {
         match self {
-            Kind::ClientMetrics => "client-metrics",
+            EntityType::ClientMetrics => "client-metrics",
             other => other.plural().trim_end_matches('s'),
         }
     }
 
-    /// What a broker limits, rather than sets.
+    /// Returns whether entities of this type have quotas instead of configs.
     pub fn has_quotas(self) -> bool {
-        matches!(self, Kind::Users | Kind::Clients | Kind::Ips)
+        matches!(
+            self,
+            EntityType::Users | EntityType::Clients | EntityType::Ips
+        )
     }
 
-    fn parse(text: &str) -> Result<Kind, Failure> {
-        let known = Kind::ALL.into_iter().find(|kind| kind.plural() == text);
+    fn parse(text: &str) -> Result<EntityType, Failure> {
+        let known = EntityType::ALL
+            .into_iter()
+            .find(|kind| kind.plural() == text);
         known.ok_or_else(|| {
-            let names = Kind::ALL.map(Kind::plural).join(", ");
-            Failure::plain(format!("Invalid entity type {text}, the entity type must be one of {names} with a --bootstrap-server or --bootstrap-controller argument"))
+            let names = EntityType::ALL.map(EntityType::plural).join(", ");
+            Failure::on_stderr(format!(
+                "invalid value '{text}' for --entity-type: expected one of {names}"
+            ))
         })
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entity {
-    pub kind: Kind,
-    /// Empty for the defaults; `None` for all there are.
+    pub kind: EntityType,
+    /// Empty for the default entity; `None` for all entities of the type.
     pub name: Option<String>,
 }
 
 impl Entity {
-    /// One, or a user's and a client's together.
-    pub fn of(args: &Args) -> Result<Vec<Entity>, Failure> {
-        let mut found: Vec<Entity> = Vec::new();
+    /// Returns the selected entities: a single one, or a user followed by a client.
+    pub fn from_args(args: &Args) -> Result<Vec<Entity>, Failure> {
+        let mut entities: Vec<Entity> = Vec::new();
         let types: Vec<&str> = args.values("entity-type").collect();
-        // In the order of the types, as far as there are any; --entity-default stands for the rest.
+        // Names are paired with types in order. `--entity-default` applies to the remaining types.
         let mut names = args.values("entity-name");
         for kind in types {
             let name = names.next().map(str::to_owned);
             let defaults = args.has("entity-default").then(String::new);
-            found.push(Entity {
-                kind: Kind::parse(kind)?,
+            entities.push(Entity {
+                kind: EntityType::parse(kind)?,
                 name: name.or(defaults),
             });
         }
         if names.next().is_some() {
-            return Err(args_error(
-                "There are more --entity-name than --entity-type",
-            ));
+            return Err(args_error("each --entity-name needs its own --entity-type"));
         }
-        for kind in Kind::ALL {
+        for kind in EntityType::ALL {
             if let Some(name) = args.value(kind.singular())? {
-                found.push(Entity {
+                entities.push(Entity {
                     kind,
                     name: Some(name.to_owned()),
                 });
             }
             if args.has(&format!("{}-defaults", kind.singular())) {
-                found.push(Entity {
+                entities.push(Entity {
                     kind,
                     name: Some(String::new()),
                 });
             }
         }
-        let kinds: Vec<Kind> = found.iter().map(|entity| entity.kind).collect();
+        let kinds: Vec<EntityType> = entities.iter().map(|entity| entity.kind).collect();
         match kinds[..] {
-            [] => Err(args_error("At least one entity type must be specified")),
-            [_] => Ok(found),
-            [Kind::Users, Kind::Clients] => Ok(found),
-            [Kind::Clients, Kind::Users] => {
-                found.reverse();
-                Ok(found)
+            [] => Err(args_error(
+                "no entity selected: use --entity-type, or a shorthand such as --topic",
+            )),
+            [_] => Ok(entities),
+            [EntityType::Users, EntityType::Clients] => Ok(entities),
+            [EntityType::Clients, EntityType::Users] => {
+                entities.reverse();
+                Ok(entities)
             }
             _ => Err(args_error(
-                "Only 'users' and 'clients' entity types may be specified together",
+                "too many entity types: the only valid combination is users with clients",
             )),
         }
     }
 }
 
 fn args_error(message: &str) -> Failure {
-    Failure::plain(message)
+    Failure::on_stderr(message)
 }

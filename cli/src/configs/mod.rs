@@ -1,13 +1,14 @@
-//! `kafka-configs`: settings of topics, brokers and groups, and of client metrics as far as the cluster has them.
+//! `kafka-configs`: shows and changes the configs of topics, brokers, groups and (where the cluster
+//! supports them) client metrics subscriptions.
 
 mod entity;
 mod options;
 mod quotas;
 
 use crate::args::Args;
-use crate::failure::{Failure, Trouble, describe};
+use crate::failure::{CommandError, Failure, describe_error};
 use crate::{Output, connect};
-use entity::{Entity, Kind};
+use entity::{Entity, EntityType};
 use millrace_client::Client;
 use millrace_client::admin::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, GroupFilter, ResourceType,
@@ -18,23 +19,23 @@ pub use options::parse_pairs;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub async fn run(raw: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(raw)?;
-    let entities = options::check(&args)?;
-    let properties = connect::file(&args, "command-config")?;
+pub async fn run(raw_args: &[String], out: &mut Output) -> Result<(), Failure> {
+    let args = options::SPEC.parse(raw_args)?;
+    let entities = options::validate(&args)?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let bootstrap = connect::bootstrap(&args)?;
     let bootstrap = match bootstrap {
         Some(bootstrap) => bootstrap,
         None => {
-            connect::advise(
+            connect::warn_obsolete(
                 "--zookeeper",
-                &format!("--bootstrap-server {}", connect::TODAY),
+                &format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP),
             );
-            connect::TODAY
+            connect::DEFAULT_BOOTSTRAP
         }
     };
     let client = connect::client(Some(bootstrap), &properties, "adminclient-1")?;
-    let done = match (&entities[..], args.has("alter")) {
+    let result = match (&entities[..], args.has("alter")) {
         (entities, alters) if entities[0].kind.has_quotas() => match alters {
             true => quotas::alter(&client, &args, entities, out).await,
             false => quotas::describe(&client, entities, out).await,
@@ -42,14 +43,14 @@ pub async fn run(raw: &[String], out: &mut Output) -> Result<(), Failure> {
         (entities, true) => alter(&client, &args, &entities[0], out).await,
         (entities, false) => describe_all(&client, &args, &entities[0], out).await,
     };
-    done.map_err(|failure| match failure {
-        // What the cluster refused is said with all that was asked.
-        Trouble::Client(error) => Failure::plain(format!(
-            "Error while executing config command with args '{}'\njava.util.concurrent.ExecutionException: {}",
-            raw.join(" "),
-            describe(&error)
+    result.map_err(|failure| match failure {
+        // Report an error from the cluster together with the full command line.
+        CommandError::Client(error) => Failure::on_stderr(format!(
+            "kafka-configs {} failed\njava.util.concurrent.ExecutionException: {}",
+            raw_args.join(" "),
+            describe_error(&error)
         )),
-        Trouble::Own(failure) => failure,
+        CommandError::Local(failure) => failure,
     })
 }
 
@@ -58,8 +59,8 @@ async fn alter(
     args: &Args,
     entity: &Entity,
     out: &mut Output,
-) -> Result<(), Trouble> {
-    let (set, deleted) = changes(args)?;
+) -> Result<(), CommandError> {
+    let (set, deleted) = requested_changes(args)?;
     let resource = resource(entity)?;
     let mut changes: Vec<AlterConfig> = deleted.into_iter().map(AlterConfig::Delete).collect();
     changes.extend(
@@ -67,17 +68,17 @@ async fn alter(
             .map(|(name, value)| AlterConfig::Set(name.to_owned(), value.to_owned())),
     );
     client.alter_configs(&resource, &changes, false).await?;
-    completed(entity, out)
+    print_completed(entity, out)
 }
 
-/// What is to be set, and what is to be as if it never was.
-fn changes(args: &Args) -> Result<(Properties, Vec<String>), Failure> {
+/// Returns the configs to set and the names of the configs to delete.
+fn requested_changes(args: &Args) -> Result<(Properties, Vec<String>), Failure> {
     let mut set = Properties::default();
     if let Some(path) = args.value("add-config-file")? {
         set.extend(Properties::read(Path::new(path))?);
     }
     if let Some(configs) = args.value("add-config")? {
-        for (name, value) in options::parse_pairs(configs).map_err(Failure::plain)? {
+        for (name, value) in options::parse_pairs(configs).map_err(Failure::on_stderr)? {
             set.set(name, value);
         }
     }
@@ -91,7 +92,7 @@ fn changes(args: &Args) -> Result<(Properties, Vec<String>), Failure> {
     Ok((set, deleted))
 }
 
-fn completed(entity: &Entity, out: &mut Output) -> Result<(), Trouble> {
+fn print_completed(entity: &Entity, out: &mut Output) -> Result<(), CommandError> {
     match entity.name.as_deref() {
         Some("") | None => writeln!(
             out,
@@ -109,25 +110,25 @@ fn completed(entity: &Entity, out: &mut Output) -> Result<(), Trouble> {
 
 fn resource(entity: &Entity) -> Result<ConfigResource, Failure> {
     let kind = match entity.kind {
-        Kind::Topics => ResourceType::Topic,
-        Kind::Brokers => ResourceType::Broker,
-        Kind::BrokerLoggers => ResourceType::BrokerLogger,
-        Kind::ClientMetrics => ResourceType::ClientMetrics,
-        Kind::Groups => ResourceType::Group,
-        Kind::Users | Kind::Clients | Kind::Ips => {
-            return Err(Failure::plain(format!(
-                "{} have quotas, not settings",
+        EntityType::Topics => ResourceType::Topic,
+        EntityType::Brokers => ResourceType::Broker,
+        EntityType::BrokerLoggers => ResourceType::BrokerLogger,
+        EntityType::ClientMetrics => ResourceType::ClientMetrics,
+        EntityType::Groups => ResourceType::Group,
+        EntityType::Users | EntityType::Clients | EntityType::Ips => {
+            return Err(Failure::on_stderr(format!(
+                "{} have quotas, not configs",
                 entity.kind.plural()
             )));
         }
     };
     let name = entity.name.clone().unwrap_or_default();
-    if matches!(entity.kind, Kind::Brokers | Kind::BrokerLoggers)
+    if matches!(entity.kind, EntityType::Brokers | EntityType::BrokerLoggers)
         && !name.is_empty()
         && name.parse::<i32>().is_err()
     {
-        return Err(Failure::plain(format!(
-            "The entity name for {} must be a valid integer broker id, found: {name}",
+        return Err(Failure::on_stderr(format!(
+            "entities of type {} are named by a numeric broker ID, but got '{name}'",
             entity.kind.plural()
         )));
     }
@@ -139,56 +140,59 @@ async fn describe_all(
     args: &Args,
     entity: &Entity,
     out: &mut Output,
-) -> Result<(), Trouble> {
-    let shows_all = args.has("all");
+) -> Result<(), CommandError> {
+    let show_all = args.has("all");
     if let Some(name) = &entity.name {
-        if entity.kind == Kind::Groups && !shows_all && !groups(client).await?.contains(name) {
+        if entity.kind == EntityType::Groups
+            && !show_all
+            && !group_names(client).await?.contains(name)
+        {
             writeln!(
                 out,
                 "The group '{name}' doesn't exist and doesn't have dynamic config."
             )?;
             return Ok(());
         }
-        return describe_one(client, entity, shows_all, out).await;
+        return describe_one(client, entity, show_all, out).await;
     }
     let names: Vec<String> = match entity.kind {
-        Kind::Topics => client
+        EntityType::Topics => client
             .list_topics()
             .await?
             .into_iter()
             .map(|topic| topic.name)
             .collect(),
-        Kind::Brokers | Kind::BrokerLoggers => {
+        EntityType::Brokers | EntityType::BrokerLoggers => {
             let cluster = client.describe_cluster(false).await?;
             let ids = cluster.brokers.iter().map(|broker| broker.id.to_string());
-            // The defaults are an entity of their own.
-            let defaults = (entity.kind == Kind::Brokers).then(String::new);
+            // The cluster-wide defaults are a separate entity with an empty name.
+            let defaults = (entity.kind == EntityType::Brokers).then(String::new);
             ids.chain(defaults).collect()
         }
-        Kind::Groups => groups(client).await?.into_iter().collect(),
-        Kind::ClientMetrics => {
+        EntityType::Groups => group_names(client).await?.into_iter().collect(),
+        EntityType::ClientMetrics => {
             let listed = client.list_config_resources(&[ResourceType::ClientMetrics]);
             listed.await?.into_iter().map(|one| one.name).collect()
         }
-        Kind::Users | Kind::Clients | Kind::Ips => Vec::new(),
+        EntityType::Users | EntityType::Clients | EntityType::Ips => Vec::new(),
     };
     for name in names {
         let one = Entity {
             kind: entity.kind,
             name: Some(name),
         };
-        describe_one(client, &one, shows_all, out).await?;
+        describe_one(client, &one, show_all, out).await?;
     }
     Ok(())
 }
 
-/// Those that there are, and those that something is set on.
-async fn groups(client: &Client) -> Result<BTreeSet<String>, Trouble> {
-    let there_are = client.list_groups(&GroupFilter::default()).await?;
-    let mut names: BTreeSet<String> = there_are.into_iter().map(|group| group.name).collect();
+/// Returns the names of groups that exist or have dynamic configs.
+async fn group_names(client: &Client) -> Result<BTreeSet<String>, CommandError> {
+    let existing = client.list_groups(&GroupFilter::default()).await?;
+    let mut names: BTreeSet<String> = existing.into_iter().map(|group| group.name).collect();
     match client.list_config_resources(&[ResourceType::Group]).await {
         Ok(set) => names.extend(set.into_iter().map(|resource| resource.name)),
-        // Brokers before Kafka 4.1 cannot tell.
+        // Brokers older than Kafka 4.1 cannot list group configs.
         Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {}
         Err(error) => return Err(error.into()),
     }
@@ -198,16 +202,17 @@ async fn groups(client: &Client) -> Result<BTreeSet<String>, Trouble> {
 async fn describe_one(
     client: &Client,
     entity: &Entity,
-    shows_all: bool,
+    show_all: bool,
     out: &mut Output,
-) -> Result<(), Trouble> {
+) -> Result<(), CommandError> {
     let resource = resource(entity)?;
     let name = &resource.name;
     let kind = entity.kind;
     let entries = match client.describe_configs(&resource).await {
         Ok(entries) => entries,
         Err(error)
-            if kind == Kind::Topics && error.code() == Some(ErrorCode::UnknownTopicOrPartition) =>
+            if kind == EntityType::Topics
+                && error.code() == Some(ErrorCode::UnknownTopicOrPartition) =>
         {
             writeln!(
                 out,
@@ -217,7 +222,7 @@ async fn describe_one(
         }
         Err(error) => return Err(error.into()),
     };
-    match (name.is_empty(), shows_all) {
+    match (name.is_empty(), show_all) {
         (true, _) => writeln!(
             out,
             "Default configs for {} in the cluster are:",
@@ -226,31 +231,33 @@ async fn describe_one(
         (false, true) => writeln!(out, "All configs for {} {name} are:", kind.singular())?,
         (false, false) => writeln!(out, "Dynamic configs for {} {name} are:", kind.singular())?,
     }
-    let mut shown: Vec<&ConfigEntry> = entries
+    let mut visible: Vec<&ConfigEntry> = entries
         .iter()
-        .filter(|entry| shows_all || is_dynamic(kind, name, entry))
+        .filter(|entry| show_all || is_dynamic(kind, name, entry))
         .collect();
-    shown.sort_by(|a, b| a.name.cmp(&b.name));
-    for entry in shown {
-        writeln!(out, "{}", line(entry))?;
+    visible.sort_by(|a, b| a.name.cmp(&b.name));
+    for entry in visible {
+        writeln!(out, "{}", format_entry(entry))?;
     }
     Ok(())
 }
 
-/// Set on this very entity, not inherited.
-fn is_dynamic(kind: Kind, name: &str, entry: &ConfigEntry) -> bool {
+/// Returns whether the config is set on this entity itself rather than inherited.
+fn is_dynamic(kind: EntityType, name: &str, entry: &ConfigEntry) -> bool {
     match kind {
-        Kind::Topics => entry.source == ConfigSource::DynamicTopic,
-        Kind::Brokers if name.is_empty() => entry.source == ConfigSource::DynamicDefaultBroker,
-        Kind::Brokers => entry.source == ConfigSource::DynamicBroker,
-        Kind::BrokerLoggers => true,
-        Kind::ClientMetrics => entry.source == ConfigSource::ClientMetrics,
-        Kind::Groups => entry.source == ConfigSource::Group,
-        Kind::Users | Kind::Clients | Kind::Ips => false,
+        EntityType::Topics => entry.source == ConfigSource::DynamicTopic,
+        EntityType::Brokers if name.is_empty() => {
+            entry.source == ConfigSource::DynamicDefaultBroker
+        }
+        EntityType::Brokers => entry.source == ConfigSource::DynamicBroker,
+        EntityType::BrokerLoggers => true,
+        EntityType::ClientMetrics => entry.source == ConfigSource::ClientMetrics,
+        EntityType::Groups => entry.source == ConfigSource::Group,
+        EntityType::Users | EntityType::Clients | EntityType::Ips => false,
     }
 }
 
-fn line(entry: &ConfigEntry) -> String {
+fn format_entry(entry: &ConfigEntry) -> String {
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
     let synonyms = entry.synonyms.iter();
     let synonyms: Vec<String> = synonyms
@@ -278,7 +285,7 @@ mod tests {
     use millrace_client::admin::ConfigSynonym;
 
     #[test]
-    fn a_setting_is_shown_with_where_it_comes_from() {
+    fn config_is_shown_with_its_synonyms() {
         let synonym = |name: &str, value: &str, source| ConfigSynonym {
             name: name.to_owned(),
             value: Some(value.to_owned()),
@@ -300,7 +307,7 @@ mod tests {
             ],
         };
         assert_eq!(
-            line(&entry),
+            format_entry(&entry),
             "  cleanup.policy=compact,delete sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:cleanup.policy=compact,delete, DEFAULT_CONFIG:log.cleanup.policy=delete}"
         );
     }

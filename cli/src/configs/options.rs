@@ -1,109 +1,112 @@
 //! The options of `kafka-configs`.
 
 use super::entity::Entity;
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::connect;
 use crate::failure::Failure;
 
-pub const SPEC: Spec = Spec {
-    about: "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, client-metrics or group",
+pub const SPEC: ToolSpec = ToolSpec {
+    about: "Show or change dynamic configs and client quotas.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "The Kafka servers to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas.",
         ),
         value(
             "bootstrap-controller",
-            "String: controller to connect to",
-            connect::CONTROLLERS,
+            "host:port,...",
+            connect::BOOTSTRAP_CONTROLLER_HELP,
         ),
         value(
             "zookeeper",
-            "String: urls",
-            "Gone from Kafka: write --bootstrap-server instead.",
+            "host:port,...",
+            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
         ),
         value(
             "command-config",
-            "String: command config property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag("alter", "Alter the configuration for the entity."),
-        flag("describe", "List configs for the given entity."),
+        flag("alter", "Set or remove configs of the selected entity."),
+        flag("describe", "Show the configs set on the selected entities."),
         flag(
             "all",
-            "List all configs for the given entity, including static configs if available.",
+            "With --describe: also show inherited, static and default values.",
         ),
         value(
             "entity-type",
-            "String",
-            "Type of entity (topics/clients/users/brokers/broker-loggers/ips/client-metrics/groups)",
+            "type",
+            "One of topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips. Give both users and clients to select a user's client.",
         ),
         value(
             "entity-name",
-            "String",
-            "Name of entity (topic name/client id/user principal name/broker id/ip/client metrics/group id)",
+            "name",
+            "The entity to act on. Names are paired with --entity-type options in order.",
         ),
         flag(
             "entity-default",
-            "Default entity name for clients/users/brokers/ips (applies to corresponding entity type)",
+            "Act on the defaults for the entity type (brokers, users, clients or ips) instead of a named entity.",
         ),
         value(
             "add-config",
-            "String",
-            "Key Value pairs of configs to add. Square brackets can be used to group values which contain commas: 'k1=v1,k2=[v1,v2,v2],k3=v3'.",
+            "key=value,...",
+            "With --alter: configs to set. Put brackets around a list value, as in cleanup.policy=[compact,delete].",
         ),
         value(
             "add-config-file",
-            "String",
-            "Path to a properties file with configs to add. See add-config for a list of valid configurations.",
+            "file",
+            "With --alter: set every config in this properties file.",
         ),
-        value("delete-config", "String", "config keys to remove 'k1,k2'"),
-        flag("force", "Suppress console prompts"),
-        value("topic", "String", "The topic's name."),
-        value("client", "String", "The client's ID."),
-        flag("client-defaults", "The config defaults for all clients."),
-        value("user", "String", "The user's principal name."),
-        flag("user-defaults", "The config defaults for all users."),
-        value("broker", "String", "The broker's ID."),
-        flag("broker-defaults", "The config defaults for all brokers."),
         value(
-            "broker-logger",
-            "String",
-            "The broker's ID for its logger config.",
+            "delete-config",
+            "key,...",
+            "With --alter: configs to remove.",
         ),
-        value("ip", "String", "The IP address."),
-        flag("ip-defaults", "The config defaults for all IPs."),
-        value("group", "String", "The group's ID."),
+        flag("force", "Ignored: this tool never prompts."),
+        value("topic", "name", "Select this topic."),
+        value("client", "id", "Select this client ID."),
+        flag("client-defaults", "Select the default client quotas."),
+        value("user", "principal", "Select this user."),
+        flag("user-defaults", "Select the default user quotas."),
+        value("broker", "id", "Select this broker."),
+        flag(
+            "broker-defaults",
+            "Select the cluster-wide broker defaults.",
+        ),
+        value("broker-logger", "id", "Select this broker's log levels."),
+        value("ip", "address", "Select this IP address."),
+        flag("ip-defaults", "Select the default IP address quotas."),
+        value("group", "id", "Select this group."),
         value(
             "client-metrics",
-            "String",
-            "The client metrics config resource name.",
+            "name",
+            "Select this client metrics subscription.",
         ),
     ],
 };
 
-pub fn check(args: &Args) -> Result<Vec<Entity>, Failure> {
+pub fn validate(args: &Args) -> Result<Vec<Entity>, Failure> {
     if args.has("alter") == args.has("describe") {
-        return Err(args.usage("Command must include exactly one action: --describe, --alter"));
+        return Err(args.usage("expected exactly one of --describe or --alter"));
     }
     if !["bootstrap-server", "bootstrap-controller", "zookeeper"]
         .iter()
         .any(|option| args.has(option))
     {
-        return Err(Failure::plain(
-            "One of the required --bootstrap-server or --bootstrap-controller arguments must be specified",
+        return Err(Failure::on_stderr(
+            "missing required option --bootstrap-server (or --bootstrap-controller)",
         ));
     }
     let names = args.values("entity-name").count();
     if args.has("entity-default") && names > 0 && names >= args.values("entity-type").count() {
-        return Err(Failure::plain(
-            "--entity-name and --entity-default cannot be given together",
+        return Err(Failure::on_stderr(
+            "--entity-name cannot be combined with --entity-default",
         ));
     }
-    let entities = Entity::of(args)?;
+    let entities = Entity::from_args(args)?;
     for entity in &entities {
-        check_name(args, entity)?;
+        validate_name(args, entity)?;
     }
     if args.has("alter") {
         args.forbid("add-config", &["add-config-file"])?;
@@ -111,35 +114,35 @@ pub fn check(args: &Args) -> Result<Vec<Entity>, Failure> {
             .iter()
             .any(|option| args.has(option))
         {
-            return Err(Failure::plain(
-                "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
+            return Err(Failure::on_stderr(
+                "--alter has nothing to change: add --add-config, --add-config-file or --delete-config",
             ));
         }
     }
     Ok(entities)
 }
 
-fn check_name(args: &Args, entity: &Entity) -> Result<(), Failure> {
+fn validate_name(args: &Args, entity: &Entity) -> Result<(), Failure> {
     let kinds = entity.kind.plural();
     if args.has("describe") && args.has("entity-default") && !entity.kind.has_default() {
-        return Err(Failure::plain(format!(
-            "--entity-default must not be specified with --describe of {kinds}"
+        return Err(Failure::on_stderr(format!(
+            "{kinds} have no default entity to describe; remove --entity-default"
         )));
     }
     let is_named = entity.name.as_deref().is_some_and(|name| !name.is_empty());
     match entity.kind.has_default() {
         _ if !args.has("alter") => Ok(()),
-        true if entity.name.is_none() => Err(Failure::plain(
-            "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",
+        true if entity.name.is_none() => Err(Failure::on_stderr(
+            "--alter needs --entity-name or --entity-default for this entity type",
         )),
-        false if !is_named => Err(Failure::plain(format!(
-            "An entity name must be specified with --alter of {kinds}"
+        false if !is_named => Err(Failure::on_stderr(format!(
+            "--alter needs --entity-name for {kinds}"
         ))),
         _ => Ok(()),
     }
 }
 
-/// `k1=v1,k2=[v1,v2]`: commas within brackets belong to the value.
+/// Parses `k1=v1,k2=[v1,v2]`. Commas inside brackets are part of the value.
 pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut pairs = Vec::new();
     let mut depth = 0i32;
@@ -164,9 +167,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         .filter(|part| !part.is_empty())
     {
         let Some((name, value)) = part.split_once('=') else {
-            return Err(format!(
-                "Invalid entity config: all configs to be added must be in the format \"key=val\", found: {part}"
-            ));
+            return Err(format!("invalid entry '{part}': expected key=value"));
         };
         let value = value.trim();
         let value = value
@@ -176,7 +177,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         pairs.push((name.trim().to_owned(), value.to_owned()));
     }
     match pairs.is_empty() {
-        true => Err("requirement failed: at least one key=val must be given".to_owned()),
+        true => Err("the list is empty: expected at least one key=value".to_owned()),
         false => Ok(pairs),
     }
 }
@@ -184,107 +185,109 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configs::entity::Kind;
+    use crate::configs::entity::EntityType;
 
-    fn checked(line: &str) -> Result<Entity, String> {
+    fn validate_line(line: &str) -> Result<Entity, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let entity = SPEC.parse(&args).and_then(|args| check(&args));
+        let entity = SPEC.parse(&args).and_then(|args| validate(&args));
         let entity = entity.map(|mut entities| entities.remove(0));
         entity.map_err(|failure| failure.stderr.lines().next().unwrap_or_default().to_owned())
     }
 
     #[test]
-    fn an_entity_is_named_by_type_and_name_or_by_its_short_option() {
+    fn entity_is_selected_by_type_and_name_or_shorthand() {
         let topic = Entity {
-            kind: Kind::Topics,
+            kind: EntityType::Topics,
             name: Some("t".to_owned()),
         };
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe --topic t"),
+            validate_line("--bootstrap-server h:1 --describe --topic t"),
             Ok(topic.clone())
         );
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe --entity-type topics --entity-name t"),
+            validate_line("--bootstrap-server h:1 --describe --entity-type topics --entity-name t"),
             Ok(topic)
         );
         let defaults = Entity {
-            kind: Kind::Brokers,
+            kind: EntityType::Brokers,
             name: Some(String::new()),
         };
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe --broker-defaults"),
+            validate_line("--bootstrap-server h:1 --describe --broker-defaults"),
             Ok(defaults.clone())
         );
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe --entity-type brokers --entity-default"),
+            validate_line(
+                "--bootstrap-server h:1 --describe --entity-type brokers --entity-default"
+            ),
             Ok(defaults)
         );
     }
 
     #[test]
-    fn what_is_missing_is_said_in_kafkas_words() {
+    fn missing_options_are_reported() {
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe"),
-            Err("At least one entity type must be specified".to_owned())
+            validate_line("--bootstrap-server h:1 --describe"),
+            Err("no entity selected: use --entity-type, or a shorthand such as --topic".to_owned())
         );
         assert_eq!(
-            checked("--bootstrap-server h:1 --alter --topic t"),
-            Err("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter".to_owned())
+            validate_line("--bootstrap-server h:1 --alter --topic t"),
+            Err("--alter has nothing to change: add --add-config, --add-config-file or --delete-config".to_owned())
         );
         assert_eq!(
-            checked("--bootstrap-server h:1 --topic t"),
-            Err("Command must include exactly one action: --describe, --alter".to_owned())
+            validate_line("--bootstrap-server h:1 --topic t"),
+            Err("expected exactly one of --describe or --alter".to_owned())
         );
     }
 
     #[test]
-    fn only_some_kinds_have_defaults_for_all() {
-        let refused = |line: &str, words: &str| {
+    fn only_some_entity_types_have_defaults() {
+        let assert_rejected = |line: &str, message: &str| {
             let line = format!("--bootstrap-server h:1 --add-config a=1 {line}");
-            assert_eq!(checked(&line), Err(words.to_owned()), "{line}");
+            assert_eq!(validate_line(&line), Err(message.to_owned()), "{line}");
         };
         for kind in ["groups", "topics", "client-metrics", "broker-loggers"] {
             let default = format!("--entity-type {kind} --entity-default");
-            refused(
+            assert_rejected(
                 &format!("--describe {default}"),
-                &format!("--entity-default must not be specified with --describe of {kind}"),
+                &format!("{kind} have no default entity to describe; remove --entity-default"),
             );
-            let words = format!("An entity name must be specified with --alter of {kind}");
-            refused(&format!("--alter {default}"), &words);
-            refused(&format!("--alter --entity-type {kind}"), &words);
+            let message = format!("--alter needs --entity-name for {kind}");
+            assert_rejected(&format!("--alter {default}"), &message);
+            assert_rejected(&format!("--alter --entity-type {kind}"), &message);
         }
-        refused(
+        assert_rejected(
             "--alter --entity-type brokers",
-            "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",
+            "--alter needs --entity-name or --entity-default for this entity type",
         );
         let group = Entity {
-            kind: Kind::Groups,
+            kind: EntityType::Groups,
             name: Some("g".to_owned()),
         };
         assert_eq!(
-            checked("--bootstrap-server h:1 --describe --group g"),
+            validate_line("--bootstrap-server h:1 --describe --group g"),
             Ok(group)
         );
     }
 
     #[test]
-    fn a_user_and_a_client_may_stand_together() {
-        let of = |line: &str| {
+    fn user_and_client_can_be_combined() {
+        let entities_for = |line: &str| {
             let line = format!("--bootstrap-server h:1 --describe {line}");
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            let entities = SPEC.parse(&args).and_then(|args| check(&args));
+            let entities = SPEC.parse(&args).and_then(|args| validate(&args));
             let entities = entities.map_err(|failure| failure.stderr)?;
             Ok(entities.into_iter().map(|e| (e.kind, e.name)).collect())
         };
         let both = |user: Option<&str>, client: Option<&str>| {
             let name = |name: Option<&str>| name.map(str::to_owned);
             Ok(vec![
-                (Kind::Users, name(user)),
-                (Kind::Clients, name(client)),
+                (EntityType::Users, name(user)),
+                (EntityType::Clients, name(client)),
             ])
         };
-        let check = |line: &str, expected: Result<Vec<(Kind, Option<String>)>, String>| {
-            assert_eq!(of(line), expected, "{line}");
+        let check = |line: &str, expected: Result<Vec<(EntityType, Option<String>)>, String>| {
+            assert_eq!(entities_for(line), expected, "{line}");
         };
         check("--client c --user u", both(Some("u"), Some("c")));
         check("--user u --client-defaults", both(Some("u"), Some("")));
@@ -296,8 +299,8 @@ mod tests {
             "--entity-type users --entity-type clients",
             both(None, None),
         );
-        let words = "Only 'users' and 'clients' entity types may be specified together";
-        check("--user u --ip 1.2.3.4", Err(words.to_owned()));
+        let message = "too many entity types: the only valid combination is users with clients";
+        check("--user u --ip 1.2.3.4", Err(message.to_owned()));
     }
 
     #[test]

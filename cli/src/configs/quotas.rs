@@ -1,34 +1,35 @@
-//! Quotas of users, clients and addresses: `kafka-configs` sets them like settings, but they have an API of their own.
+//! Quotas for users, clients and IP addresses. `kafka-configs` presents them as configs, but they
+//! use separate APIs.
 
-use super::entity::{Entity, Kind};
-use super::{changes, completed};
+use super::entity::{Entity, EntityType};
+use super::{print_completed, requested_changes};
 use crate::Output;
 use crate::args::Args;
-use crate::failure::{Failure, Trouble};
+use crate::failure::{CommandError, Failure};
 use millrace_client::Client;
 use millrace_client::admin::{QuotaChange, QuotaEntity, QuotaMatch};
 use std::collections::BTreeMap;
 
-const RATES: [&str; 4] = [
+const CLIENT_QUOTAS: [&str; 4] = [
     "producer_byte_rate",
     "consumer_byte_rate",
     "request_percentage",
     "controller_mutation_rate",
 ];
-const OF_ADDRESSES: [&str; 1] = ["connection_creation_rate"];
+const IP_QUOTAS: [&str; 1] = ["connection_creation_rate"];
 
-fn known(kind: Kind) -> &'static [&'static str] {
+fn quota_names(kind: EntityType) -> &'static [&'static str] {
     match kind {
-        Kind::Ips => &OF_ADDRESSES,
-        _ => &RATES,
+        EntityType::Ips => &IP_QUOTAS,
+        _ => &CLIENT_QUOTAS,
     }
 }
 
-/// As the protocol spells it.
-fn part(kind: Kind) -> &'static str {
+/// Returns the entity type's name in the quota APIs.
+fn protocol_entity_type(kind: EntityType) -> &'static str {
     match kind {
-        Kind::Users => "user",
-        Kind::Clients => "client-id",
+        EntityType::Users => "user",
+        EntityType::Clients => "client-id",
         _ => "ip",
     }
 }
@@ -38,12 +39,12 @@ pub async fn alter(
     args: &Args,
     entities: &[Entity],
     out: &mut Output,
-) -> Result<(), Trouble> {
-    let (set, deleted) = changes(args)?;
+) -> Result<(), CommandError> {
+    let (set, deleted) = requested_changes(args)?;
     let kind = entities[0].kind;
     let names = set.iter().map(|(name, _)| name);
     let names: Vec<&str> = names.chain(deleted.iter().map(String::as_str)).collect();
-    refuse_unknown(kind, &names)?;
+    validate_quota_names(kind, &names)?;
     let mut changes = Vec::new();
     for (name, value) in set.iter() {
         let rate = value
@@ -52,8 +53,8 @@ pub async fn alter(
             .ok()
             .filter(|rate| rate.is_finite());
         let rate = rate.ok_or_else(|| {
-            Failure::plain(format!(
-                "Cannot parse quota configuration value for {name}: {value}"
+            Failure::on_stderr(format!(
+                "invalid value '{value}' for quota {name}: expected a finite number"
             ))
         })?;
         changes.push(QuotaChange::Set(name.to_owned(), rate));
@@ -62,59 +63,63 @@ pub async fn alter(
         .iter()
         .map(|entity| {
             let name = entity.name.clone().filter(|name| !name.is_empty());
-            (part(entity.kind).to_owned(), name)
+            (protocol_entity_type(entity.kind).to_owned(), name)
         })
         .collect();
     if !deleted.is_empty() {
-        let there_are = client.describe_quotas(&exactly(&entity), true).await?;
-        let there_are = there_are.into_iter().find(|(found, _)| *found == entity);
-        let there_are = there_are.map(|(_, quotas)| quotas).unwrap_or_default();
+        let existing = client.describe_quotas(&exact_filter(&entity), true).await?;
+        let existing = existing.into_iter().find(|(found, _)| *found == entity);
+        let existing = existing.map(|(_, quotas)| quotas).unwrap_or_default();
         let missing: Vec<&String> = deleted
             .iter()
-            .filter(|name| !there_are.contains_key(*name))
+            .filter(|name| !existing.contains_key(*name))
             .collect();
         if !missing.is_empty() {
             let missing: Vec<&str> = missing.into_iter().map(String::as_str).collect();
-            return Err(Failure::plain(format!("Invalid config(s): {}", missing.join(","))).into());
+            return Err(Failure::on_stderr(format!(
+                "cannot delete quotas that are not set: {}",
+                missing.join(",")
+            ))
+            .into());
         }
     }
     changes.extend(deleted.into_iter().map(QuotaChange::Remove));
     client.alter_quotas(&entity, &changes, false).await?;
-    completed(&entities[0], out)
+    print_completed(&entities[0], out)
 }
 
-fn refuse_unknown(kind: Kind, names: &[&str]) -> Result<(), Failure> {
+fn validate_quota_names(kind: EntityType, names: &[&str]) -> Result<(), Failure> {
     if let Some(mechanism) = names
         .iter()
-        .find(|name| kind == Kind::Users && name.starts_with("SCRAM-"))
+        .find(|name| kind == EntityType::Users && name.starts_with("SCRAM-"))
     {
-        return Err(Failure::plain(format!(
-            "{mechanism}: credentials of SCRAM are not served yet"
+        return Err(Failure::on_stderr(format!(
+            "cannot set {mechanism}: SCRAM credentials are not supported yet"
         )));
     }
     let unknown: Vec<&str> = names
         .iter()
-        .filter(|name| !known(kind).contains(name))
+        .filter(|name| !quota_names(kind).contains(name))
         .copied()
         .collect();
     match unknown.is_empty() {
         true => Ok(()),
-        false => Err(Failure::plain(format!(
-            "Only quota configs can be added for '{}' using --bootstrap-server. Unexpected config names: Set({})",
+        false => Err(Failure::on_stderr(format!(
+            "unknown quotas for {}: {}",
             kind.plural(),
             unknown.join(", ")
         ))),
     }
 }
 
-fn exactly(entity: &QuotaEntity) -> BTreeMap<String, QuotaMatch> {
-    let wanted = |name: &Option<String>| match name {
+fn exact_filter(entity: &QuotaEntity) -> BTreeMap<String, QuotaMatch> {
+    let filter = |name: &Option<String>| match name {
         Some(name) => QuotaMatch::Name(name.clone()),
         None => QuotaMatch::Default,
     };
     entity
         .iter()
-        .map(|(kind, name)| (kind.clone(), wanted(name)))
+        .map(|(kind, name)| (kind.clone(), filter(name)))
         .collect()
 }
 
@@ -122,32 +127,32 @@ pub async fn describe(
     client: &Client,
     entities: &[Entity],
     out: &mut Output,
-) -> Result<(), Trouble> {
-    let wanted = entities.iter().map(|entity| {
-        let wanted = match entity.name.as_deref() {
+) -> Result<(), CommandError> {
+    let filter = entities.iter().map(|entity| {
+        let filter = match entity.name.as_deref() {
             None => QuotaMatch::Any,
             Some("") => QuotaMatch::Default,
             Some(name) => QuotaMatch::Name(name.to_owned()),
         };
-        (part(entity.kind).to_owned(), wanted)
+        (protocol_entity_type(entity.kind).to_owned(), filter)
     });
-    for (entity, quotas) in client.describe_quotas(&wanted.collect(), true).await? {
-        writeln!(out, "{}", line(&entity, &quotas))?;
+    for (entity, quotas) in client.describe_quotas(&filter.collect(), true).await? {
+        writeln!(out, "{}", format_quotas(&entity, &quotas))?;
     }
     Ok(())
 }
 
-fn line(entity: &QuotaEntity, quotas: &BTreeMap<String, f64>) -> String {
-    let words = [
+fn format_quotas(entity: &QuotaEntity, quotas: &BTreeMap<String, f64>) -> String {
+    let labels = [
         ("user", "user-principal"),
         ("client-id", "client-id"),
         ("ip", "ip"),
     ];
-    let parts: Vec<String> = words
+    let parts: Vec<String> = labels
         .into_iter()
-        .filter_map(|(kind, words)| match entity.get(kind)? {
-            Some(name) => Some(format!("{words} '{name}'")),
-            None => Some(format!("the default {words}")),
+        .filter_map(|(kind, label)| match entity.get(kind)? {
+            Some(name) => Some(format!("{label} '{name}'")),
+            None => Some(format!("the default {label}")),
         })
         .collect();
     let quotas: Vec<String> = quotas
@@ -166,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotas_are_shown_in_kafkas_words() {
+    fn quota_output_matches_kafka() {
         let name = |name: &str| Some(name.to_owned());
         let entity: QuotaEntity = [
             ("user".to_owned(), name("alice")),
@@ -175,26 +180,29 @@ mod tests {
         .into();
         let quotas = [("consumer_byte_rate".to_owned(), 5.0)].into();
         assert_eq!(
-            line(&entity, &quotas),
+            format_quotas(&entity, &quotas),
             "Quota configs for user-principal 'alice', the default client-id are consumer_byte_rate=5.0"
         );
         let entity: QuotaEntity = [("ip".to_owned(), name("1.2.3.4"))].into();
         let quotas = [("connection_creation_rate".to_owned(), 10.0)].into();
         assert_eq!(
-            line(&entity, &quotas),
+            format_quotas(&entity, &quotas),
             "Quota configs for ip '1.2.3.4' are connection_creation_rate=10.0"
         );
     }
 
     #[test]
-    fn what_is_no_quota_is_refused_by_name() {
-        let refused = |kind, name| refuse_unknown(kind, &[name]).map_err(|f| f.stderr);
+    fn unknown_quota_name_is_rejected() {
+        let validate = |kind, name| validate_quota_names(kind, &[name]).map_err(|f| f.stderr);
         assert_eq!(
-            refused(Kind::Clients, "foo"),
-            Err("Only quota configs can be added for 'clients' using --bootstrap-server. Unexpected config names: Set(foo)".to_owned())
+            validate(EntityType::Clients, "foo"),
+            Err("unknown quotas for clients: foo".to_owned())
         );
-        assert!(refused(Kind::Ips, "producer_byte_rate").is_err());
-        assert_eq!(refused(Kind::Ips, "connection_creation_rate"), Ok(()));
-        assert!(refused(Kind::Users, "SCRAM-SHA-256").is_err());
+        assert!(validate(EntityType::Ips, "producer_byte_rate").is_err());
+        assert_eq!(
+            validate(EntityType::Ips, "connection_creation_rate"),
+            Ok(())
+        );
+        assert!(validate(EntityType::Users, "SCRAM-SHA-256").is_err());
     }
 }

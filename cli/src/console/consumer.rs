@@ -1,257 +1,251 @@
-//! `kafka-console-consumer`: records become lines on standard output.
+//! `kafka-console-consumer`: prints records as lines on standard output.
 
 use super::formatter::Formatter;
-use super::{INTERRUPTED, TERMINATED};
-use crate::args::{Args, Spec, flag, value};
-use crate::failure::{Failure, describe};
-use crate::pattern::Included;
-use crate::source::Source;
+use super::{EXIT_SIGINT, EXIT_SIGTERM};
+use crate::args::{Args, ToolSpec, flag, value};
+use crate::failure::{Failure, describe_error};
+use crate::pattern::TopicPattern;
+use crate::source::RecordSource;
 use crate::{Output, connect, log};
 use millrace_client::consumer::{
-    Consumer, ConsumerConfig, Following, GroupConfig, Isolation, Start,
+    Consumer, ConsumerConfig, GroupConfig, Isolation, StartPosition, TopicSubscription,
 };
 use millrace_client::properties::Properties;
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, TopicPartition, Topics};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
-const SOURCE: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
+const LOGGER_NAME: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to read data from Kafka topics and outputs it to standard output.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Consume records and print each one as a line on standard output.",
     options: &[
-        value("topic", "String: topic", "The topic to consume from."),
+        value("topic", "name", "Read this topic."),
         value(
             "include",
-            "String: Java regex (String)",
-            "Regular expression specifying list of topics to include for consumption.",
+            "regex",
+            "Read every topic whose name matches this pattern.",
         ),
-        value(
-            "whitelist",
-            "String: Java regex (String)",
-            "Gone from Kafka: write --include instead.",
-        ),
+        value("whitelist", "regex", "Obsolete alias of --include."),
         value(
             "partition",
-            "Integer: partition",
-            "The partition to consume from. Consumption starts from the end of the partition unless '--offset' is specified.",
+            "id",
+            "Read only this partition of --topic, without a group.",
         ),
         value(
             "offset",
-            "String: consume offset",
-            "The offset to consume from (a non-negative number), or 'earliest' which means from beginning, or 'latest' which means from end (default: latest)",
+            "offset",
+            "With --partition: where to start. An offset, 'earliest' or 'latest'. (default: latest)",
         ),
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The server(s) to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "zookeeper",
-            "String: urls",
-            "Gone from Kafka: write --bootstrap-server instead.",
+            "host:port,...",
+            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
         ),
         value(
             "group",
-            "String: consumer group id",
-            "The consumer group id of the consumer. Without one all partitions are read and nothing is committed.",
+            "id",
+            "Join this consumer group. Without a group, all partitions are read and no offsets are committed.",
         ),
         flag(
             "from-beginning",
-            "If the consumer does not already have an established offset to consume from, start with the earliest message present in the log rather than the latest message.",
+            "Start at the oldest record instead of waiting for new ones. A group's committed offsets take precedence.",
         ),
         value(
             "max-messages",
-            "Integer: num_messages",
-            "The maximum number of messages to consume before exiting. If not set, consumption is continual.",
+            "count",
+            "Exit after this many records. (default: no limit)",
         ),
         value(
             "timeout-ms",
-            "Long: timeout_ms",
-            "If specified, exit if no message is available for consumption for the specified interval.",
+            "ms",
+            "Exit when no record has arrived for this long. (default: wait forever)",
         ),
         value(
             "isolation-level",
-            "String",
-            "Set to read_committed in order to filter out transactional messages which are not committed. Set to read_uncommitted to read all messages. (default: read_uncommitted)",
+            "level",
+            "read_committed hides records of open and aborted transactions; read_uncommitted shows them. (default: read_uncommitted)",
         ),
         flag(
             "skip-message-on-error",
-            "If there is an error when processing a message, skip it instead of halt.",
+            "Log records that cannot be deserialized and carry on, instead of exiting.",
         ),
         flag(
             "enable-systest-events",
-            "Log lifecycle events of the consumer in addition to logging consumed messages.",
+            "Ignored; accepted for compatibility.",
         ),
         value(
             "formatter",
-            "String: class",
-            "The name of a class to use for formatting kafka messages for display. (default: org.apache.kafka.tools.consumer.DefaultMessageFormatter)",
+            "class",
+            "DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other classes cannot be loaded. (default: DefaultMessageFormatter)",
         ),
         value(
             "property",
-            "String: prop",
-            "(DEPRECATED) The old name of --formatter-property.",
+            "key=value",
+            "Deprecated alias of --formatter-property.",
         ),
         value(
             "formatter-property",
-            "String: prop",
-            "A property of the formatter, as key=value: print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value (true or false), key.separator, line.separator, headers.separator, null.literal, key.deserializer, value.deserializer, header.deserializer",
+            "key=value",
+            "Adjust the output. Can be repeated. Switches (true or false): print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value. Text: key.separator, line.separator, headers.separator, null.literal. Classes: key.deserializer, value.deserializer, headers.deserializer.",
         ),
         value(
             "formatter-config",
-            "String: config file",
-            "Config properties file to initialize the message formatter. Note that [formatter-property] takes precedence over this config.",
+            "file",
+            "Read formatter settings from this properties file. --formatter-property overrides them.",
         ),
         value(
             "key-deserializer",
-            "String: deserializer for keys",
-            "The name of the class to use for deserializing keys.",
+            "class",
+            "Decode keys with one of Kafka's built-in deserializers, such as LongDeserializer.",
         ),
         value(
             "value-deserializer",
-            "String: deserializer for values",
-            "The name of the class to use for deserializing values.",
+            "class",
+            "Decode values with one of Kafka's built-in deserializers, such as LongDeserializer.",
         ),
         value(
             "consumer-property",
-            "String: consumer_prop",
-            "(DEPRECATED) The old name of --command-property.",
+            "key=value",
+            "Deprecated alias of --command-property.",
         ),
         value(
             "command-property",
-            "String: consumer_prop",
-            "Consumer config properties in the form key=value.",
+            "key=value",
+            "Set one client setting, overriding --command-config. Can be repeated.",
         ),
         value(
             "consumer.config",
-            "String: config file",
-            "(DEPRECATED) The old name of --command-config.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "String: config file",
-            "Consumer config properties file. Note that [command-property] takes precedence over this config.",
+            "file",
+            "Read client settings from this properties file.",
         ),
     ],
 };
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    let what = What::of(&args)?;
-    connect::deprecated(&args, "property", "formatter-property");
-    connect::deprecated(&args, "consumer-property", "command-property");
-    connect::deprecated(&args, "consumer.config", "command-config");
-    let mut formatting = connect::file(&args, "formatter-config")?;
-    formatting.extend(connect::pairs(&args, "property")?);
-    formatting.extend(connect::pairs(&args, "formatter-property")?);
+    let target = ConsumeTarget::from_args(&args)?;
+    connect::warn_if_deprecated(&args, "property", "formatter-property");
+    connect::warn_if_deprecated(&args, "consumer-property", "command-property");
+    connect::warn_if_deprecated(&args, "consumer.config", "command-config");
+    let mut formatter_properties = connect::properties_file(&args, "formatter-config")?;
+    formatter_properties.extend(connect::property_pairs(&args, "property")?);
+    formatter_properties.extend(connect::property_pairs(&args, "formatter-property")?);
     for (option, property) in [
         ("key-deserializer", "key.deserializer"),
         ("value-deserializer", "value.deserializer"),
     ] {
         if let Some(class) = args.value(option)? {
-            formatting.set(property, class);
+            formatter_properties.set(property, class);
         }
     }
-    let formatter = Formatter::new(args.value("formatter")?, &formatting)?;
-    let properties = settings(&args)?;
+    let formatter = Formatter::new(args.value("formatter")?, &formatter_properties)?;
+    let properties = consumer_properties(&args)?;
     let bootstrap = match args.value("bootstrap-server")? {
         Some(bootstrap) => bootstrap,
         None => {
-            connect::advise(
+            connect::warn_obsolete(
                 "--zookeeper",
-                &format!("--bootstrap-server {}", connect::TODAY),
+                &format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP),
             );
-            connect::TODAY
+            connect::DEFAULT_BOOTSTRAP
         }
     };
     let client = connect::client(Some(bootstrap), &properties, "console-consumer")?;
     let mut config = ConsumerConfig::default();
     config.apply(&properties)?;
     let group = args.value("group")?.or(properties.get("group.id"));
-    let consumer = match (what.following(), group) {
-        (Some(following), Some(group)) => {
-            let mut member = GroupConfig::new(group);
-            member.apply(&properties)?;
-            Source::member(client, config, member, following)
+    let consumer = match (target.subscription(), group) {
+        (Some(subscription), Some(group)) => {
+            let mut group_config = GroupConfig::new(group);
+            group_config.apply(&properties)?;
+            RecordSource::member(client, config, group_config, subscription)
         }
-        // Nobody must believe that offsets are committed when they are not.
+        // Reject this combination, so that the user does not assume that offsets are committed.
         (None, Some(group)) => {
-            return Err(Failure::plain(format!(
-                "group {group}: a partition of one's own choice is read without commits; leave out the group or --partition"
+            return Err(Failure::on_stderr(format!(
+                "group {group} cannot be combined with --partition, which never commits offsets; remove one of them"
             )));
         }
         (_, None) => {
             let mut consumer = Consumer::new(client.clone(), config);
-            what.start(&client, &mut consumer).await?;
-            Source::alone(consumer)
+            target.assign(&client, &mut consumer).await?;
+            RecordSource::standalone(consumer)
         }
     };
     consume(&args, consumer, formatter, out).await
 }
 
-/// What is consumed, and from where.
-enum What {
-    Partition(String, i32, Start),
-    Topic(String, Start),
-    Matching(Included, Start),
+/// The records to consume and the position to start from.
+enum ConsumeTarget {
+    Partition(String, i32, StartPosition),
+    Topic(String, StartPosition),
+    Matching(TopicPattern, StartPosition),
 }
 
-impl What {
-    fn of(args: &Args) -> Result<What, Failure> {
+impl ConsumeTarget {
+    fn from_args(args: &Args) -> Result<ConsumeTarget, Failure> {
         let include = args.value("include")?.or(args.value("whitelist")?);
         if args.has("topic") == include.is_some() {
-            return Err(args
-                .usage("Exactly one of the following arguments is required: [topic], [include]"));
+            return Err(args.usage("expected exactly one of --topic or --include"));
         }
         if !args.has("bootstrap-server") && !args.has("zookeeper") {
-            return Err(args.usage("Missing required argument \"[bootstrap-server]\""));
+            return Err(args.usage("missing required option --bootstrap-server"));
         }
         if args.has("partition") {
             if !args.has("topic") {
-                return Err(args.usage("The topic is required when partition is specified."));
+                return Err(args.usage("--partition needs --topic"));
             }
             if args.has("from-beginning") && args.has("offset") {
-                return Err(
-                    args.usage("Options from-beginning and offset cannot be specified together.")
-                );
+                return Err(args.usage("--from-beginning cannot be combined with --offset"));
             }
         } else if args.has("offset") {
-            return Err(args.usage("The partition is required when offset is specified."));
+            return Err(args.usage("--offset needs --partition"));
         }
-        let start = start(args)?;
+        let start = start_position(args)?;
         match (args.value("topic")?, include, args.number("partition")?) {
             (Some(topic), _, Some(partition)) => {
-                Ok(What::Partition(topic.to_owned(), partition, start))
+                Ok(ConsumeTarget::Partition(topic.to_owned(), partition, start))
             }
-            (Some(topic), _, None) => Ok(What::Topic(topic.to_owned(), start)),
-            (None, include, _) => Ok(What::Matching(
-                Included::parse(include.unwrap_or_default())?,
+            (Some(topic), _, None) => Ok(ConsumeTarget::Topic(topic.to_owned(), start)),
+            (None, include, _) => Ok(ConsumeTarget::Matching(
+                TopicPattern::parse(include.unwrap_or_default())?,
                 start,
             )),
         }
     }
 
-    /// What a member of a group subscribes to; `None` for a partition.
-    fn following(&self) -> Option<Following> {
+    /// Returns the subscription for a group member, or `None` if a single partition was selected.
+    fn subscription(&self) -> Option<TopicSubscription> {
         match self {
-            What::Partition(..) => None,
-            What::Topic(topic, _) => Some(Following::Named(vec![topic.clone()])),
-            What::Matching(included, _) => {
-                let included = included.clone();
-                let matches = Box::new(move |topic: &str| included.matches(topic));
-                Some(Following::Matching(matches))
+            ConsumeTarget::Partition(..) => None,
+            ConsumeTarget::Topic(topic, _) => Some(TopicSubscription::Named(vec![topic.clone()])),
+            ConsumeTarget::Matching(pattern, _) => {
+                let pattern = pattern.clone();
+                let matches = Box::new(move |topic: &str| pattern.matches(topic));
+                Some(TopicSubscription::Matching(matches))
             }
         }
     }
 
-    async fn start(self, client: &Client, consumer: &mut Consumer) -> Result<(), Failure> {
+    async fn assign(self, client: &Client, consumer: &mut Consumer) -> Result<(), Failure> {
         match self {
-            What::Partition(topic, partition, start) => {
-                // A partition that is not there is waited for, as by Java's consumer; a topic is made.
+            ConsumeTarget::Partition(topic, partition, start) => {
+                // Like the Java consumer, auto-create a missing topic and wait for a missing
+                // partition.
                 let known = client.retry("metadata", async || {
-                    client.refresh(Topics::Named(&[&topic]), true).await
+                    client.refresh(TopicSelection::Named(&[&topic]), true).await
                 });
                 let metadata = known.await?;
                 if let Some(Error::Kafka {
@@ -259,7 +253,7 @@ impl What {
                     ..
                 }) = client.last_topic_error(&topic)
                 {
-                    return Err(Error::of(ErrorCode::InvalidTopicException, None).into());
+                    return Err(Error::from_code(ErrorCode::InvalidTopicException, None).into());
                 }
                 if metadata.topics.contains_key(&topic)
                     && metadata.partition(&topic, partition).is_none()
@@ -268,42 +262,44 @@ impl What {
                 }
                 consumer.assign([(TopicPartition::new(topic, partition), start)]);
             }
-            What::Topic(topic, start) => consumer.follow(Following::Named(vec![topic]), start),
-            What::Matching(included, start) => {
-                let matches = Box::new(move |topic: &str| included.matches(topic));
-                consumer.follow(Following::Matching(matches), start);
+            ConsumeTarget::Topic(topic, start) => {
+                consumer.subscribe(TopicSubscription::Named(vec![topic]), start)
+            }
+            ConsumeTarget::Matching(pattern, start) => {
+                let matches = Box::new(move |topic: &str| pattern.matches(topic));
+                consumer.subscribe(TopicSubscription::Matching(matches), start);
             }
         }
         Ok(())
     }
 }
 
-fn start(args: &Args) -> Result<Start, Failure> {
+fn start_position(args: &Args) -> Result<StartPosition, Failure> {
     let from_beginning = args.has("from-beginning");
     let Some(offset) = args.value("offset")? else {
         return Ok(if from_beginning {
-            Start::Earliest
+            StartPosition::Earliest
         } else {
-            Start::Latest
+            StartPosition::Latest
         });
     };
     match offset.to_ascii_lowercase().as_str() {
-        "earliest" => Ok(Start::Earliest),
-        "latest" => Ok(Start::Latest),
+        "earliest" => Ok(StartPosition::Earliest),
+        "latest" => Ok(StartPosition::Latest),
         number => match number.parse::<i64>() {
-            Ok(offset) if offset >= 0 => Ok(Start::Offset(offset)),
+            Ok(offset) if offset >= 0 => Ok(StartPosition::Offset(offset)),
             _ => Err(args.usage(format!(
-                "The provided offset value '{offset}' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long."
+                "invalid value '{offset}' for --offset: expected earliest, latest or a number from 0 up"
             ))),
         },
     }
 }
 
-fn settings(args: &Args) -> Result<Properties, Failure> {
-    let mut properties = connect::file(args, "consumer.config")?;
-    properties.extend(connect::file(args, "command-config")?);
-    properties.extend(connect::pairs(args, "consumer-property")?);
-    properties.extend(connect::pairs(args, "command-property")?);
+fn consumer_properties(args: &Args) -> Result<Properties, Failure> {
+    let mut properties = connect::properties_file(args, "consumer.config")?;
+    properties.extend(connect::properties_file(args, "command-config")?);
+    properties.extend(connect::property_pairs(args, "consumer-property")?);
+    properties.extend(connect::property_pairs(args, "command-property")?);
     let reset = match properties.get("auto.offset.reset") {
         Some(reset) => reset.to_owned(),
         None if args.has("from-beginning") => "earliest".to_owned(),
@@ -321,7 +317,7 @@ fn settings(args: &Args) -> Result<Properties, Failure> {
 
 async fn consume(
     args: &Args,
-    mut consumer: Source,
+    mut consumer: RecordSource,
     mut formatter: Formatter,
     out: &mut Output,
 ) -> Result<(), Failure> {
@@ -330,23 +326,23 @@ async fn consume(
         .number::<i64>("timeout-ms")?
         .and_then(|ms| u64::try_from(ms).ok())
         .map(Duration::from_millis);
-    let skips = args.has("skip-message-on-error");
+    let skip_on_error = args.has("skip-message-on-error");
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut processed: i64 = 0;
-    let mut heard = Instant::now();
+    let mut last_received = Instant::now();
     let mut exit = Ok(());
     'consuming: while max_messages.is_none_or(|max| processed < max) {
-        let left = timeout.map(|timeout| timeout.saturating_sub(heard.elapsed()));
-        let wait = left.unwrap_or(Duration::from_secs(5));
+        let remaining = timeout.map(|timeout| timeout.saturating_sub(last_received.elapsed()));
+        let wait = remaining.unwrap_or(Duration::from_secs(5));
         let polled = tokio::select! {
             polled = consumer.poll(wait) => polled,
             _ = interrupt.recv() => {
-                exit = Err(Failure::silent(INTERRUPTED));
+                exit = Err(Failure::silent(EXIT_SIGINT));
                 break;
             }
             _ = terminate.recv() => {
-                exit = Err(Failure::silent(TERMINATED));
+                exit = Err(Failure::silent(EXIT_SIGTERM));
                 break;
             }
         };
@@ -354,59 +350,59 @@ async fn consume(
             Ok(records) => records,
             Err(error) => {
                 log::error(
-                    SOURCE,
-                    "Error processing message, terminating consumer process: ",
-                    &describe(&error),
+                    LOGGER_NAME,
+                    "Stopping because no record could be fetched:",
+                    &describe_error(&error),
                 );
                 exit = Err(Failure::silent(1));
                 break;
             }
         };
         if records.is_empty() {
-            if timeout.is_some_and(|timeout| heard.elapsed() >= timeout) {
+            if timeout.is_some_and(|timeout| last_received.elapsed() >= timeout) {
                 let cause = "org.apache.kafka.common.errors.TimeoutException";
                 log::error(
-                    SOURCE,
-                    "Error processing message, terminating consumer process: ",
+                    LOGGER_NAME,
+                    "Stopping because no record could be fetched:",
                     cause,
                 );
                 break;
             }
             continue;
         }
-        heard = Instant::now();
-        for (at, record) in records.iter().enumerate() {
+        last_received = Instant::now();
+        for (index, record) in records.iter().enumerate() {
             if max_messages.is_some_and(|max| processed >= max) {
-                consumer.return_unread(&records[at..]);
+                consumer.rewind(&records[index..]);
                 break;
             }
             processed += 1;
             match formatter.write(record, out)? {
                 Ok(()) => {}
-                Err(reason) if skips => log::error(
-                    SOURCE,
-                    "Error processing message, skipping this message: ",
+                Err(reason) if skip_on_error => log::error(
+                    LOGGER_NAME,
+                    "Skipping a record that cannot be formatted:",
                     &reason,
                 ),
                 Err(reason) => {
                     log::error(
-                        SOURCE,
-                        "Error processing message, terminating consumer process: ",
+                        LOGGER_NAME,
+                        "Stopping at a record that cannot be formatted:",
                         &reason,
                     );
-                    consumer.return_unread(&records[at..]);
+                    consumer.rewind(&records[index..]);
                     exit = Err(Failure::silent(1));
                     break 'consuming;
                 }
             }
         }
         if out.flush().is_err() {
-            eprintln!("Unable to write to standard out, closing consumer.");
-            consumer.return_unread(&records);
+            eprintln!("Standard output is no longer writable; stopping.");
+            consumer.rewind(&records);
             break;
         }
     }
-    // Kafka says it on standard error, too, so that it is not taken for a record.
+    // As in Kafka, the summary goes to standard error so that it is not mistaken for a record.
     let _ = out.flush();
     consumer.close().await;
     eprintln!("Processed a total of {processed} messages");
@@ -416,15 +412,15 @@ async fn consume(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_client::consumer::Reset;
+    use millrace_client::consumer::OffsetReset;
 
-    fn refused(line: &str) -> String {
+    fn usage_error(line: &str) -> String {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let refused = SPEC
+        let usage_error = SPEC
             .parse(&args)
-            .and_then(|args| What::of(&args).map(|_| ()))
-            .expect_err("refused");
-        refused
+            .and_then(|args| ConsumeTarget::from_args(&args).map(|_| ()))
+            .expect_err("invalid options");
+        usage_error
             .stderr
             .lines()
             .next()
@@ -434,49 +430,49 @@ mod tests {
     }
 
     #[test]
-    fn options_that_do_not_go_together_are_refused_in_kafkas_words() {
+    fn invalid_option_combinations_are_rejected() {
         assert_eq!(
-            refused("--bootstrap-server h:1"),
-            "Exactly one of the following arguments is required: [topic], [include]"
+            usage_error("--bootstrap-server h:1"),
+            "expected exactly one of --topic or --include"
         );
         assert_eq!(
-            refused("--topic t"),
-            "Missing required argument \"[bootstrap-server]\""
+            usage_error("--topic t"),
+            "missing required option --bootstrap-server"
         );
         assert_eq!(
-            refused("--bootstrap-server h:1 --topic t --offset 1"),
-            "The partition is required when offset is specified."
+            usage_error("--bootstrap-server h:1 --topic t --offset 1"),
+            "--offset needs --partition"
         );
         assert_eq!(
-            refused("--bootstrap-server h:1 --topic t --partition 0 --offset x"),
-            "The provided offset value 'x' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long."
+            usage_error("--bootstrap-server h:1 --topic t --partition 0 --offset x"),
+            "invalid value 'x' for --offset: expected earliest, latest or a number from 0 up"
         );
     }
 
     #[test]
-    fn a_topics_start_is_its_end_unless_said_otherwise() {
-        let check = |line: &str, expected: Start| {
+    fn start_position_defaults_to_latest() {
+        let check = |line: &str, expected: StartPosition| {
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             assert_eq!(
-                start(&SPEC.parse(&args).expect("options")).expect("a start"),
+                start_position(&SPEC.parse(&args).expect("options")).expect("a start"),
                 expected
             );
         };
-        check("", Start::Latest);
-        check("--from-beginning", Start::Earliest);
-        check("--offset earliest", Start::Earliest);
-        check("--offset 17", Start::Offset(17));
+        check("", StartPosition::Latest);
+        check("--from-beginning", StartPosition::Earliest);
+        check("--offset earliest", StartPosition::Earliest);
+        check("--offset 17", StartPosition::Offset(17));
     }
 
     #[test]
-    fn the_reset_follows_from_beginning() {
+    fn from_beginning_sets_offset_reset_to_earliest() {
         let args = SPEC
             .parse(&["--from-beginning".to_owned()])
             .expect("options");
         let mut config = ConsumerConfig::default();
         config
-            .apply(&settings(&args).expect("settings"))
+            .apply(&consumer_properties(&args).expect("settings"))
             .expect("applied");
-        assert_eq!(config.reset, Reset::Earliest);
+        assert_eq!(config.reset, OffsetReset::Earliest);
     }
 }

@@ -1,4 +1,4 @@
-//! From records to lines, as Kafka's `DefaultMessageFormatter` writes them.
+//! Formats records as lines, like Kafka's `DefaultMessageFormatter`.
 
 use crate::failure::Failure;
 use bytes::Bytes;
@@ -7,10 +7,10 @@ use millrace_client::properties::Properties;
 use millrace_client::wire::batch::{NO_TIMESTAMP, TimestampType};
 use std::io::{self, Write};
 
-/// What a field's bytes stand for.
+/// How the bytes of a key, value or header are decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Deserializer {
-    /// As they are.
+    /// The bytes are printed unchanged.
     Bytes,
     Short,
     Integer,
@@ -41,41 +41,41 @@ impl Deserializer {
             "UUIDDeserializer" => Deserializer::Uuid,
             "VoidDeserializer" => Deserializer::Void,
             _ => {
-                return Err(Failure::plain(format!(
-                    "{class} is none of Kafka's own deserializers, and classes cannot be loaded"
+                return Err(Failure::on_stderr(format!(
+                    "unsupported deserializer {class}: only Kafka's built-in deserializers are available"
                 )));
             }
         })
     }
 
     fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
-        fn sized<const N: usize>(bytes: &[u8]) -> Result<[u8; N], String> {
+        fn fixed_size<const N: usize>(bytes: &[u8]) -> Result<[u8; N], String> {
             bytes
                 .try_into()
-                .map_err(|_| format!("Size of data received by the deserializer is not {N}"))
+                .map_err(|_| format!("wrong length for this deserializer: expected {N} bytes"))
         }
         let text = match self {
             Deserializer::Bytes => {
                 out.extend_from_slice(bytes);
                 return Ok(());
             }
-            Deserializer::Short => i16::from_be_bytes(sized(bytes)?).to_string(),
-            Deserializer::Integer => i32::from_be_bytes(sized(bytes)?).to_string(),
-            Deserializer::Long => i64::from_be_bytes(sized(bytes)?).to_string(),
-            Deserializer::Float => format!("{:?}", f32::from_be_bytes(sized(bytes)?)),
-            Deserializer::Double => format!("{:?}", f64::from_be_bytes(sized(bytes)?)),
-            Deserializer::Boolean => match sized::<1>(bytes)? {
+            Deserializer::Short => i16::from_be_bytes(fixed_size(bytes)?).to_string(),
+            Deserializer::Integer => i32::from_be_bytes(fixed_size(bytes)?).to_string(),
+            Deserializer::Long => i64::from_be_bytes(fixed_size(bytes)?).to_string(),
+            Deserializer::Float => format!("{:?}", f32::from_be_bytes(fixed_size(bytes)?)),
+            Deserializer::Double => format!("{:?}", f64::from_be_bytes(fixed_size(bytes)?)),
+            Deserializer::Boolean => match fixed_size::<1>(bytes)? {
                 [0] => "false".to_owned(),
                 [1] => "true".to_owned(),
                 [other] => {
                     return Err(format!(
-                        "Unexpected byte received by BooleanDeserializer: {other}"
+                        "invalid boolean: expected byte 0 or 1, but got {other}"
                     ));
                 }
             },
             Deserializer::Uuid => String::from_utf8_lossy(bytes).into_owned(),
             Deserializer::Void => {
-                return Err("Data should be null for a VoidDeserializer.".to_owned());
+                return Err("VoidDeserializer accepts only null, but the field has data".to_owned());
             }
         };
         out.extend_from_slice(text.as_bytes());
@@ -99,19 +99,19 @@ pub struct Formatter {
     key: Deserializer,
     value: Deserializer,
     header: Deserializer,
-    /// Kafka's `NoOpMessageFormatter`.
-    is_silent: bool,
+    /// Whether to print nothing, like Kafka's `NoOpMessageFormatter`.
+    is_noop: bool,
     line: Vec<u8>,
 }
 
 impl Formatter {
     pub fn new(class: Option<&str>, properties: &Properties) -> Result<Formatter, Failure> {
-        let is_silent = match class.map(|class| class.rsplit('.').next().unwrap_or(class)) {
+        let is_noop = match class.map(|class| class.rsplit('.').next().unwrap_or(class)) {
             None | Some("DefaultMessageFormatter") => false,
             Some("NoOpMessageFormatter") => true,
             Some(_) => {
-                return Err(Failure::plain(format!(
-                    "{} cannot be the formatter: DefaultMessageFormatter and NoOpMessageFormatter are there",
+                return Err(Failure::on_stderr(format!(
+                    "unsupported formatter {}: expected DefaultMessageFormatter or NoOpMessageFormatter",
                     class.unwrap_or_default()
                 )));
             }
@@ -140,18 +140,18 @@ impl Formatter {
             key: deserializer("key.deserializer")?,
             value: deserializer("value.deserializer")?,
             header: deserializer("headers.deserializer")?,
-            is_silent,
+            is_noop,
             line: Vec::new(),
         })
     }
 
-    /// `Ok(Err(..))` for a record that its deserializer refuses.
+    /// Writes one record. Returns `Ok(Err(..))` if the record cannot be deserialized.
     pub fn write(
         &mut self,
         record: &ConsumerRecord,
         out: &mut dyn Write,
     ) -> io::Result<Result<(), String>> {
-        if self.is_silent {
+        if self.is_noop {
             return Ok(Ok(()));
         }
         let mut line = std::mem::take(&mut self.line);
@@ -198,28 +198,28 @@ impl Formatter {
             if record.headers.is_empty() {
                 line.extend_from_slice(b"NO_HEADERS");
             }
-            for (at, (key, value)) in record.headers.iter().enumerate() {
-                if at > 0 {
+            for (index, (key, value)) in record.headers.iter().enumerate() {
+                if index > 0 {
                     line.extend_from_slice(self.headers_separator.as_bytes());
                 }
                 line.extend_from_slice(&key);
                 line.push(b':');
-                self.field(self.header, value.as_ref(), line)?;
+                self.write_field(self.header, value.as_ref(), line)?;
             }
         }
         if self.print_key {
             separate(line);
-            self.field(self.key, record.key.as_ref(), line)?;
+            self.write_field(self.key, record.key.as_ref(), line)?;
         }
         if self.print_value {
             separate(line);
-            self.field(self.value, record.value.as_ref(), line)?;
+            self.write_field(self.value, record.value.as_ref(), line)?;
         }
         line.extend_from_slice(self.line_separator.as_bytes());
         Ok(())
     }
 
-    fn field(
+    fn write_field(
         &self,
         deserializer: Deserializer,
         bytes: Option<&Bytes>,
@@ -273,14 +273,14 @@ mod tests {
         let mut out = Vec::new();
         formatter
             .write(record, &mut out)
-            .expect("memory")
+            .expect("write to a buffer")
             .map(|()| String::from_utf8(out).expect("text"))
     }
 
     const ALL: &str = "print.timestamp=true\nprint.partition=true\nprint.offset=true\nprint.epoch=true\nprint.headers=true\nprint.key=true\n";
 
     #[test]
-    fn fields_come_in_kafkas_order() {
+    fn field_order_matches_kafka() {
         let full = record(Some(b"k"), Some(b"v"), &[("a", Some("1")), ("a", None)]);
         assert_eq!(
             format(ALL, &full).expect("a line"),
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn deserializers_are_kafkas() {
+    fn only_built_in_deserializers_are_supported() {
         let long = record(None, Some(&[0, 0, 0, 0, 0, 0, 0, 5]), &[]);
         let class = "value.deserializer=org.apache.kafka.common.serialization.LongDeserializer";
         assert_eq!(format(class, &long).expect("a line"), "5\n");

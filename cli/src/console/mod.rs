@@ -1,10 +1,10 @@
-//! The console's producer and consumer.
+//! The console producer and consumer.
 
 pub mod consumer;
 mod formatter;
 pub mod producer;
 mod reader;
 
-/// What a process ends with that SIGINT and SIGTERM end, as a JVM does after its shutdown hooks.
-const INTERRUPTED: u8 = 130;
-pub const TERMINATED: u8 = 143;
+/// Exit codes after SIGINT and SIGTERM, the same as a JVM's after its shutdown hooks have run.
+const EXIT_SIGINT: u8 = 130;
+pub const EXIT_SIGTERM: u8 = 143;

@@ -1,11 +1,11 @@
-//! `kafka-console-producer`: lines from standard input become records.
+//! `kafka-console-producer`: sends each line of standard input as a record.
 
 use super::reader::LineReader;
-use super::{INTERRUPTED, TERMINATED};
+use super::{EXIT_SIGINT, EXIT_SIGTERM};
 use crate::Output;
-use crate::args::{Args, Opt, Spec, Takes, flag, value};
+use crate::args::{Args, Arity, Opt, ToolSpec, flag, value};
 use crate::connect;
-use crate::failure::{Failure, describe};
+use crate::failure::{Failure, describe_error};
 use crate::log;
 use millrace_client::producer::{Delivery, Producer, ProducerConfig};
 use millrace_client::properties::Properties;
@@ -16,135 +16,132 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-const SOURCE: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
+const LOGGER_NAME: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
 
-/// A longer line is no record of any topic.
+/// Upper bound on an input line. No topic would accept a larger record.
 const MAX_LINE_BYTES: usize = 256 << 20;
 
-/// Records whose fate nobody has looked at yet; reading waits beyond it.
-const MAX_UNSEEN: usize = 100_000;
+/// Maximum number of sent records whose result has not been checked yet. Reading pauses at this
+/// limit.
+const MAX_PENDING_DELIVERIES: usize = 100_000;
 
-const SPEC: Spec = Spec {
-    about: "This tool helps to read data from standard input and publish it to Kafka.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Send each line of standard input to a topic as a record.",
     options: &[
-        value(
-            "topic",
-            "String: topic",
-            "REQUIRED: The topic name to produce messages to.",
-        ),
+        value("topic", "name", "Write to this topic. Required."),
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The server(s) to connect to. The broker list string in the form HOST1:PORT1,HOST2:PORT2.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "broker-list",
-            "String: broker-list",
-            "Gone from Kafka: write --bootstrap-server instead.",
+            "host:port,...",
+            "Obsolete alias of --bootstrap-server.",
         ),
         flag(
             "sync",
-            "If set message send requests to the brokers are synchronously, one at a time as they arrive.",
+            "Wait for each record to be acknowledged before reading the next line.",
         ),
         Opt {
             name: "compression-codec",
-            takes: Takes::MaybeValue("String: compression-codec"),
-            about: "The compression codec: either 'none', 'gzip', 'snappy', 'lz4', or 'zstd'. If specified without value, then it defaults to 'gzip'",
+            arity: Arity::OptionalValue("codec"),
+            about: "Compress batches with none, gzip, snappy, lz4 or zstd. The option alone selects gzip.",
         },
         value(
             "batch-size",
-            "Integer: size",
-            "The number of bytes at which a partition's records are sent. (default: 16384)",
+            "bytes",
+            "Send a partition's batch once it reaches this size. (default: 16384)",
         ),
         value(
             "message-send-max-retries",
-            "Integer",
-            "How often a record is sent again before it is given up. (default: 3)",
+            "count",
+            "How many times to retry a failed send. (default: 3)",
         ),
         value(
             "retry-backoff-ms",
-            "Long",
-            "The pause before a record is sent again. (default: 100)",
+            "ms",
+            "Delay before each retry. (default: 100)",
         ),
         value(
             "timeout",
-            "Long: timeout_ms",
-            "How long a record may wait for others to be sent with it. (default: 1000)",
+            "ms",
+            "How long a record may wait for its batch to fill (linger.ms). (default: 1000)",
         ),
         value(
             "request-required-acks",
-            "String: request required acks",
-            "The required `acks` of the producer requests (default: -1)",
+            "acks",
+            "Acknowledgments to wait for: 0, 1, or -1 for all. (default: -1)",
         ),
         value(
             "request-timeout-ms",
-            "Integer: request timeout ms",
-            "The ack timeout of the producer requests. Value must be non-negative and non-zero. (default: 1500)",
+            "ms",
+            "How long to wait for a broker's response. (default: 1500)",
         ),
         value(
             "metadata-expiry-ms",
-            "Long: metadata expiration interval",
-            "The age at which metadata is asked for anew. (default: 300000)",
+            "ms",
+            "Refresh cluster metadata at least this often. (default: 300000)",
         ),
         value(
             "max-block-ms",
-            "Long: max block on send",
-            "The max time that the producer will block for during a send request. (default: 60000)",
+            "ms",
+            "How long a send may wait for metadata or buffer space. (default: 60000)",
         ),
         value(
             "max-memory-bytes",
-            "Long: total memory in bytes",
-            "The total memory used by the producer to buffer records waiting to be sent to the server. (default: 33554432)",
+            "bytes",
+            "Size of the buffer for unsent records. (default: 33554432)",
         ),
         value(
             "max-partition-memory-bytes",
-            "Integer: memory in bytes per partition",
-            "(Deprecated) The old name of --batch-size. (default: 16384)",
+            "bytes",
+            "Deprecated alias of --batch-size.",
         ),
         value(
             "line-reader",
-            "String: reader_class",
-            "Only Kafka's own reader of lines is there. (default: org.apache.kafka.tools.LineMessageReader)",
+            "class",
+            "Only org.apache.kafka.tools.LineMessageReader, the default, is supported.",
         ),
         value(
             "socket-buffer-size",
-            "Integer: size",
-            "Accepted and not used: the system chooses. (default: 102400)",
+            "bytes",
+            "Ignored: the operating system sizes socket buffers.",
         ),
         value(
             "property",
-            "String: prop",
-            "(DEPRECATED) The old name of --reader-property.",
+            "key=value",
+            "Deprecated alias of --reader-property.",
         ),
         value(
             "reader-property",
-            "String: prop",
-            "A property of the reader of lines, as key=value: parse.key=false, parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, headers.separator=,, headers.key.separator=:, null.marker= (fields equal to it are null)",
+            "key=value",
+            "Adjust how lines are parsed. Can be repeated. Keys and defaults: parse.key=false, parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, headers.separator=',', headers.key.separator=':', null.marker (unset; a field equal to it becomes null).",
         ),
         value(
             "reader-config",
-            "String: config file",
-            "Config properties file for the reader of lines.",
+            "file",
+            "Read line-parsing settings from this properties file. --reader-property overrides them.",
         ),
         value(
             "producer-property",
-            "String: producer_prop",
-            "(DEPRECATED) The old name of --command-property.",
+            "key=value",
+            "Deprecated alias of --command-property.",
         ),
         value(
             "command-property",
-            "String: producer_prop",
-            "Producer config properties in the form key=value.",
+            "key=value",
+            "Set one client setting, overriding --command-config. Can be repeated.",
         ),
         value(
             "producer.config",
-            "String: config file",
-            "(DEPRECATED) The old name of --command-config.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "String: config file",
-            "Producer config properties file. Note that [command-property] takes precedence over this config.",
+            "file",
+            "Read client settings from this properties file.",
         ),
     ],
 };
@@ -153,29 +150,31 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["topic"])?;
     if !args.has("bootstrap-server") && !args.has("broker-list") {
-        return Err(args.usage("Missing required argument \"[bootstrap-server]\""));
+        return Err(args.usage("missing required option --bootstrap-server"));
     }
     if args
         .value("line-reader")?
         .is_some_and(|class| class != "org.apache.kafka.tools.LineMessageReader")
     {
-        return Err(Failure::plain(
-            "only org.apache.kafka.tools.LineMessageReader can be the line-reader: classes cannot be loaded",
+        return Err(Failure::on_stderr(
+            "unsupported --line-reader: only org.apache.kafka.tools.LineMessageReader is available",
         ));
     }
-    connect::deprecated(&args, "property", "reader-property");
-    connect::deprecated(&args, "producer-property", "command-property");
-    connect::deprecated(&args, "producer.config", "command-config");
-    let mut lines = connect::file(&args, "reader-config")?;
-    lines.extend(connect::pairs(&args, "property")?);
-    lines.extend(connect::pairs(&args, "reader-property")?);
-    let reader = LineReader::new(args.value("topic")?.unwrap_or_default(), &lines)?;
-    let properties = settings(&args)?;
+    connect::warn_if_deprecated(&args, "property", "reader-property");
+    connect::warn_if_deprecated(&args, "producer-property", "command-property");
+    connect::warn_if_deprecated(&args, "producer.config", "command-config");
+    let mut reader_properties = connect::properties_file(&args, "reader-config")?;
+    reader_properties.extend(connect::property_pairs(&args, "property")?);
+    reader_properties.extend(connect::property_pairs(&args, "reader-property")?);
+    let reader = LineReader::new(args.value("topic")?.unwrap_or_default(), &reader_properties)?;
+    let properties = producer_properties(&args)?;
     let bootstrap = match args.value("bootstrap-server")? {
         Some(bootstrap) => bootstrap,
         None => {
-            let old = args.value("broker-list")?.unwrap_or(connect::TODAY);
-            connect::advise("--broker-list", &format!("--bootstrap-server {old}"));
+            let old = args
+                .value("broker-list")?
+                .unwrap_or(connect::DEFAULT_BOOTSTRAP);
+            connect::warn_obsolete("--broker-list", &format!("--bootstrap-server {old}"));
             old
         }
     };
@@ -185,8 +184,9 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     produce(&args, client, config, reader, out).await
 }
 
-/// The options' defaults, then files, then properties, then options that were given.
-fn settings(args: &Args) -> Result<Properties, Failure> {
+/// Builds the producer properties. From lowest to highest precedence: option defaults, config
+/// files, `--command-property`, explicit options.
+fn producer_properties(args: &Args) -> Result<Properties, Failure> {
     let mut properties = Properties::default();
     let defaults = [
         ("linger.ms", "timeout", "1000"),
@@ -202,10 +202,10 @@ fn settings(args: &Args) -> Result<Properties, Failure> {
     for (name, _, default) in defaults {
         properties.set(name, default);
     }
-    properties.extend(connect::file(args, "producer.config")?);
-    properties.extend(connect::file(args, "command-config")?);
-    properties.extend(connect::pairs(args, "producer-property")?);
-    properties.extend(connect::pairs(args, "command-property")?);
+    properties.extend(connect::properties_file(args, "producer.config")?);
+    properties.extend(connect::properties_file(args, "command-config")?);
+    properties.extend(connect::property_pairs(args, "producer-property")?);
+    properties.extend(connect::property_pairs(args, "command-property")?);
     if args.has("compression-codec") {
         let codec = args
             .value("compression-codec")?
@@ -233,28 +233,28 @@ async fn produce(
     let producer = Producer::new(client, config)?;
     let is_sync = args.has("sync");
     let topic = args.value("topic")?.unwrap_or_default().to_owned();
-    let (unseen, deliveries) = mpsc::channel(MAX_UNSEEN);
-    let watching = tokio::spawn(watch(deliveries));
-    let prompts = std::io::stdin().is_terminal();
+    let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES);
+    let watcher = tokio::spawn(watch_deliveries(deliveries));
+    let show_prompt = std::io::stdin().is_terminal();
     let mut input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
     let mut terminate = signal(SignalKind::terminate())?;
     let mut failed: Result<(), Error> = Ok(());
     let mut exit_code = 0;
     loop {
-        if prompts {
+        if show_prompt {
             write!(out, ">")?;
             out.flush()?;
         }
         let line = tokio::select! {
             line = next_line(&mut input) => line?,
-            // What was read is still delivered, below.
+            // Records that were already read are still delivered when the producer is closed below.
             result = tokio::signal::ctrl_c() => {
                 result?;
-                exit_code = INTERRUPTED;
+                exit_code = EXIT_SIGINT;
                 None
             }
             _ = terminate.recv() => {
-                exit_code = TERMINATED;
+                exit_code = EXIT_SIGTERM;
                 None
             }
         };
@@ -267,17 +267,17 @@ async fn produce(
             }
         };
         match sent {
-            Ok(delivery) if is_sync => report(&delivery).await,
-            // The watcher ends only with us.
-            Ok(delivery) => drop(unseen.send(delivery).await),
-            Err(error) => complain(&topic, &error),
+            Ok(delivery) if is_sync => await_delivery(&delivery).await,
+            // This send cannot fail: the watcher runs until the sender is dropped.
+            Ok(delivery) => drop(pending.send(delivery).await),
+            Err(error) => log_send_error(&topic, &error),
         }
     }
-    drop(unseen);
+    drop(pending);
     producer.close().await;
-    let _ = tokio::time::timeout(Duration::from_secs(5), watching).await;
+    let _ = tokio::time::timeout(Duration::from_secs(5), watcher).await;
     match failed {
-        Err(error) => Err(Failure::plain(format!(
+        Err(error) => Err(Failure::on_stderr(format!(
             "org.apache.kafka.common.KafkaException: {error}"
         ))),
         Ok(()) if exit_code != 0 => Err(Failure::silent(exit_code)),
@@ -285,27 +285,27 @@ async fn produce(
     }
 }
 
-async fn watch(mut deliveries: mpsc::Receiver<Delivery>) {
+async fn watch_deliveries(mut deliveries: mpsc::Receiver<Delivery>) {
     while let Some(delivery) = deliveries.recv().await {
-        report(&delivery).await;
+        await_delivery(&delivery).await;
     }
 }
 
-async fn report(delivery: &Delivery) {
+async fn await_delivery(delivery: &Delivery) {
     if let Err(error) = delivery.wait().await {
-        complain(delivery.topic(), &error);
+        log_send_error(delivery.topic(), &error);
     }
 }
 
-fn complain(topic: &str, error: &Error) {
+fn log_send_error(topic: &str, error: &Error) {
     log::error(
-        SOURCE,
-        &format!("Error when sending message to topic {topic} with error:"),
-        &describe(error),
+        LOGGER_NAME,
+        &format!("Could not deliver a record to topic {topic}:"),
+        &describe_error(error),
     );
 }
 
-/// Without its end of line; `None` at the end of input.
+/// Reads a line without its line ending. Returns `None` at the end of input.
 async fn next_line(input: &mut BufReader<tokio::io::Stdin>) -> Result<Option<String>, Failure> {
     let mut line = Vec::new();
     loop {
@@ -321,8 +321,8 @@ async fn next_line(input: &mut BufReader<tokio::io::Stdin>) -> Result<Option<Str
             break;
         }
         if line.len() > MAX_LINE_BYTES {
-            return Err(Failure::plain(format!(
-                "a line has more than {MAX_LINE_BYTES} bytes"
+            return Err(Failure::on_stderr(format!(
+                "an input line is longer than {MAX_LINE_BYTES} bytes"
             )));
         }
     }

@@ -1,4 +1,4 @@
-//! From lines to records, as Kafka's `LineMessageReader` reads them.
+//! Parses lines into records, like Kafka's `LineMessageReader`.
 
 use crate::failure::Failure;
 use bytes::Bytes;
@@ -41,33 +41,33 @@ impl LineReader {
             line: 0,
         };
         let marker = reader.null_marker.as_deref();
-        let clash = |name: &str, separator: &str| -> Result<(), Failure> {
+        let check_differs_from_marker = |name: &str, separator: &str| -> Result<(), Failure> {
             match marker == Some(separator) {
-                true => Err(Failure::plain(format!(
-                    "null.marker and {name} may not be equal"
+                true => Err(Failure::on_stderr(format!(
+                    "{name} must differ from null.marker"
                 ))),
                 false => Ok(()),
             }
         };
         if reader.headers_delimiter == reader.headers_separator {
-            return Err(Failure::plain(
-                "headers.delimiter and headers.separator may not be equal",
+            return Err(Failure::on_stderr(
+                "headers.separator must differ from headers.delimiter",
             ));
         }
         if reader.headers_delimiter == reader.headers_key_separator {
-            return Err(Failure::plain(
-                "headers.delimiter and headers.key.separator may not be equal",
+            return Err(Failure::on_stderr(
+                "headers.key.separator must differ from headers.delimiter",
             ));
         }
         if reader.headers_separator == reader.headers_key_separator {
-            return Err(Failure::plain(
-                "headers.separator and headers.key.separator may not be equal",
+            return Err(Failure::on_stderr(
+                "headers.key.separator must differ from headers.separator",
             ));
         }
-        clash("key.separator", &reader.key_separator)?;
-        clash("headers.separator", &reader.headers_separator)?;
-        clash("headers.delimiter", &reader.headers_delimiter)?;
-        clash("headers.key.separator", &reader.headers_key_separator)?;
+        check_differs_from_marker("key.separator", &reader.key_separator)?;
+        check_differs_from_marker("headers.separator", &reader.headers_separator)?;
+        check_differs_from_marker("headers.delimiter", &reader.headers_delimiter)?;
+        check_differs_from_marker("headers.key.separator", &reader.headers_key_separator)?;
         Ok(reader)
     }
 
@@ -99,7 +99,8 @@ impl LineReader {
         Ok(record)
     }
 
-    /// With `ignore.error` a part that is missing is none, and the line is what remains.
+    /// Splits `text` at the first `separator`. With `ignore.error`, a missing separator yields
+    /// `None` and leaves the text unchanged.
     fn split<'a>(
         &self,
         text: &'a str,
@@ -110,7 +111,7 @@ impl LineReader {
             Some((part, rest)) => Ok((Some(part), rest)),
             None if self.ignore_error => Ok((None, text)),
             None => Err(Error::Invalid(format!(
-                "No {} found on line number {}: '{text}'",
+                "missing {} in line {}: '{text}'",
                 name.replace("key.separator", "key separator")
                     .replace("headers.delimiter", "headers delimiter"),
                 self.line
@@ -124,14 +125,14 @@ impl LineReader {
             None if self.ignore_error => (header, None),
             None => {
                 return Err(Error::Invalid(format!(
-                    "No header key separator found in pair '{header}' on line number {}",
+                    "header '{header}' in line {} does not contain headers.key.separator",
                     self.line
                 )));
             }
         };
         if self.is_null(key) {
             return Err(Error::Invalid(format!(
-                "Header keys should not be equal to the null marker '{key}' as they can't be null"
+                "header key '{key}' equals null.marker, but a header key cannot be null"
             )));
         }
         Ok((Bytes::copy_from_slice(key.as_bytes()), value))
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_headers_key_and_value_as_far_as_they_are_asked_for() {
+    fn headers_and_key_are_parsed_only_when_enabled() {
         check("", "k\tv", &[], None, Some("k\tv"));
         check("parse.key=true", "k\tv\tw", &[], Some("k"), Some("v\tw"));
         check(
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_null_marker_stands_for_none() {
+    fn null_marker_yields_null() {
         let properties = "parse.key=true\nparse.headers=true\nnull.marker=N";
         check(properties, "N\tN\tN", &[], None, None);
         check(
@@ -214,10 +215,10 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_separator_is_refused_unless_errors_are_ignored() {
+    fn missing_separator_is_rejected_unless_errors_are_ignored() {
         assert_eq!(
-            read("parse.key=true", "v").expect_err("refused"),
-            "No key separator found on line number 1: 'v'"
+            read("parse.key=true", "v").expect_err("missing separator"),
+            "missing key separator in line 1: 'v'"
         );
         check(
             "parse.key=true\nignore.error=true",
@@ -230,10 +231,10 @@ mod tests {
 
     #[test]
     fn separators_must_differ() {
-        let refused = LineReader::new("t", &Properties::parse("headers.delimiter=,"));
+        let result = LineReader::new("t", &Properties::parse("headers.delimiter=,"));
         assert_eq!(
-            refused.expect_err("refused").stderr,
-            "headers.delimiter and headers.separator may not be equal"
+            result.expect_err("equal separators").stderr,
+            "headers.separator must differ from headers.delimiter"
         );
     }
 }

@@ -1,17 +1,24 @@
 //! `--delete` and `--delete-offsets`.
 
-use super::{MISSING, Trouble, chosen, plan, print_error};
+use super::{GroupCommandError, MISSING, plan, print_error, selected_groups};
 use crate::Output;
 use crate::args::Args;
-use crate::failure::describe;
+use crate::failure::describe_error;
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, TopicPartition, Topics};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub async fn groups(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+pub async fn groups(
+    client: &Client,
+    args: &Args,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for (group, result) in client.delete_groups(&chosen(client, args).await?).await {
+    for (group, result) in client
+        .delete_groups(&selected_groups(client, args).await?)
+        .await
+    {
         match result {
             Ok(()) => deleted.push(format!("'{group}'")),
             Err(error) => failed.push((group, error)),
@@ -30,7 +37,7 @@ pub async fn groups(client: &Client, args: &Args, out: &mut Output) -> Result<()
         writeln!(
             out,
             "* Group '{group}' could not be deleted due to: {}",
-            describe(&error)
+            describe_error(&error)
         )?;
     }
     if !deleted.is_empty() {
@@ -42,30 +49,37 @@ pub async fn groups(client: &Client, args: &Args, out: &mut Output) -> Result<()
     Ok(())
 }
 
-type Results = BTreeMap<TopicPartition, Result<(), Error>>;
+type PartitionResults = BTreeMap<TopicPartition, Result<(), Error>>;
 
-/// Where a topic stands that has no partitions to be named.
+/// Partition number used in the row of a topic whose partitions could not be looked up.
 const NO_PARTITION: i32 = -1;
 
-pub async fn offsets(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+pub async fn offsets(
+    client: &Client,
+    args: &Args,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     let group = args.value("group")?.unwrap_or_default();
-    let mut results = Results::new();
+    let mut results = PartitionResults::new();
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
     for topic in args.values("topic") {
         match topic.contains(':') {
-            true => partitions.extend(plan::partitions(topic).map_err(Trouble::Usage)?),
+            true => {
+                partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
+            }
             false => topics.push(topic),
         }
     }
     if !topics.is_empty() {
-        for topic in client.topics(Topics::Named(&topics)).await? {
+        for topic in client.topics(TopicSelection::Named(&topics)).await? {
             if let Err(error) = topic.check() {
-                let at = TopicPartition::new(topic.name.as_str(), NO_PARTITION);
-                results.insert(at, Err(error));
+                let tp = TopicPartition::new(topic.name.as_str(), NO_PARTITION);
+                results.insert(tp, Err(error));
             }
-            let of_topic = topic.partitions.iter();
-            partitions.extend(of_topic.map(|at| TopicPartition::new(topic.name.as_str(), at.id)));
+            let topic_partitions = topic.partitions.iter();
+            partitions
+                .extend(topic_partitions.map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)));
         }
     }
     let mut failure = None;
@@ -77,7 +91,7 @@ pub async fn offsets(client: &Client, args: &Args, out: &mut Output) -> Result<(
             }
             Err(error) => {
                 let each = partitions.iter();
-                results.extend(each.map(|at| (at.clone(), Err(error.clone()))));
+                results.extend(each.map(|tp| (tp.clone(), Err(error.clone()))));
                 failure = Some(error);
             }
         }
@@ -105,34 +119,34 @@ pub async fn offsets(client: &Client, args: &Args, out: &mut Output) -> Result<(
             _,
         )) => print_error(
             out,
-            "Encountered some partition-level error, see the follow-up details.",
+            "The offsets of some partitions could not be deleted; see the table below.",
         )?,
         Some((code, error)) => {
             let name = code.map_or_else(|| error.to_string(), |code| code.name().to_owned());
-            print_error(out, &format!("Encountered some unknown error: {name}"))?;
+            print_error(out, &format!("The offsets could not be deleted: {name}"))?;
         }
     }
     write!(out, "{}", table(&results))?;
     Ok(())
 }
 
-fn table(results: &Results) -> String {
-    let longest = results.keys().map(|at| at.topic.chars().count()).max();
+fn table(results: &PartitionResults) -> String {
+    let longest = results.keys().map(|tp| tp.topic.chars().count()).max();
     let width = longest.unwrap_or(0).max(15);
     let row = |topic: &str, partition: &str, status: &str| {
         format!("\n{topic:width$} {partition:10} {status:15}")
     };
     let mut table = row("TOPIC", "PARTITION", "STATUS");
-    for (at, result) in results {
-        let partition = match at.partition {
+    for (tp, result) in results {
+        let partition = match tp.partition {
             NO_PARTITION => MISSING.to_owned(),
             id => id.to_string(),
         };
         let status = match result {
             Ok(()) => "Successful".to_owned(),
-            Err(error) => format!("Error: {}", describe(error)),
+            Err(error) => format!("Error: {}", describe_error(error)),
         };
-        table.push_str(&row(&at.topic, &partition, &status));
+        table.push_str(&row(&tp.topic, &partition, &status));
     }
     table + "\n"
 }
@@ -142,16 +156,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_partition_has_its_status() {
-        let mut results = Results::new();
+    fn table_shows_status_per_partition() {
+        let mut results = PartitionResults::new();
         results.insert(TopicPartition::new("t1", 0), Ok(()));
-        let gone = Error::of(ErrorCode::GroupIdNotFound, None);
-        results.insert(TopicPartition::new("t9", NO_PARTITION), Err(gone));
+        let not_found = Error::from_code(ErrorCode::GroupIdNotFound, None);
+        results.insert(TopicPartition::new("t9", NO_PARTITION), Err(not_found));
         assert_eq!(
             table(&results).replace(" \n", "|\n"),
             "\nTOPIC           PARTITION  STATUS        |\n\
              t1              0          Successful    |\n\
-             t9              -          Error: org.apache.kafka.common.errors.GroupIdNotFoundException: The group id does not exist.\n"
+             t9              -          Error: org.apache.kafka.common.errors.GroupIdNotFoundException: No group with this ID exists.\n"
         );
     }
 }

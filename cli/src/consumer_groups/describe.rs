@@ -1,55 +1,64 @@
-//! `--describe`: a group's offsets, its members or its state.
+//! `--describe`: shows a group's offsets, members or state.
 
-use super::{MISSING, Trouble, chosen, print_error};
+use super::{GroupCommandError, MISSING, print_error, selected_groups};
 use crate::Output;
 use crate::args::Args;
 use millrace_client::admin::{
     CommittedOffset, DescribedGroup, GroupMember, GroupState, OffsetSpec,
 };
 use millrace_client::consumer::Isolation;
-use millrace_client::{Client, Error, TopicPartition, Topics};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
     let verbose = args.has("verbose");
     let mut groups = Vec::new();
-    for (name, described) in client.describe_groups(&chosen(client, args).await?).await {
-        groups.push(of_consumers(&name, described)?);
+    for (name, described) in client
+        .describe_groups(&selected_groups(client, args).await?)
+        .await
+    {
+        groups.push(require_consumer_group(&name, described)?);
     }
     for group in &groups {
         if args.has("members") {
-            has_rows(group, group.members.len(), out)?;
-            write!(out, "{}", members(group, verbose))?;
+            report_state(group, group.members.len(), out)?;
+            write!(out, "{}", format_members(group, verbose))?;
         } else if args.has("state") {
-            if has_rows(group, 1, out)? {
-                write!(out, "{}", state(group, verbose))?;
+            if report_state(group, 1, out)? {
+                write!(out, "{}", format_state(group, verbose))?;
             }
         } else {
             let rows = offset_rows(client, group).await?;
-            if has_rows(group, rows.len(), out)? {
-                write!(out, "{}", offsets(&group.name, &rows, verbose))?;
+            if report_state(group, rows.len(), out)? {
+                write!(out, "{}", format_offsets(&group.name, &rows, verbose))?;
             }
         }
     }
     Ok(())
 }
 
-/// Kafka's tool does not look into groups of other protocols.
-pub fn of_consumers(
+/// Fails unless the group is a consumer group. Like Kafka's tool, this one does not describe groups
+/// of other protocol types.
+pub fn require_consumer_group(
     name: &str,
     described: Result<DescribedGroup, Error>,
-) -> Result<DescribedGroup, Trouble> {
+) -> Result<DescribedGroup, GroupCommandError> {
     let group = described?;
     match group.protocol_type.as_str() {
         "" | "consumer" => Ok(group),
-        other => Err(Trouble::Failed(format!(
-            "java.lang.IllegalArgumentException: GroupId {name} is not a consumer group ({other})."
+        other => Err(GroupCommandError::Failed(format!(
+            "java.lang.IllegalArgumentException: group {name} has protocol type '{other}'; this tool handles only consumer groups"
         ))),
     }
 }
 
-/// Says what is remarkable about the group's state; whether there is anything to show.
-fn has_rows(group: &DescribedGroup, rows: usize, out: &mut Output) -> Result<bool, Trouble> {
+/// Prints a notice if the group is dead, empty or rebalancing. Returns whether there are rows to
+/// show.
+fn report_state(
+    group: &DescribedGroup,
+    rows: usize,
+    out: &mut Output,
+) -> Result<bool, GroupCommandError> {
     let name = &group.name;
     out.flush()?;
     match group.state {
@@ -66,8 +75,8 @@ fn has_rows(group: &DescribedGroup, rows: usize, out: &mut Output) -> Result<boo
         }
         GroupState::Stable => {}
         GroupState::Unknown | GroupState::NotReady => {
-            return Err(Trouble::Failed(format!(
-                "Expected a valid consumer group state, but found '{}'.",
+            return Err(GroupCommandError::Failed(format!(
+                "the coordinator reported the unexpected group state '{}'",
                 group.state
             )));
         }
@@ -83,7 +92,7 @@ struct OffsetRow<'a> {
     member: Option<&'a GroupMember>,
 }
 
-/// Members with the most partitions first, then what nobody consumes.
+/// Builds the offset rows: members with the most partitions first, then unassigned partitions.
 async fn offset_rows<'a>(
     client: &Client,
     group: &'a DescribedGroup,
@@ -95,12 +104,12 @@ async fn offset_rows<'a>(
     let mut assigned: BTreeSet<&TopicPartition> = BTreeSet::new();
     for member in members {
         let partitions: BTreeSet<&TopicPartition> = member.assignment.iter().collect();
-        owned.extend(partitions.iter().map(|&at| (at.clone(), Some(member))));
+        owned.extend(partitions.iter().map(|&tp| (tp.clone(), Some(member))));
         assigned.extend(partitions);
     }
-    let unassigned = committed.keys().filter(|at| !assigned.contains(at));
-    owned.extend(unassigned.map(|at| (at.clone(), None)));
-    let log_ends = log_ends(client, owned.iter().map(|(at, _)| at)).await?;
+    let unassigned = committed.keys().filter(|tp| !assigned.contains(tp));
+    owned.extend(unassigned.map(|tp| (tp.clone(), None)));
+    let log_ends = log_ends(client, owned.iter().map(|(tp, _)| tp)).await?;
     let rows = owned.into_iter().map(|(partition, member)| OffsetRow {
         committed: committed.get(&partition).cloned(),
         log_end: log_ends.get(&partition).copied(),
@@ -110,45 +119,46 @@ async fn offset_rows<'a>(
     Ok(rows.collect())
 }
 
-/// Of the partitions that have a leader now: the others are not waited for.
+/// Fetches the log end offsets of the partitions that currently have a leader, without waiting for
+/// the others.
 async fn log_ends<'a>(
     client: &Client,
     partitions: impl Iterator<Item = &'a TopicPartition> + Clone,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let topics: BTreeSet<&str> = partitions.clone().map(|at| &*at.topic).collect();
+    let topics: BTreeSet<&str> = partitions.clone().map(|tp| &*tp.topic).collect();
     let topics: Vec<&str> = topics.into_iter().collect();
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let mut led: BTreeSet<TopicPartition> = BTreeSet::new();
-    for topic in client.topics(Topics::Named(&topics)).await? {
-        let with_leader = topic.partitions.iter().filter(|at| at.leader.is_some());
-        led.extend(with_leader.map(|at| TopicPartition::new(topic.name.as_str(), at.id)));
+    let mut online: BTreeSet<TopicPartition> = BTreeSet::new();
+    for topic in client.topics(TopicSelection::Named(&topics)).await? {
+        let with_leader = topic.partitions.iter().filter(|tp| tp.leader.is_some());
+        online.extend(with_leader.map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)));
     }
-    let asked: Vec<(TopicPartition, OffsetSpec)> = partitions
-        .filter(|at| led.contains(at))
-        .map(|at| (at.clone(), OffsetSpec::Latest))
+    let queries: Vec<(TopicPartition, OffsetSpec)> = partitions
+        .filter(|tp| online.contains(tp))
+        .map(|tp| (tp.clone(), OffsetSpec::Latest))
         .collect();
-    if asked.is_empty() {
+    if queries.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let found = client.list_offsets(&asked, Isolation::ReadUncommitted);
+    let found = client.list_offsets(&queries, Isolation::ReadUncommitted);
     let found = found.await?.into_iter();
     Ok(found
-        .filter_map(|(at, found)| Some((at, found.ok()?.offset)))
+        .filter_map(|(tp, found)| Some((tp, found.ok()?.offset)))
         .collect())
 }
 
-fn text(value: Option<impl ToString>) -> String {
+fn cell(value: Option<impl ToString>) -> String {
     value.map_or(MISSING.to_owned(), |value| value.to_string())
 }
 
-fn width<'a>(least: usize, cells: impl Iterator<Item = &'a str>) -> usize {
+fn column_width_of<'a>(min_width: usize, cells: impl Iterator<Item = &'a str>) -> usize {
     let longest = cells.map(|cell| cell.chars().count()).max();
-    longest.unwrap_or(0).max(least)
+    longest.unwrap_or(0).max(min_width)
 }
 
-fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
+fn format_offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
     let member = |row: &OffsetRow, field: fn(&GroupMember) -> &str| {
         row.member.map_or(MISSING, field).to_owned()
     };
@@ -169,24 +179,33 @@ fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
     ];
     for row in rows {
         let offset = row.committed.as_ref().map(|committed| committed.offset);
-        let leader_epoch = row.committed.as_ref().and_then(|at| at.leader_epoch);
-        let lag = offset.zip(row.log_end).map(|(at, end)| end - at);
+        let leader_epoch = row
+            .committed
+            .as_ref()
+            .and_then(|commit| commit.leader_epoch);
+        let lag = offset.zip(row.log_end).map(|(offset, end)| end - offset);
         cells.push([
             group.to_owned(),
             row.partition.topic.to_string(),
             row.partition.partition.to_string(),
-            text(leader_epoch),
-            text(offset),
-            text(row.log_end),
-            text(lag),
+            cell(leader_epoch),
+            cell(offset),
+            cell(row.log_end),
+            cell(lag),
             member(row, |member| &member.id),
             member(row, |member| &member.host),
             member(row, |member| &member.client_id),
         ]);
     }
-    let wide = |column: usize| width(15, cells[1..].iter().map(|row| row[column].as_str()));
-    let (groups, topics, ids, hosts) = (wide(0), wide(1), wide(7), wide(8));
-    let mut shown = String::new();
+    let column_width =
+        |column: usize| column_width_of(15, cells[1..].iter().map(|row| row[column].as_str()));
+    let (groups, topics, ids, hosts) = (
+        column_width(0),
+        column_width(1),
+        column_width(7),
+        column_width(8),
+    );
+    let mut output = String::new();
     for row in &cells {
         let [
             group,
@@ -204,28 +223,28 @@ fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
             true => format!("{epoch:15} "),
             false => String::new(),
         };
-        shown.push_str(&format!(
+        output.push_str(&format!(
             "\n{group:groups$} {topic:topics$} {partition:10} {epoch}{offset:15} {end:15} {lag:15} {id:ids$} {host:hosts$} {client}"
         ));
     }
-    shown + "\n"
+    output + "\n"
 }
 
-fn members(group: &DescribedGroup, verbose: bool) -> String {
+fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let members = &group.members;
     let instance = |member: &GroupMember| member.instance_id.clone().unwrap_or_default();
     let instances: Vec<String> = members.iter().map(instance).collect();
-    let assignments: Vec<String> = members.iter().map(assignment).collect();
+    let assignments: Vec<String> = members.iter().map(format_assignment).collect();
     let has_instances = instances.iter().any(|instance| !instance.is_empty());
     let groups = match members.is_empty() {
         true => 15,
-        false => width(15, std::iter::once(group.name.as_str())),
+        false => column_width_of(15, std::iter::once(group.name.as_str())),
     };
-    let ids = width(15, members.iter().map(|member| member.id.as_str()));
-    let names = width(17, instances.iter().map(String::as_str));
-    let hosts = width(15, members.iter().map(|member| member.host.as_str()));
-    let clients = width(15, members.iter().map(|member| member.client_id.as_str()));
-    let current = width(20, assignments.iter().map(String::as_str));
+    let ids = column_width_of(15, members.iter().map(|member| member.id.as_str()));
+    let names = column_width_of(17, instances.iter().map(String::as_str));
+    let hosts = column_width_of(15, members.iter().map(|member| member.host.as_str()));
+    let clients = column_width_of(15, members.iter().map(|member| member.client_id.as_str()));
+    let current = column_width_of(20, assignments.iter().map(String::as_str));
     let row = |cells: [&str; 6], epochs: [&str; 4]| {
         let [group, id, instance, host, client, partitions] = cells;
         let instance = match has_instances {
@@ -243,8 +262,8 @@ fn members(group: &DescribedGroup, verbose: bool) -> String {
         }
         row + "\n"
     };
-    let mut shown = "\n".to_owned();
-    shown.push_str(&row(
+    let mut output = "\n".to_owned();
+    output.push_str(&row(
         [
             "GROUP",
             "CONSUMER-ID",
@@ -262,7 +281,7 @@ fn members(group: &DescribedGroup, verbose: bool) -> String {
     ));
     for ((member, instance), assigned) in members.iter().zip(&instances).zip(&assignments) {
         let count = member.assignment.len().to_string();
-        shown.push_str(&row(
+        output.push_str(&row(
             [
                 &group.name,
                 &member.id,
@@ -271,18 +290,18 @@ fn members(group: &DescribedGroup, verbose: bool) -> String {
                 &member.client_id,
                 &count,
             ],
-            // Members of classic groups have neither epochs nor targets.
+            // Members of classic groups have no epochs and no target assignment.
             [MISSING, assigned, MISSING, MISSING],
         ));
     }
-    shown
+    output
 }
 
-/// `t1:0,1;t2:0`
-fn assignment(member: &GroupMember) -> String {
+/// Formats a member's assignment as `t1:0,1;t2:0`.
+fn format_assignment(member: &GroupMember) -> String {
     let mut topics: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
-    for at in &member.assignment {
-        topics.entry(&at.topic).or_default().insert(at.partition);
+    for tp in &member.assignment {
+        topics.entry(&tp.topic).or_default().insert(tp.partition);
     }
     if topics.is_empty() {
         return MISSING.to_owned();
@@ -294,11 +313,11 @@ fn assignment(member: &GroupMember) -> String {
     topics.collect::<Vec<_>>().join(";")
 }
 
-fn state(group: &DescribedGroup, verbose: bool) -> String {
-    let at = &group.coordinator;
-    let coordinator = format!("{}:{}  ({})", at.host, at.port, at.broker);
-    let groups = width(15, std::iter::once(group.name.as_str()));
-    let coordinators = width(25, std::iter::once(coordinator.as_str()));
+fn format_state(group: &DescribedGroup, verbose: bool) -> String {
+    let node = &group.coordinator;
+    let coordinator = format!("{}:{}  ({})", node.host, node.port, node.broker);
+    let groups = column_width_of(15, std::iter::once(group.name.as_str()));
+    let coordinators = column_width_of(25, std::iter::once(coordinator.as_str()));
     let row = |group: &str,
                coordinator: &str,
                assignor: &str,
@@ -372,14 +391,14 @@ mod tests {
         }
     }
 
-    fn check(shown: String, expected: Expect) {
-        expected.assert_eq(&shown.replace('\n', "|\n"));
+    fn check(output: String, expected: Expect) {
+        expected.assert_eq(&output.replace('\n', "|\n"));
     }
 
     #[test]
-    fn members_are_shown_as_by_kafka() {
+    fn member_table_matches_kafka() {
         check(
-            members(&group(), true),
+            format_members(&group(), true),
             expect![[r#"
                 |
                 GROUP           CONSUMER-ID           GROUP-INSTANCE-ID HOST            CLIENT-ID       #PARTITIONS     CURRENT-EPOCH   CURRENT-ASSIGNMENT   TARGET-EPOCH    TARGET-ASSIGNMENT   |
@@ -390,7 +409,7 @@ mod tests {
         let mut empty = group();
         empty.members.clear();
         check(
-            members(&empty, false),
+            format_members(&empty, false),
             expect![[r#"
                 |
                 GROUP           CONSUMER-ID     HOST            CLIENT-ID       #PARTITIONS     |
@@ -399,9 +418,9 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_shown_as_by_kafka() {
+    fn state_table_matches_kafka() {
         check(
-            state(&group(), false),
+            format_state(&group(), false),
             expect![[r#"
                 |
                 GROUP           COORDINATOR (ID)          ASSIGNMENT-STRATEGY  STATE                #MEMBERS|
@@ -411,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_are_shown_with_their_lag_and_who_consumes_them() {
+    fn offset_table_shows_lag_and_owner() {
         let group = group();
         let rows = [
             OffsetRow {
@@ -428,7 +447,7 @@ mod tests {
             },
         ];
         check(
-            offsets("live", &rows, false),
+            format_offsets("live", &rows, false),
             expect![[r#"
                 |
                 GROUP           TOPIC           PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG             CONSUMER-ID     HOST            CLIENT-ID|

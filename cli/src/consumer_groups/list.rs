@@ -1,6 +1,6 @@
-//! `--list`: names, and with `--state` and `--type` columns beside them.
+//! `--list`: prints group names, with extra columns for `--state` and `--type`.
 
-use super::{Trouble, options};
+use super::{GroupCommandError, options};
 use crate::Output;
 use crate::args::Args;
 use millrace_client::admin::{GroupFilter, GroupState, ListedGroup};
@@ -8,7 +8,8 @@ use millrace_client::{Client, Error};
 
 const CONSUMER_TYPES: [&str; 2] = ["consumer", "classic"];
 
-/// Groups of consumers, and those that only ever committed offsets; none of Connect's or of other protocols.
+/// Lists consumer groups, including those that only commit offsets. Groups of other protocols, such
+/// as Connect's, are excluded.
 pub async fn consumer_groups(
     client: &Client,
     states: Vec<GroupState>,
@@ -26,28 +27,28 @@ pub async fn consumer_groups(
     Ok(groups)
 }
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
-    let states = options::states(args.value("state")?).map_err(Trouble::Usage)?;
-    let types = options::types(args.value("type")?).map_err(Trouble::Usage)?;
+pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
+    let states = options::parse_states(args.value("state")?).map_err(GroupCommandError::Usage)?;
+    let types = options::parse_types(args.value("type")?).map_err(GroupCommandError::Usage)?;
     let groups = consumer_groups(client, states, types).await?;
-    let (shows_type, shows_state) = (args.has("type"), args.has("state"));
-    if !shows_type && !shows_state {
+    let (show_type, show_state) = (args.has("type"), args.has("state"));
+    if !show_type && !show_state {
         for group in groups {
             writeln!(out, "{}", group.name)?;
         }
         return Ok(());
     }
-    write!(out, "{}", table(&groups, shows_type, shows_state))?;
+    write!(out, "{}", table(&groups, show_type, show_state))?;
     Ok(())
 }
 
-fn table(groups: &[ListedGroup], shows_type: bool, shows_state: bool) -> String {
+fn table(groups: &[ListedGroup], show_type: bool, show_state: bool) -> String {
     let longest = groups.iter().map(|group| group.name.chars().count()).max();
     let width = longest.unwrap_or(0).max(15) + 10;
     let row = |name: &str, kind: &str, state: &str| {
         let mut row = format!("{name:width$}");
-        for (shown, cell) in [(shows_type, kind), (shows_state, state)] {
-            if shown {
+        for (enabled, cell) in [(show_type, kind), (show_state, state)] {
+            if enabled {
                 row.push_str(&format!(" {cell:20}"));
             }
         }
@@ -71,15 +72,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_kafkas() {
+    fn column_widths_match_kafka() {
         let group = ListedGroup {
             name: "live".to_owned(),
             protocol_type: "consumer".to_owned(),
             state: Some(GroupState::Stable),
             kind: Some("classic".to_owned()),
         };
-        let check = |shows_type, shows_state, expected: &str| {
-            let table = table(std::slice::from_ref(&group), shows_type, shows_state);
+        let check = |show_type, show_state, expected: &str| {
+            let table = table(std::slice::from_ref(&group), show_type, show_state);
             assert_eq!(table.replace(" \n", "|\n"), expected);
         };
         check(

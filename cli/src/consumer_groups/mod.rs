@@ -1,7 +1,8 @@
-//! `kafka-consumer-groups`: list, describe, reset and delete consumer groups.
+//! `kafka-consumer-groups`: lists, describes, resets and deletes consumer groups.
 //!
-//! What goes wrong is said on standard output and the exit code stays 0, as with Kafka's tool; mistakes in the options are
-//! said on standard error with 1. Rows come by topic and partition where Kafka's come in no order.
+//! As in Kafka's tool, a failed operation is reported on standard output with exit code 0, and a
+//! usage error on standard error with exit code 1. Rows are sorted by topic and partition where
+//! Kafka leaves them unordered.
 
 mod delete;
 mod describe;
@@ -18,19 +19,19 @@ use options::Action;
 use regex::Regex;
 use std::collections::BTreeSet;
 
-/// What stands where there is nothing to show.
+/// Placeholder for an empty table cell.
 const MISSING: &str = "-";
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = options::SPEC.parse(args)?;
-    let action = options::check(&args)?;
+    let action = options::validate(&args)?;
     if action == Action::ValidateRegex {
         return Ok(validate_regex(
             args.value("validate-regex")?.unwrap_or_default(),
             out,
         )?);
     }
-    let mut properties = connect::file(&args, "command-config")?;
+    let mut properties = connect::properties_file(&args, "command-config")?;
     let timeout_ms: u64 = args.number("timeout")?.unwrap_or(30_000);
     properties.set("default.api.timeout.ms", timeout_ms.to_string());
     let client = connect::client(
@@ -38,18 +39,18 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         &properties,
         "adminclient-1",
     )?;
-    let done = match action {
+    let result = match action {
         Action::List => list::run(&client, &args, out).await,
         Action::Describe => describe::run(&client, &args, out).await,
         Action::Delete => delete::groups(&client, &args, out).await,
         Action::DeleteOffsets => delete::offsets(&client, &args, out).await,
         Action::Reset | Action::ValidateRegex => reset::run(&client, &args, out).await,
     };
-    match done {
+    match result {
         Ok(()) => Ok(()),
-        Err(Trouble::Usage(message)) => Err(args.usage(message)),
-        Err(Trouble::Failure(failure)) => Err(failure),
-        Err(Trouble::Failed(message)) => Ok(print_error(
+        Err(GroupCommandError::Usage(message)) => Err(args.usage(message)),
+        Err(GroupCommandError::Failure(failure)) => Err(failure),
+        Err(GroupCommandError::Failed(message)) => Ok(print_error(
             out,
             &format!("Executing consumer group command failed due to {message}"),
         )?),
@@ -57,28 +58,28 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 }
 
 #[derive(Debug)]
-enum Trouble {
-    /// The options were wrong after all.
+enum GroupCommandError {
+    /// A usage error that was detected after the initial validation.
     Usage(String),
     Failed(String),
     Failure(Failure),
 }
 
-impl From<Error> for Trouble {
-    fn from(error: Error) -> Trouble {
-        Trouble::Failed(failure::describe(&error))
+impl From<Error> for GroupCommandError {
+    fn from(error: Error) -> GroupCommandError {
+        GroupCommandError::Failed(failure::describe_error(&error))
     }
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Failure(failure)
+impl From<Failure> for GroupCommandError {
+    fn from(failure: Failure) -> GroupCommandError {
+        GroupCommandError::Failure(failure)
     }
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Failure(error.into())
+impl From<std::io::Error> for GroupCommandError {
+    fn from(error: std::io::Error) -> GroupCommandError {
+        GroupCommandError::Failure(error.into())
     }
 }
 
@@ -86,8 +87,9 @@ fn print_error(out: &mut Output, message: &str) -> std::io::Result<()> {
     writeln!(out, "\nError: {message}")
 }
 
-/// Those named, each once and in order, or all there are.
-async fn chosen(client: &Client, args: &Args) -> Result<Vec<String>, Trouble> {
+/// Returns the `--group` names, sorted and deduplicated, or every consumer group with
+/// `--all-groups`.
+async fn selected_groups(client: &Client, args: &Args) -> Result<Vec<String>, GroupCommandError> {
     if args.has("all-groups") {
         let groups = list::consumer_groups(client, Vec::new(), Vec::new()).await?;
         return Ok(groups.into_iter().map(|group| group.name).collect());

@@ -1,119 +1,118 @@
-//! The options of `kafka-consumer-groups`, and which of them go together.
+//! The options of `kafka-consumer-groups` and their valid combinations.
 
-use crate::args::{Args, Opt, Spec, Takes, flag, value};
+use crate::args::{Args, Arity, Opt, ToolSpec, flag, value};
 use crate::failure::Failure;
 use millrace_client::admin::GroupState;
 
-pub const SPEC: Spec = Spec {
-    about: "This tool helps to list all consumer groups, describe a consumer group, delete consumer group info, or reset consumer group offsets.",
+pub const SPEC: ToolSpec = ToolSpec {
+    about: "Inspect and delete consumer groups, and manage their committed offsets.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "The server(s) to connect to. REQUIRED for all options except for --validate-regex.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required, except with --validate-regex.",
         ),
         value(
             "command-config",
-            "String: command config property file",
-            "Property file containing configs to be passed to Admin Client and Consumer.",
+            "file",
+            "Read client settings from this properties file.",
         ),
         value(
             "timeout",
-            "Long: timeout (ms)",
-            "How long each thing asked of the cluster may take, its retries included, in milliseconds. (default: 30000)",
+            "ms",
+            "Time limit for each request, including retries. (default: 30000)",
         ),
-        flag("list", "List all consumer groups."),
+        flag("list", "Print the name of every consumer group."),
         flag(
             "describe",
-            "Describe consumer group and list offset lag (number of messages not yet processed) related to given group.",
+            "Show a group's offsets and lag, or its --members or --state.",
         ),
         flag(
             "delete",
-            "Pass in groups to delete topic partition offsets and ownership information over the entire consumer group. For instance --group g1 --group g2",
+            "Remove groups that have no members, along with their committed offsets.",
         ),
         flag(
             "delete-offsets",
-            "Delete offsets of consumer group. Supports one consumer group at the time, and multiple topics.",
+            "Remove one group's committed offsets for each --topic.",
         ),
         flag(
             "reset-offsets",
-            "Reset offsets of consumer groups, whose members must be inactive. --dry-run (the default) shows which offsets would be set, --execute sets them, --export shows them as CSV. Choose one of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current, --to-offset, and with --all-topics or --topic of what; --from-file says that itself.",
+            "Move the committed offsets of groups that have no members. Select partitions with --topic or --all-topics, and a position with --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --by-duration or --shift-by; --from-file supplies both. Nothing changes without --execute.",
         ),
         value(
             "validate-regex",
-            "String: regex",
-            "Validate that the syntax of the provided regular expression is valid according to the RE2 format.",
+            "regex",
+            "Check a subscription pattern for syntax errors, without contacting a broker.",
         ),
-        value(
-            "group",
-            "String: consumer group",
-            "The consumer group we wish to act on. May be given again.",
-        ),
-        flag("all-groups", "Apply to all consumer groups."),
+        value("group", "id", "The group to act on. Can be repeated."),
+        flag("all-groups", "Act on every consumer group."),
         value(
             "topic",
-            "String: topic",
-            "The topic whose offsets are to be deleted or reset, and after a ':' its partitions: topic1:0,1,2. May be given again.",
+            "topic[:id,...]",
+            "A topic whose offsets to reset or delete, optionally limited to some partitions, as in orders:0,1,2. Can be repeated.",
         ),
         flag(
             "all-topics",
-            "Consider all topics assigned to a group in the `reset-offsets` process.",
+            "With --reset-offsets: select every partition for which the group has a committed offset.",
         ),
-        flag(
-            "members",
-            "Describe members of the group. May be used with '--describe' only.",
-        ),
+        flag("members", "With --describe: show one row for each member."),
         flag(
             "offsets",
-            "Describe the group and list all topic partitions in the group along with their offset lag. The default of '--describe', with which alone it may be used.",
+            "With --describe: show each partition's committed offset, end offset and lag. This is the default view.",
         ),
         Opt {
             name: "state",
-            takes: Takes::MaybeValue("String"),
-            about: "With '--describe', the state of the group. With '--list', the states of all groups, or the groups in specific states: --list --state stable,empty",
+            arity: Arity::OptionalValue("state,..."),
+            about: "With --describe: show the group's state and coordinator. With --list: add a state column, and optionally filter by it, as in --state stable,empty.",
         },
         Opt {
             name: "type",
-            takes: Takes::MaybeValue("String"),
-            about: "With '--list', the types of all groups, or the groups of specific types: --list --type classic,consumer",
+            arity: Arity::OptionalValue("type,..."),
+            about: "With --list: add a type column, and optionally filter by it, as in --type classic,consumer.",
         },
         flag(
             "verbose",
-            "Provide additional information, if any, when describing the group.",
+            "With --describe: add columns for epochs and assignments.",
         ),
         flag(
             "dry-run",
-            "Only show which offsets --reset-offsets would set.",
+            "With --reset-offsets: preview the new offsets without committing them. This is the default.",
         ),
-        flag("execute", "Set the offsets of --reset-offsets."),
-        flag("export", "Show the offsets of --reset-offsets as CSV."),
-        flag("to-earliest", "Reset offsets to earliest offset."),
-        flag("to-latest", "Reset offsets to latest offset."),
-        flag("to-current", "Reset offsets to current offset."),
+        flag("execute", "With --reset-offsets: commit the new offsets."),
+        flag(
+            "export",
+            "With --reset-offsets: print the new offsets as CSV for --from-file.",
+        ),
+        flag("to-earliest", "Move to the start of each partition."),
+        flag("to-latest", "Move to the end of each partition."),
+        flag(
+            "to-current",
+            "Keep the committed offset, or move to the end if there is none.",
+        ),
         value(
             "to-offset",
-            "Long: offset",
-            "Reset offsets to a specific offset.",
+            "offset",
+            "Move to this offset, or the nearest one that the partition has.",
         ),
         value(
             "to-datetime",
-            "String: datetime",
-            "Reset offsets to offset from datetime. Format: 'YYYY-MM-DDThh:mm:ss.sss'",
+            "time",
+            "Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC unless an offset is given.",
         ),
         value(
             "by-duration",
-            "String: duration",
-            "Reset offsets to offset by duration from current timestamp. Format: 'PnDTnHnMnS'",
+            "duration",
+            "Move to the first record no older than this ISO 8601 duration, as in PT15M or P1DT12H.",
         ),
         value(
             "shift-by",
-            "Long: number-of-offsets",
-            "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative.",
+            "count",
+            "Move forward by this many offsets, or back if negative.",
         ),
         value(
             "from-file",
-            "String: path to CSV file",
-            "Reset offsets to values defined in CSV file.",
+            "file",
+            "Move to the offsets in this CSV file, as written by --export.",
         ),
     ],
 };
@@ -137,7 +136,7 @@ const ACTIONS: [(&str, Action); 6] = [
     ("validate-regex", Action::ValidateRegex),
 ];
 
-pub const SCENARIOS: [&str; 8] = [
+pub const RESET_TARGETS: [&str; 8] = [
     "to-offset",
     "to-datetime",
     "by-duration",
@@ -148,8 +147,8 @@ pub const SCENARIOS: [&str; 8] = [
     "from-file",
 ];
 
-/// Options that mean something beside others only.
-const AVAILABLE_WITH: [(&str, &[&str]); 5] = [
+/// Options that are valid only together with one of the listed actions.
+const REQUIRED_ACTIONS: [(&str, &[&str]); 5] = [
     ("members", &["describe"]),
     ("offsets", &["describe"]),
     ("verbose", &["describe"]),
@@ -157,52 +156,46 @@ const AVAILABLE_WITH: [(&str, &[&str]); 5] = [
     ("type", &["list"]),
 ];
 
-const NOTHING_IS_DONE: &str = "WARN: No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.";
+const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add --execute to apply the reset, or --dry-run to silence this warning.";
 
-pub fn check(args: &Args) -> Result<Action, Failure> {
-    for (option, with) in AVAILABLE_WITH {
+pub fn validate(args: &Args) -> Result<Action, Failure> {
+    for (option, with) in REQUIRED_ACTIONS {
         if args.has(option) && !with.iter().any(|other| args.has(other)) {
-            return Err(Failure::plain(format!(
-                "Option(s) [{option}] are unavailable given other options on the command line"
+            return Err(Failure::on_stderr(format!(
+                "--{option} does not apply to this action; see --help"
             )));
         }
     }
     let has_groups = args.has("group") || args.has("all-groups");
     if args.has("describe") {
         if !has_groups {
-            return Err(
-                args.usage("Option [describe] takes one of these options: [all-groups], [group]")
-            );
+            return Err(args.usage("--describe needs --group or --all-groups"));
         }
-        let parts = ["members", "offsets", "state"];
-        if parts.iter().filter(|part| args.has(part)).count() > 1 {
+        let views = ["members", "offsets", "state"];
+        if views.iter().filter(|view| args.has(view)).count() > 1 {
             return Err(args.usage(
-                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
+                "--describe shows one view at a time: choose --members, --offsets or --state",
             ));
         }
         if args.value("state")?.is_some() {
-            return Err(args.usage("Option [describe] does not take a value for [state]"));
+            return Err(args.usage("--state takes a value only with --list"));
         }
     }
     if args.has("delete") {
         if !has_groups {
-            return Err(
-                args.usage("Option [delete] takes one of these options: [all-groups], [group]")
-            );
+            return Err(args.usage("--delete needs --group or --all-groups"));
         }
         if args.has("topic") {
-            return Err(args.usage(
-                "The consumer does not support topic-specific offset deletion from a consumer group.",
-            ));
+            return Err(
+                args.usage("--delete removes whole groups; use --delete-offsets with --topic")
+            );
         }
     }
     if args.has("delete-offsets") && !(args.has("group") && args.has("topic")) {
-        return Err(
-            args.usage("Option [delete-offsets] takes the following options: [group], [topic]")
-        );
+        return Err(args.usage("--delete-offsets needs both --group and --topic"));
     }
     if args.has("reset-offsets") {
-        check_reset(args, has_groups)?;
+        validate_reset(args, has_groups)?;
     }
     args.forbid("group", &["all-groups", "list"])?;
     args.forbid("topic", &["list", "describe"])?;
@@ -211,7 +204,7 @@ pub fn check(args: &Args) -> Result<Action, Failure> {
         (Some(&(_, action)), None) => action,
         (None, _) | (Some(_), Some(_)) => {
             return Err(args.usage(
-                "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets, --validate-regex.",
+                "expected exactly one of --list, --describe, --delete, --reset-offsets, --delete-offsets or --validate-regex",
             ));
         }
     };
@@ -221,45 +214,41 @@ pub fn check(args: &Args) -> Result<Action, Failure> {
     Ok(action)
 }
 
-fn check_reset(args: &Args, has_groups: bool) -> Result<(), Failure> {
+fn validate_reset(args: &Args, has_groups: bool) -> Result<(), Failure> {
     if args.has("dry-run") && args.has("execute") {
-        return Err(
-            args.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]")
-        );
+        return Err(args.usage("--dry-run cannot be combined with --execute"));
     }
     if !args.has("dry-run") && !args.has("execute") {
-        eprintln!("{NOTHING_IS_DONE}");
+        eprintln!("{DRY_RUN_WARNING}");
     }
     if !has_groups {
-        return Err(
-            args.usage("Option [reset-offsets] takes one of these options: [group], [all-groups]")
-        );
+        return Err(args.usage("--reset-offsets needs --group or --all-groups"));
     }
-    for scenario in SCENARIOS {
-        let others: Vec<&str> = SCENARIOS
+    for target in RESET_TARGETS {
+        let others: Vec<&str> = RESET_TARGETS
             .into_iter()
-            .filter(|&other| other != scenario)
+            .filter(|&other| other != target)
             .collect();
-        args.forbid(scenario, &others)?;
+        args.forbid(target, &others)?;
     }
     if !["all-topics", "topic", "from-file"]
         .iter()
         .any(|scope| args.has(scope))
     {
-        return Err(args.usage("One of the reset scopes should be defined: --all-topics, --topic."));
+        return Err(args.usage("--reset-offsets needs --topic, --all-topics or --from-file"));
     }
-    if !SCENARIOS.iter().any(|scenario| args.has(scenario)) {
-        let names = SCENARIOS.map(|name| format!("[{name}]"));
+    if !RESET_TARGETS.iter().any(|target| args.has(target)) {
+        let names = RESET_TARGETS.map(|name| format!("--{name}"));
         return Err(args.usage(format!(
-            "Option '[reset-offsets]' requires one of the following scenarios: [{}]",
+            "--reset-offsets needs a target position: one of {}",
             names.join(", ")
         )));
     }
     Ok(())
 }
 
-/// The states of `--list --state a,b`; none without a value.
-pub fn states(text: Option<&str>) -> Result<Vec<GroupState>, String> {
+/// Parses the value of `--list --state a,b`. Returns an empty list if there is no value.
+pub fn parse_states(text: Option<&str>) -> Result<Vec<GroupState>, String> {
     const VALID: [GroupState; 7] = [
         GroupState::PreparingRebalance,
         GroupState::Reconciling,
@@ -276,13 +265,13 @@ pub fn states(text: Option<&str>) -> Result<Vec<GroupState>, String> {
         return Ok(states);
     }
     Err(format!(
-        "Invalid state list '{text}'. Valid states are: {}",
+        "invalid value '{text}' for --state: expected any of {}",
         VALID.map(GroupState::name).join(", ")
     ))
 }
 
-/// The types of `--list --type a,b`; none without a value.
-pub fn types(text: Option<&str>) -> Result<Vec<String>, String> {
+/// Parses the value of `--list --type a,b`. Returns an empty list if there is no value.
+pub fn parse_types(text: Option<&str>) -> Result<Vec<String>, String> {
     let text = text.unwrap_or_default();
     let named = text.split(',').filter(|_| !text.is_empty());
     let types: Vec<String> = named.map(|name| name.trim().to_lowercase()).collect();
@@ -293,7 +282,7 @@ pub fn types(text: Option<&str>) -> Result<Vec<String>, String> {
         return Ok(types);
     }
     Err(format!(
-        "Invalid types list '{text}'. Valid types are: Consumer, Classic"
+        "invalid value '{text}' for --type: expected classic, consumer or both"
     ))
 }
 
@@ -301,20 +290,20 @@ pub fn types(text: Option<&str>) -> Result<Vec<String>, String> {
 mod tests {
     use super::*;
 
-    fn checked(line: &str) -> Result<Action, String> {
+    fn validate_line(line: &str) -> Result<Action, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let first_line = |failure: Failure| {
             let line = failure.stderr.lines().next().unwrap_or_default();
             line.to_owned()
         };
-        check(&SPEC.parse(&args).map_err(first_line)?).map_err(first_line)
+        validate(&SPEC.parse(&args).map_err(first_line)?).map_err(first_line)
     }
 
     #[test]
-    fn an_action_is_chosen() {
+    fn options_select_an_action() {
         let check = |line: &str, action| {
             assert_eq!(
-                checked(&format!("--bootstrap-server h:1 {line}")),
+                validate_line(&format!("--bootstrap-server h:1 {line}")),
                 Ok(action),
                 "{line}"
             );
@@ -333,46 +322,49 @@ mod tests {
             "--reset-offsets --group a --topic t --shift-by -1 --dry-run",
             Action::Reset,
         );
-        assert_eq!(checked("--validate-regex a.*"), Ok(Action::ValidateRegex));
+        assert_eq!(
+            validate_line("--validate-regex a.*"),
+            Ok(Action::ValidateRegex)
+        );
     }
 
     #[test]
-    fn what_does_not_go_together_is_refused_in_kafkas_words() {
+    fn invalid_option_combinations_are_rejected() {
         let check = |line: &str, expected: &str| {
-            assert_eq!(checked(line), Err(expected.to_owned()), "{line}");
+            assert_eq!(validate_line(line), Err(expected.to_owned()), "{line}");
         };
-        check("--list", "Missing required argument \"[bootstrap-server]\"");
+        check("--list", "missing required option --bootstrap-server");
         check(
             "--list --members",
-            "Option(s) [members] are unavailable given other options on the command line",
+            "--members does not apply to this action; see --help",
         );
         check(
             "--describe --group g --state stable",
-            "Option [describe] does not take a value for [state]",
+            "--state takes a value only with --list",
         );
         check(
             "--reset-offsets --group g --topic t --to-earliest --to-latest --dry-run",
-            "Option \"[to-earliest]\" can't be used with option \"[to-latest]\"",
+            "--to-earliest cannot be combined with --to-latest",
         );
         check(
             "--reset-offsets --group g --to-latest --dry-run",
-            "One of the reset scopes should be defined: --all-topics, --topic.",
+            "--reset-offsets needs --topic, --all-topics or --from-file",
         );
         check(
             "--delete --group g --topic t",
-            "The consumer does not support topic-specific offset deletion from a consumer group.",
+            "--delete removes whole groups; use --delete-offsets with --topic",
         );
     }
 
     #[test]
-    fn filters_are_lists_of_names_that_exist() {
-        assert_eq!(states(None), Ok(Vec::new()));
+    fn filters_accept_only_known_names() {
+        assert_eq!(parse_states(None), Ok(Vec::new()));
         assert_eq!(
-            states(Some("stable, EMPTY")),
+            parse_states(Some("stable, EMPTY")),
             Ok(vec![GroupState::Stable, GroupState::Empty])
         );
-        assert!(states(Some("stable,foo")).is_err());
-        assert_eq!(types(Some("Classic")), Ok(vec!["classic".to_owned()]));
-        assert!(types(Some("share")).is_err());
+        assert!(parse_states(Some("stable,foo")).is_err());
+        assert_eq!(parse_types(Some("Classic")), Ok(vec!["classic".to_owned()]));
+        assert!(parse_types(Some("share")).is_err());
     }
 }

@@ -1,50 +1,53 @@
-//! What `--topic`, `--from-file`, `--export`, `--to-datetime` and `--by-duration` are written in. Pure.
+//! Parsing and formatting for `--topic`, `--from-file`, `--export`, `--to-datetime` and
+//! `--by-duration`. This module does no I/O.
 
 use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use millrace_client::TopicPartition;
 use std::collections::BTreeMap;
 
 /// New offsets, by group.
-pub type Plan = BTreeMap<String, BTreeMap<TopicPartition, i64>>;
+pub type ResetPlan = BTreeMap<String, BTreeMap<TopicPartition, i64>>;
 
-/// `topic:0,1,2`
-pub fn partitions(argument: &str) -> Result<Vec<TopicPartition>, String> {
+/// Parses `topic:0,1,2`.
+pub fn parse_partitions(argument: &str) -> Result<Vec<TopicPartition>, String> {
     let mut parts = argument.split(':');
     let (Some(topic), Some(ids), None) = (parts.next(), parts.next(), parts.next()) else {
         return Err(format!(
-            "Invalid topic arg '{argument}', expected topic name and partitions"
+            "invalid value '{argument}' for --topic: expected a topic and its partitions, as in orders:0,1"
         ));
     };
     let parsed = ids.split(',').map(|id| match id.parse() {
         Ok(id) => Ok(TopicPartition::new(topic, id)),
         Err(_) => Err(format!(
-            "Invalid partition '{id}' specified in topic arg '{argument}''"
+            "invalid value '{argument}' for --topic: '{id}' is not a partition number"
         )),
     });
     parsed.collect()
 }
 
-/// Milliseconds since the epoch. Without a time zone it is UTC.
-pub fn datetime(text: &str) -> Result<i64, String> {
+/// Parses an ISO 8601 date and time into Unix milliseconds. The default time zone is UTC.
+pub fn parse_datetime_ms(text: &str) -> Result<i64, String> {
     let Some((_, time)) = text.split_once('T') else {
-        return Err("java.text.ParseException: Error parsing timestamp. It does not contain a 'T' according to ISO8601 format".to_owned());
+        return Err("java.text.ParseException: --to-datetime needs a date and a time, as in 2025-01-31T12:00:00.000".to_owned());
     };
     let zoned = match time.contains(['+', '-', 'Z']) {
         true => text.to_owned(),
         false => format!("{text}Z"),
     };
     match zoned.parse::<Timestamp>() {
-        Ok(at) => Ok(at.as_millisecond()),
+        Ok(timestamp) => Ok(timestamp.as_millisecond()),
         Err(_) => Err(format!(
-            "java.text.ParseException: Unparseable date: \"{zoned}\""
+            "java.text.ParseException: invalid time '{zoned}': expected a form like 2025-01-31T12:00:00.000"
         )),
     }
 }
 
-/// Milliseconds of `PnDTnHnMnS`; a day has 24 hours.
-pub fn duration_ms(text: &str) -> Result<i64, String> {
-    let invalid = || "Text cannot be parsed to a Duration".to_owned();
-    // Java's has a sign for each number; ISO 8601 has one for all.
+/// Parses `PnDTnHnMnS` into milliseconds. A day is 24 hours.
+pub fn parse_duration_ms(text: &str) -> Result<i64, String> {
+    let invalid = || {
+        "invalid value for --by-duration: expected days, hours, minutes and seconds, as in P1DT2H30M".to_owned()
+    };
+    // Java allows a sign on each number, while ISO 8601 has one sign for the whole duration.
     if !text.trim_start_matches(['-', '+']).starts_with(['P', 'p']) {
         return Err(invalid());
     }
@@ -57,18 +60,19 @@ pub fn duration_ms(text: &str) -> Result<i64, String> {
         return Err(invalid());
     }
     let total = span.total((Unit::Millisecond, SpanRelativeTo::days_are_24_hours()));
-    // Within what an offset lookup can mean: jiff's spans end at twenty thousand years.
+    // The cast cannot overflow: a jiff span is limited to about 20,000 years.
     Ok(sign * total.map_err(|_| invalid())? as i64)
 }
 
-/// A CSV of `topic,partition,offset` for `only_group`, or of `group,topic,partition,offset`.
-pub fn parse(csv: &str, only_group: Option<&str>) -> Result<Plan, String> {
+/// Parses CSV rows of `group,topic,partition,offset`. If `only_group` is given, the group column is
+/// optional.
+pub fn parse(csv: &str, only_group: Option<&str>) -> Result<ResetPlan, String> {
     let lines: Vec<Vec<String>> = csv
         .trim_end_matches(['\n', '\r'])
         .split('\n')
-        .map(|line| fields(line.trim_end_matches('\r')))
+        .map(|line| split_fields(line.trim_end_matches('\r')))
         .collect();
-    let mut plan = Plan::new();
+    let mut plan = ResetPlan::new();
     for (number, fields) in lines.iter().enumerate() {
         let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
         let (group, [topic, partition, offset]) = match (fields.as_slice(), only_group) {
@@ -80,68 +84,77 @@ pub fn parse(csv: &str, only_group: Option<&str>) -> Result<Plan, String> {
                     None => "group,topic,partition,offset",
                 };
                 return Err(format!(
-                    "line {} of the plan has {} fields; write {expected}",
+                    "line {} of the plan has {} fields; expected {expected}",
                     number + 1,
                     other.len()
                 ));
             }
         };
-        let wrong = |what: &str, text: &str| {
-            format!("line {} of the plan: {what} is no {text}", number + 1)
+        let invalid_field = |value: &str, field_name: &str| {
+            format!(
+                "line {} of the plan: '{value}' is not a valid {field_name}",
+                number + 1
+            )
         };
         let partition = partition
             .trim()
             .parse()
-            .map_err(|_| wrong(partition, "partition"))?;
-        let offset = offset.trim().parse().map_err(|_| wrong(offset, "offset"))?;
-        let at = TopicPartition::new(*topic, partition);
-        plan.entry(group.to_owned()).or_default().insert(at, offset);
+            .map_err(|_| invalid_field(partition, "partition"))?;
+        let offset = offset
+            .trim()
+            .parse()
+            .map_err(|_| invalid_field(offset, "offset"))?;
+        let tp = TopicPartition::new(*topic, partition);
+        plan.entry(group.to_owned()).or_default().insert(tp, offset);
     }
     Ok(plan)
 }
 
-/// A line's fields; within quotes a comma is a letter, and two quotes are one.
-fn fields(line: &str) -> Vec<String> {
+/// Splits a CSV line into fields. Inside quotes, a comma is literal and a doubled quote stands for
+/// one quote.
+fn split_fields(line: &str) -> Vec<String> {
     let mut fields = vec![String::new()];
     let mut quoted = false;
-    let mut letters = line.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '"' if quoted && letters.next_if_eq(&'"').is_some() => push(&mut fields, '"'),
+    let mut chars = line.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '"' if quoted && chars.next_if_eq(&'"').is_some() => push(&mut fields, '"'),
             '"' => quoted = !quoted,
             ',' if !quoted => fields.push(String::new()),
-            letter => push(&mut fields, letter),
+            c => push(&mut fields, c),
         }
     }
     fields
 }
 
-fn push(fields: &mut [String], letter: char) {
+fn push(fields: &mut [String], c: char) {
     if let Some(field) = fields.last_mut() {
-        field.push(letter);
+        field.push(c);
     }
 }
 
-/// As [`parse`] reads it, with the group's column unless there is `only_group`.
-pub fn csv(plan: &Plan, only_group: bool) -> String {
+/// Formats a plan as CSV that [`parse`] can read. The group column is omitted if `only_group` is
+/// set.
+pub fn to_csv(plan: &ResetPlan, only_group: bool) -> String {
     let mut csv = String::new();
     for (group, offsets) in plan {
         for (at, offset) in offsets {
             if !only_group {
-                csv.push_str(&quoted(group));
+                csv.push_str(&quote_field(group));
                 csv.push(',');
             }
-            let topic = quoted(&at.topic);
+            let topic = quote_field(&at.topic);
             csv.push_str(&format!("{topic},{},{offset}\n", at.partition));
         }
     }
     csv
 }
 
-/// In quotes when it has to be, and when it is long: the writer of Kafka's tool does not look for a reason in those.
-fn quoted(text: &str) -> String {
-    const LONG: usize = 24;
-    if text.chars().count() <= LONG && text.chars().all(|letter| letter > ',') {
+/// Quotes a field if needed. Like the CSV writer in Kafka's tool, this quotes any long field
+/// without inspecting it.
+fn quote_field(text: &str) -> String {
+    const MAX_UNQUOTED_CHARS: usize = 24;
+    if text.chars().count() <= MAX_UNQUOTED_CHARS && text.chars().all(|c| c > ',') {
         return text.to_owned();
     }
     format!("\"{}\"", text.replace('"', "\"\""))
@@ -152,45 +165,45 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_are_named_after_their_topic() {
+    fn parses_topic_with_partitions() {
         assert_eq!(
-            partitions("t:0,2"),
+            parse_partitions("t:0,2"),
             Ok(vec![
                 TopicPartition::new("t", 0),
                 TopicPartition::new("t", 2)
             ])
         );
         assert_eq!(
-            partitions("t:x"),
-            Err("Invalid partition 'x' specified in topic arg 't:x''".to_owned())
+            parse_partitions("t:x"),
+            Err("invalid value 't:x' for --topic: 'x' is not a partition number".to_owned())
         );
         assert_eq!(
-            partitions("a:b:c"),
-            Err("Invalid topic arg 'a:b:c', expected topic name and partitions".to_owned())
+            parse_partitions("a:b:c"),
+            Err("invalid value 'a:b:c' for --topic: expected a topic and its partitions, as in orders:0,1".to_owned())
         );
     }
 
     #[test]
-    fn a_time_without_a_zone_is_utc() {
-        assert_eq!(datetime("1970-01-01T00:00:01.500"), Ok(1500));
-        assert_eq!(datetime("1970-01-01T01:00:00.000+01:00"), Ok(0));
-        assert_eq!(datetime("1970-01-01T00:00:01Z"), Ok(1000));
-        assert!(datetime("1970-01-01").is_err());
-        assert!(datetime("1970-13-01T00:00:00.000").is_err());
+    fn time_without_zone_is_utc() {
+        assert_eq!(parse_datetime_ms("1970-01-01T00:00:01.500"), Ok(1500));
+        assert_eq!(parse_datetime_ms("1970-01-01T01:00:00.000+01:00"), Ok(0));
+        assert_eq!(parse_datetime_ms("1970-01-01T00:00:01Z"), Ok(1000));
+        assert!(parse_datetime_ms("1970-01-01").is_err());
+        assert!(parse_datetime_ms("1970-13-01T00:00:00.000").is_err());
     }
 
     #[test]
-    fn durations_are_javas() {
-        assert_eq!(duration_ms("PT1H"), Ok(3_600_000));
-        assert_eq!(duration_ms("P1DT2M3.5S"), Ok(86_400_000 + 123_500));
-        assert_eq!(duration_ms("P-1D"), Ok(-86_400_000));
+    fn durations_use_java_syntax() {
+        assert_eq!(parse_duration_ms("PT1H"), Ok(3_600_000));
+        assert_eq!(parse_duration_ms("P1DT2M3.5S"), Ok(86_400_000 + 123_500));
+        assert_eq!(parse_duration_ms("P-1D"), Ok(-86_400_000));
         for text in ["1h", "P1M", "P1Y", "P1W", "", "x"] {
-            assert!(duration_ms(text).is_err(), "{text}");
+            assert!(parse_duration_ms(text).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn a_plan_is_read_with_and_without_groups() {
+    fn plan_parses_with_and_without_group_column() {
         let one = parse("t1,0,3\r\nt2,1,99\n", Some("g")).expect("a plan");
         assert_eq!(one["g"][&TopicPartition::new("t2", 1)], 99);
         let two = parse("a,t,0,1\n\"b,c\",t,0,2\n", Some("g")).expect("a plan");
@@ -201,33 +214,37 @@ mod tests {
         check(
             "t,0,1",
             None,
-            "line 1 of the plan has 3 fields; write group,topic,partition,offset",
+            "line 1 of the plan has 3 fields; expected group,topic,partition,offset",
         );
-        check("t,x,1", Some("g"), "line 1 of the plan: x is no partition");
+        check(
+            "t,x,1",
+            Some("g"),
+            "line 1 of the plan: 'x' is not a valid partition",
+        );
         check(
             "t,0,1\nt,0,",
             Some("g"),
-            "line 2 of the plan:  is no offset",
+            "line 2 of the plan: '' is not a valid offset",
         );
     }
 
     #[test]
-    fn what_is_exported_can_be_read() {
+    fn exported_plan_round_trips() {
         let long = "a-topic-with-a-name-that-is-long";
-        let mut plan = Plan::new();
+        let mut plan = ResetPlan::new();
         for group in ["g", "a, \"b\""] {
             let offsets = plan.entry(group.to_owned()).or_default();
             offsets.insert(TopicPartition::new(long, 1), 5);
             offsets.insert(TopicPartition::new("t", 0), 7);
         }
-        let exported = csv(&plan, false);
+        let exported = to_csv(&plan, false);
         assert!(
             exported.contains(&format!("g,\"{long}\",1,5\ng,t,0,7\n")),
             "{exported}"
         );
         assert_eq!(parse(&exported, None), Ok(plan.clone()));
         plan.remove("a, \"b\"");
-        let exported = csv(&plan, true);
+        let exported = to_csv(&plan, true);
         assert_eq!(exported, format!("\"{long}\",1,5\nt,0,7\n"));
         assert_eq!(parse(&exported, Some("g")), Ok(plan));
     }

@@ -1,25 +1,25 @@
-//! `--reset-offsets`: where groups without members go on.
+//! `--reset-offsets`: moves the committed offsets of groups that have no members.
 
-use super::plan::{self, Plan};
-use super::{Trouble, chosen, describe, print_error};
+use super::plan::{self, ResetPlan};
+use super::{GroupCommandError, describe, print_error, selected_groups};
 use crate::Output;
 use crate::args::Args;
 use millrace_client::admin::{CommittedOffset, GroupState, OffsetSpec};
 use millrace_client::consumer::Isolation;
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, TopicPartition, Topics};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::warn;
 
-/// A file beyond this is no plan.
+/// Upper bound on the size of a `--from-file` plan.
 const MAX_PLAN_BYTES: u64 = 64 << 20;
 
 type Offsets = BTreeMap<TopicPartition, i64>;
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
-    let mut plan = Plan::new();
-    for group in chosen(client, args).await? {
-        let offsets = match is_inactive(client, &group).await? {
+pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
+    let mut plan = ResetPlan::new();
+    for group in selected_groups(client, args).await? {
+        let offsets = match check_inactive(client, &group).await? {
             Ok(()) => reset(client, args, &group, out).await?,
             Err(state) => {
                 print_error(
@@ -35,22 +35,26 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), T
     }
     if args.has("export") {
         let only_group = args.values("group").count() == 1;
-        writeln!(out, "{}", plan::csv(&plan, only_group))?;
+        writeln!(out, "{}", plan::to_csv(&plan, only_group))?;
     } else {
         write!(out, "{}", table(&plan))?;
     }
     Ok(())
 }
 
-/// Whether nobody is in it; one that does not exist is made by its first offset.
-async fn is_inactive(client: &Client, group: &str) -> Result<Result<(), GroupState>, Trouble> {
+/// Checks that the group has no members, and returns its state as the inner error otherwise. An
+/// unknown group passes, because the first commit creates it.
+async fn check_inactive(
+    client: &Client,
+    group: &str,
+) -> Result<Result<(), GroupState>, GroupCommandError> {
     let described = client.describe_group(group).await;
     if let Err(error) = &described
         && error.code() == Some(ErrorCode::GroupIdNotFound)
     {
         return Ok(Ok(()));
     }
-    let described = describe::of_consumers(group, described)?;
+    let described = describe::require_consumer_group(group, described)?;
     Ok(match described.state {
         GroupState::Empty | GroupState::Dead => Ok(()),
         other => Err(other),
@@ -62,29 +66,29 @@ async fn reset(
     args: &Args,
     group: &str,
     out: &mut Output,
-) -> Result<Offsets, Trouble> {
+) -> Result<Offsets, GroupCommandError> {
     let offsets = new_offsets(client, args, group, out).await?;
     if !args.has("execute") {
         return Ok(offsets);
     }
     let committed = offsets
         .iter()
-        .map(|(at, &offset)| (at.clone(), CommittedOffset::at(offset)));
-    // A member that joined since is not overruled: the coordinator refuses.
+        .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)));
+    // If a member has joined in the meantime, the coordinator rejects this commit.
     let results = client
         .alter_group_offsets(group, &committed.collect())
         .await
-        .map_err(bare)?;
+        .map_err(message_only)?;
     for result in results.into_values() {
-        result.map_err(bare)?;
+        result.map_err(message_only)?;
     }
     Ok(offsets)
 }
 
-/// In its own words, as Kafka's tool has errors of resets.
-fn bare(error: Error) -> Trouble {
+/// Drops the exception class name, as Kafka's tool does for reset errors.
+fn message_only(error: Error) -> GroupCommandError {
     match error {
-        Error::Kafka { message, .. } => Trouble::Failed(message),
+        Error::Kafka { message, .. } => GroupCommandError::Failed(message),
         error => error.into(),
     }
 }
@@ -94,80 +98,84 @@ async fn new_offsets(
     args: &Args,
     group: &str,
     out: &mut Output,
-) -> Result<Offsets, Trouble> {
-    let partitions = scope(client, args, group).await?;
-    must_exist(client, &partitions).await?;
+) -> Result<Offsets, GroupCommandError> {
+    let partitions = selected_partitions(client, args, group).await?;
+    require_online(client, &partitions).await?;
     if let Some(offset) = args.number("to-offset")? {
-        let wanted = partitions.into_iter().map(|at| (at, offset));
-        return within_range(client, wanted.collect()).await;
+        let requested = partitions.into_iter().map(|tp| (tp, offset));
+        return clamp_to_log(client, requested.collect()).await;
     }
     if args.has("to-earliest") {
-        return look_up(client, &partitions, OffsetSpec::Earliest).await;
+        return fetch_offsets(client, &partitions, OffsetSpec::Earliest).await;
     }
     if args.has("to-latest") {
-        return look_up(client, &partitions, OffsetSpec::Latest).await;
+        return fetch_offsets(client, &partitions, OffsetSpec::Latest).await;
     }
     if let Some(shift) = args.number::<i64>("shift-by")? {
         let committed = client.list_group_offsets(group, None).await?;
-        let shifted = partitions.into_iter().map(|at| match committed.get(&at) {
-            Some(current) => Ok((at, current.offset.saturating_add(shift))),
-            None => Err(Trouble::Usage(format!(
-                "Cannot shift offset for partition {at} since there is no current committed offset"
+        let shifted = partitions.into_iter().map(|tp| match committed.get(&tp) {
+            Some(current) => Ok((tp, current.offset.saturating_add(shift))),
+            None => Err(GroupCommandError::Usage(format!(
+                "--shift-by needs a committed offset, but the group has none for partition {tp}"
             ))),
         });
-        return within_range(client, shifted.collect::<Result<_, _>>()?).await;
+        return clamp_to_log(client, shifted.collect::<Result<_, _>>()?).await;
     }
     if let Some(text) = args.value("to-datetime")? {
-        let time = plan::datetime(text).map_err(Trouble::Failed)?;
-        return by_time(client, &partitions, time, out).await;
+        let time = plan::parse_datetime_ms(text).map_err(GroupCommandError::Failed)?;
+        return offsets_for_time(client, &partitions, time, out).await;
     }
     if let Some(text) = args.value("by-duration")? {
-        let before = plan::duration_ms(text).map_err(Trouble::Failed)?;
+        let before = plan::parse_duration_ms(text).map_err(GroupCommandError::Failed)?;
         let now = jiff::Timestamp::now().as_millisecond();
-        return by_time(client, &partitions, now.saturating_sub(before), out).await;
+        return offsets_for_time(client, &partitions, now.saturating_sub(before), out).await;
     }
     if let Some(path) = args.value("from-file")? {
         let plan = read_plan(args, path)?;
         return match plan.get(group) {
-            Some(offsets) => within_range(client, offsets.clone()).await,
+            Some(offsets) => clamp_to_log(client, offsets.clone()).await,
             None => {
-                print_error(out, &format!("No reset plan for group {group} found"))?;
+                print_error(
+                    out,
+                    &format!("the --from-file plan has no rows for group {group}"),
+                )?;
                 Ok(Offsets::new())
             }
         };
     }
-    // What is left is --to-current.
+    // The only remaining target is --to-current.
     let committed = client.list_group_offsets(group, None).await?;
     let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = partitions
         .into_iter()
-        .partition(|at| committed.contains_key(at));
-    let mut offsets = look_up(client, &unknown, OffsetSpec::Latest).await?;
-    let current = known.into_iter().filter_map(|at| {
-        let offset = committed.get(&at)?.offset;
-        Some((at, offset))
+        .partition(|tp| committed.contains_key(tp));
+    let mut offsets = fetch_offsets(client, &unknown, OffsetSpec::Latest).await?;
+    let current = known.into_iter().filter_map(|tp| {
+        let offset = committed.get(&tp)?.offset;
+        Some((tp, offset))
     });
     offsets.extend(current);
     Ok(offsets)
 }
 
-fn read_plan(args: &Args, path: &str) -> Result<Plan, Trouble> {
+fn read_plan(args: &Args, path: &str) -> Result<ResetPlan, GroupCommandError> {
     let unreadable =
-        |error: std::io::Error| Trouble::Failed(format!("{path} cannot be read: {error}"));
+        |error: std::io::Error| GroupCommandError::Failed(format!("cannot read {path}: {error}"));
     let text = crate::text_file::read(path, MAX_PLAN_BYTES).map_err(unreadable)?;
     let groups: Vec<&str> = args.values("group").collect();
     let only_group = match groups.as_slice() {
         [only] => Some(*only),
         _ => None,
     };
-    plan::parse(&text, only_group).map_err(Trouble::Failed)
+    plan::parse(&text, only_group).map_err(GroupCommandError::Failed)
 }
 
-/// The partitions that are to be reset; of a plan's, none but those it names.
-async fn scope(
+/// Returns the partitions selected by `--all-topics` or `--topic`. A `--from-file` plan names its
+/// own partitions.
+async fn selected_partitions(
     client: &Client,
     args: &Args,
     group: &str,
-) -> Result<BTreeSet<TopicPartition>, Trouble> {
+) -> Result<BTreeSet<TopicPartition>, GroupCommandError> {
     if args.has("all-topics") {
         let committed = client.list_group_offsets(group, None).await?;
         return Ok(committed.into_keys().collect());
@@ -176,133 +184,139 @@ async fn scope(
     let mut topics = Vec::new();
     for topic in args.values("topic") {
         match topic.contains(':') {
-            true => partitions.extend(plan::partitions(topic).map_err(Trouble::Usage)?),
+            true => {
+                partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
+            }
             false => topics.push(topic),
         }
     }
     if !topics.is_empty() {
-        for topic in client.topics(Topics::Named(&topics)).await? {
-            topic.check().map_err(bare)?;
-            let of_topic = topic.partitions.iter();
-            partitions.extend(of_topic.map(|at| TopicPartition::new(topic.name.as_str(), at.id)));
+        for topic in client.topics(TopicSelection::Named(&topics)).await? {
+            topic.check().map_err(message_only)?;
+            let topic_partitions = topic.partitions.iter();
+            partitions
+                .extend(topic_partitions.map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)));
         }
     }
     Ok(partitions)
 }
 
-async fn must_exist(client: &Client, partitions: &BTreeSet<TopicPartition>) -> Result<(), Trouble> {
-    let topics: BTreeSet<&str> = partitions.iter().map(|at| &*at.topic).collect();
+async fn require_online(
+    client: &Client,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<(), GroupCommandError> {
+    let topics: BTreeSet<&str> = partitions.iter().map(|tp| &*tp.topic).collect();
     let topics: Vec<&str> = topics.into_iter().collect();
     if topics.is_empty() {
         return Ok(());
     }
     let mut known = BTreeMap::new();
-    for topic in client.topics(Topics::Named(&topics)).await? {
-        topic.check().map_err(bare)?;
+    for topic in client.topics(TopicSelection::Named(&topics)).await? {
+        topic.check().map_err(message_only)?;
         for partition in &topic.partitions {
-            let at = TopicPartition::new(topic.name.as_str(), partition.id);
-            known.insert(at, partition.leader.is_some());
+            let tp = TopicPartition::new(topic.name.as_str(), partition.id);
+            known.insert(tp, partition.leader.is_some());
         }
     }
-    let named = |wanted: &dyn Fn(&TopicPartition) -> bool| {
-        let names = partitions.iter().filter(|at| wanted(at));
-        names.map(|at| at.to_string()).collect::<Vec<_>>().join(",")
+    let names_where = |predicate: &dyn Fn(&TopicPartition) -> bool| {
+        let names = partitions.iter().filter(|tp| predicate(tp));
+        names.map(|tp| tp.to_string()).collect::<Vec<_>>().join(",")
     };
-    let missing = named(&|at| !known.contains_key(at));
+    let missing = names_where(&|tp| !known.contains_key(tp));
     if !missing.is_empty() {
-        return Err(Trouble::Failed(format!(
-            "The partitions \"{missing}\" do not exist"
+        return Err(GroupCommandError::Failed(format!(
+            "unknown partitions: {missing}"
         )));
     }
-    let leaderless = named(&|at| known.get(at) == Some(&false));
+    let leaderless = names_where(&|tp| known.get(tp) == Some(&false));
     if !leaderless.is_empty() {
-        return Err(Trouble::Failed(format!(
-            "The partitions \"{leaderless}\" have no leader"
+        return Err(GroupCommandError::Failed(format!(
+            "partitions without a leader: {leaderless}"
         )));
     }
     Ok(())
 }
 
-async fn look_up(
+async fn fetch_offsets(
     client: &Client,
     partitions: &BTreeSet<TopicPartition>,
     spec: OffsetSpec,
-) -> Result<Offsets, Trouble> {
+) -> Result<Offsets, GroupCommandError> {
     if partitions.is_empty() {
         return Ok(Offsets::new());
     }
-    let asked: Vec<_> = partitions.iter().map(|at| (at.clone(), spec)).collect();
-    let found = client.list_offsets(&asked, Isolation::ReadUncommitted);
+    let queries: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
+    let found = client.list_offsets(&queries, Isolation::ReadUncommitted);
     let mut offsets = Offsets::new();
-    for (at, found) in found.await? {
-        offsets.insert(at, found?.offset);
+    for (tp, found) in found.await? {
+        offsets.insert(tp, found?.offset);
     }
     Ok(offsets)
 }
 
-/// The first records that are not older, or the end where there are none.
-async fn by_time(
+/// Returns each partition's first offset at or after `time_ms`, or its end offset if there is none.
+async fn offsets_for_time(
     client: &Client,
     partitions: &BTreeSet<TopicPartition>,
     time_ms: i64,
     out: &mut Output,
-) -> Result<Offsets, Trouble> {
-    let mut offsets = look_up(client, partitions, OffsetSpec::Timestamp(time_ms)).await?;
-    let newer: BTreeSet<TopicPartition> = offsets
+) -> Result<Offsets, GroupCommandError> {
+    let mut offsets = fetch_offsets(client, partitions, OffsetSpec::Timestamp(time_ms)).await?;
+    let without_match: BTreeSet<TopicPartition> = offsets
         .iter()
         .filter(|(_, offset)| **offset < 0)
-        .map(|(at, _)| at.clone())
+        .map(|(tp, _)| tp.clone())
         .collect();
-    for at in &newer {
+    for tp in &without_match {
         writeln!(
             out,
-            "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
-            at.partition, at.topic
+            "\nWarn: partition {} of topic {} has no record at or after that time; using its end offset.",
+            tp.partition, tp.topic
         )?;
     }
-    offsets.extend(look_up(client, &newer, OffsetSpec::Latest).await?);
+    offsets.extend(fetch_offsets(client, &without_match, OffsetSpec::Latest).await?);
     Ok(offsets)
 }
 
-/// Offsets that a partition does not have become its first or its last.
-async fn within_range(client: &Client, wanted: Offsets) -> Result<Offsets, Trouble> {
-    let partitions: BTreeSet<TopicPartition> = wanted.keys().cloned().collect();
-    let starts = look_up(client, &partitions, OffsetSpec::Earliest).await?;
-    let ends = look_up(client, &partitions, OffsetSpec::Latest).await?;
-    let offsets = wanted.into_iter().map(|(at, offset)| {
-        let (start, end) = (starts.get(&at), ends.get(&at));
-        let within = match (start, end) {
+/// Clamps each offset to the range between the partition's start and end offsets.
+async fn clamp_to_log(client: &Client, requested: Offsets) -> Result<Offsets, GroupCommandError> {
+    let partitions: BTreeSet<TopicPartition> = requested.keys().cloned().collect();
+    let starts = fetch_offsets(client, &partitions, OffsetSpec::Earliest).await?;
+    let ends = fetch_offsets(client, &partitions, OffsetSpec::Latest).await?;
+    let offsets = requested.into_iter().map(|(tp, offset)| {
+        let (start, end) = (starts.get(&tp), ends.get(&tp));
+        let clamped = match (start, end) {
             (_, Some(&end)) if offset > end => {
-                warn!("New offset ({offset}) is higher than latest offset for topic partition {at}. Value will be set to {end}.");
+                warn!("offset {offset} is past the end of partition {tp}; using {end}");
                 end
             }
             (Some(&start), _) if offset < start => {
-                warn!("New offset ({offset}) is lower than earliest offset for topic partition {at}. Value will be set to {start}.");
+                warn!("offset {offset} is before the start of partition {tp}; using {start}");
                 start
             }
             (_, _) => offset,
         };
-        (at, within)
+        (tp, clamped)
     });
     Ok(offsets.collect())
 }
 
-fn table(plan: &Plan) -> String {
+fn table(plan: &ResetPlan) -> String {
     let mut rows = vec![["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"].map(str::to_owned)];
     for (group, offsets) in plan {
-        rows.extend(offsets.iter().map(|(at, offset)| {
+        rows.extend(offsets.iter().map(|(tp, offset)| {
             [
                 group.clone(),
-                at.topic.to_string(),
-                at.partition.to_string(),
+                tp.topic.to_string(),
+                tp.partition.to_string(),
                 offset.to_string(),
             ]
         }));
     }
-    let wide = |longest: Option<usize>| longest.unwrap_or(0).max(15);
-    // A group without offsets counts too.
-    let groups = wide(plan.keys().map(|group| group.chars().count()).max());
-    let topics = wide(rows.iter().map(|row| row[1].chars().count()).max());
+    let column_width = |longest: Option<usize>| longest.unwrap_or(0).max(15);
+    // Groups without offsets also count toward the column width.
+    let groups = column_width(plan.keys().map(|group| group.chars().count()).max());
+    let topics = column_width(rows.iter().map(|row| row[1].chars().count()).max());
     let mut table = String::new();
     if !plan.is_empty() {
         for [group, topic, partition, offset] in rows {
@@ -319,8 +333,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_kafkas() {
-        let mut plan = Plan::new();
+    fn reset_table_matches_kafka() {
+        let mut plan = ResetPlan::new();
         let offsets = plan.entry("g".to_owned()).or_default();
         offsets.insert(TopicPartition::new("t1", 2), 9);
         assert_eq!(
@@ -328,6 +342,6 @@ mod tests {
             "\nGROUP           TOPIC           PARTITION  NEW-OFFSET\n\
              g               t1              2          9\n"
         );
-        assert_eq!(table(&Plan::new()), "\n");
+        assert_eq!(table(&ResetPlan::new()), "\n");
     }
 }

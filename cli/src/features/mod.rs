@@ -1,53 +1,56 @@
-//! `kafka-features`: the features that a cluster has agreed on.
+//! `kafka-features`: shows and changes the cluster's finalized feature levels.
 
 mod versions;
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::{Failure, message};
 use crate::{Output, connect};
 use millrace_client::Client;
 use millrace_client::admin::{Features, UpgradeType};
 use std::collections::BTreeMap;
-use versions::METADATA;
+use versions::METADATA_VERSION;
 
-const SPEC: Spec = Spec {
-    about: "This tool manages feature flags in Kafka.\nusage: kafka-features [--bootstrap-server HOST:PORT] {describe,upgrade,downgrade,disable,version-mapping,feature-dependencies} ...",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Show or change the feature levels of a cluster.\nusage: kafka-features [--bootstrap-server HOST:PORT] {describe,upgrade,downgrade,disable,version-mapping,feature-dependencies} ...",
     options: &[
         value(
             "bootstrap-server",
-            "String: host:port",
-            "A comma-separated list of host:port pairs to use for establishing the connection to the Kafka cluster.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas.",
         ),
         value(
             "bootstrap-controller",
-            "String: host:port",
-            connect::CONTROLLERS,
+            "host:port,...",
+            connect::BOOTSTRAP_CONTROLLER_HELP,
         ),
         value(
             "command-config",
-            "String: config file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
         value(
             "feature",
-            "String: feature[=level]",
-            "A feature to change, as feature=level (upgrade, downgrade, feature-dependencies) or by its name (disable). May be given again.",
+            "name[=level]",
+            "The feature to act on: name=level for upgrade, downgrade and feature-dependencies, or just the name for disable. Can be repeated.",
         ),
         value(
             "release-version",
-            "String: release",
-            "The release version to update all features to, or whose levels version-mapping shows.",
+            "release",
+            "Set every feature to its level in this Kafka release, such as 4.0. With version-mapping: show those levels.",
         ),
         value(
             "metadata",
-            "String: metadata",
-            "DEPRECATED -- The level to which we should change the metadata. For example, 3.3-IV3.",
+            "version",
+            "Deprecated; use --release-version. Sets metadata.version only.",
         ),
         flag(
             "unsafe",
-            "With downgrade and disable: even if metadata is lost by it.",
+            "With downgrade or disable: proceed even if metadata would be lost.",
         ),
-        flag("dry-run", "Validate this change, but do not perform it."),
+        flag(
+            "dry-run",
+            "Ask whether the change would succeed, without applying it.",
+        ),
     ],
 };
 
@@ -63,14 +66,12 @@ const COMMANDS: [&str; 6] = [
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let (command, args) = SPEC.parse_command(args, &COMMANDS)?;
     match command {
-        None => Err(Failure::plain(
-            "Command line error: too few arguments. Type --help for help.",
-        )),
+        None => Err(Failure::on_stderr("missing command; see --help")),
         Some("version-mapping") => version_mapping(&args, out),
         Some("feature-dependencies") => dependencies(&args, out),
         Some("describe") => {
             let features = client(&args)?.describe_features().await?;
-            Ok(write!(out, "{}", shown(&features))?)
+            Ok(write!(out, "{}", format_features(&features))?)
         }
         Some(command) => update(command, &args, out).await,
     }
@@ -79,15 +80,15 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 fn client(args: &Args) -> Result<Client, Failure> {
     let bootstrap = connect::bootstrap(args)?;
     if bootstrap.is_none() {
-        return Err(Failure::plain(
-            "Command line error: You must specify either --bootstrap-controller or --bootstrap-server.. Type --help for help.",
+        return Err(Failure::on_stderr(
+            "missing required option --bootstrap-server (or --bootstrap-controller)",
         ));
     }
-    let properties = connect::file(args, "command-config")?;
+    let properties = connect::properties_file(args, "command-config")?;
     connect::client(bootstrap, &properties, "adminclient-1")
 }
 
-fn shown(features: &Features) -> String {
+fn format_features(features: &Features) -> String {
     let mut text = String::new();
     let epoch = features
         .epoch
@@ -106,11 +107,11 @@ fn shown(features: &Features) -> String {
 }
 
 fn version_mapping(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (release, asked) = match args.value("release-version")? {
-        Some(text) => (versions::parse(text).map_err(Failure::plain)?, text),
+    let (release, requested) = match args.value("release-version")? {
+        Some(text) => (versions::parse(text).map_err(Failure::on_stderr)?, text),
         None => (versions::latest(), versions::latest().name),
     };
-    writeln!(out, "{METADATA}={} ({asked})", release.level)?;
+    writeln!(out, "{METADATA_VERSION}={} ({requested})", release.level)?;
     for (name, level) in versions::features_of(release) {
         writeln!(out, "{name}={level}")?;
     }
@@ -118,22 +119,22 @@ fn version_mapping(args: &Args, out: &mut Output) -> Result<(), Failure> {
 }
 
 fn dependencies(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let asked: Vec<&str> = args.values("feature").collect();
-    if asked.is_empty() {
-        return Err(args.usage("kafka-features: error: argument --feature is required"));
+    let requested: Vec<&str> = args.values("feature").collect();
+    if requested.is_empty() {
+        return Err(args.usage("feature-dependencies needs --feature"));
     }
-    for text in asked {
+    for text in requested {
         let (name, level) = parse_level(text)?;
-        let shown = match name == METADATA {
+        let label = match name == METADATA_VERSION {
             true => format!("{name}={level} ({})", versions::level_text(&name, level)),
             false => format!("{name}={level}"),
         };
-        match versions::dependency(&name, level).map_err(Failure::plain)? {
-            None => writeln!(out, "{shown} has no dependencies.")?,
-            Some(needs) => writeln!(
+        match versions::dependency(&name, level).map_err(Failure::on_stderr)? {
+            None => writeln!(out, "{label} has no dependencies.")?,
+            Some(required_level) => writeln!(
                 out,
-                "{shown} requires:\n    {METADATA}={needs} ({})",
-                versions::level_text(METADATA, needs)
+                "{label} requires:\n    {METADATA_VERSION}={required_level} ({})",
+                versions::level_text(METADATA_VERSION, required_level)
             )?,
         }
     }
@@ -141,20 +142,21 @@ fn dependencies(args: &Args, out: &mut Output) -> Result<(), Failure> {
 }
 
 fn parse_level(text: &str) -> Result<(String, i16), Failure> {
-    let refused =
-        |what: &str| Failure::plain(format!("Can't parse feature=level string {text}: {what}"));
+    let invalid = |reason: &str| {
+        Failure::on_stderr(format!("invalid value '{text}' for --feature: {reason}"))
+    };
     let (name, level) = text
         .split_once('=')
-        .ok_or_else(|| refused("equals sign not found."))?;
+        .ok_or_else(|| invalid("expected name=level"))?;
     let level = level.trim().parse();
     Ok((
         name.trim().to_owned(),
-        level.map_err(|_| refused("unable to parse the level."))?,
+        level.map_err(|_| invalid("the level is not a valid number"))?,
     ))
 }
 
-/// What is to be changed, and to which level.
-fn wanted(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Failure> {
+/// Returns the features to change and their target levels.
+fn target_levels(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Failure> {
     let mut levels = BTreeMap::new();
     if command == "disable" {
         levels.extend(args.values("feature").map(|name| (name.to_owned(), 0)));
@@ -162,41 +164,41 @@ fn wanted(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Failure> 
         for text in args.values("feature") {
             let (name, level) = parse_level(text)?;
             if levels.insert(name.clone(), level).is_some() {
-                return Err(Failure::plain(format!(
-                    "Feature {name} was specified more than once."
+                return Err(Failure::on_stderr(format!(
+                    "--feature {name} can be given only once"
                 )));
             }
         }
         if let Some(text) = args.value("metadata")? {
-            connect::deprecated(args, "metadata", "release-version");
-            let release = versions::parse(text).map_err(Failure::plain)?;
-            levels.insert(METADATA.to_owned(), release.level);
+            connect::warn_if_deprecated(args, "metadata", "release-version");
+            let release = versions::parse(text).map_err(Failure::on_stderr)?;
+            levels.insert(METADATA_VERSION.to_owned(), release.level);
         }
         if let Some(text) = args.value("release-version")? {
             if !levels.is_empty() {
-                return Err(Failure::plain(
-                    "Can not specify `release-version` with other feature flags.",
+                return Err(Failure::on_stderr(
+                    "--release-version cannot be combined with --feature or --metadata",
                 ));
             }
-            let release = versions::parse(text).map_err(Failure::plain)?;
-            levels.insert(METADATA.to_owned(), release.level);
+            let release = versions::parse(text).map_err(Failure::on_stderr)?;
+            levels.insert(METADATA_VERSION.to_owned(), release.level);
             let others = versions::features_of(release).into_iter();
             levels.extend(others.map(|(name, level)| (name.to_owned(), level)));
         }
     }
     match levels.is_empty() {
-        true => Err(Failure::plain(format!(
-            "You must specify at least one feature to {command}"
+        true => Err(Failure::on_stderr(format!(
+            "nothing to {command}: add --feature"
         ))),
         false => Ok(levels),
     }
 }
 
 async fn update(command: &str, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let mut levels = wanted(command, args)?;
+    let mut levels = target_levels(command, args)?;
     let client = client(args)?;
     if args.has("release-version") {
-        // What this cluster does not have need not be changed.
+        // A feature that this cluster does not know needs no update to level 0.
         let known = client.describe_features().await?.by_name;
         levels.retain(|name, level| *level > 0 || known.contains_key(name));
     }
@@ -205,32 +207,32 @@ async fn update(command: &str, args: &Args, out: &mut Output) -> Result<(), Fail
         (_, false) => UpgradeType::SafeDowngrade,
         (_, true) => UpgradeType::UnsafeDowngrade,
     };
-    let is_dry = args.has("dry-run");
+    let is_dry_run = args.has("dry-run");
     let results = client
-        .update_features(&levels, upgrade_type, is_dry)
+        .update_features(&levels, upgrade_type, is_dry_run)
         .await?;
     let mut failures = 0;
-    let tail = |level: i16| match command {
+    let suffix = |level: i16| match command {
         "disable" => String::new(),
         _ => format!(" to {level}"),
     };
     for (name, result) in &results {
-        let tail = tail(levels.get(name).copied().unwrap_or(0));
+        let suffix = suffix(levels.get(name).copied().unwrap_or(0));
         match result {
-            Ok(()) if is_dry => writeln!(out, "{name} can be {command}d{tail}.")?,
-            Ok(()) => writeln!(out, "{name} was {command}d{tail}.")?,
+            Ok(()) if is_dry_run => writeln!(out, "{name} can be {command}d{suffix}.")?,
+            Ok(()) => writeln!(out, "{name} was {command}d{suffix}.")?,
             Err(error) => {
                 failures += 1;
-                let words = message(error);
-                let could = if is_dry { "Can not" } else { "Could not" };
-                writeln!(out, "{could} {command} {name}{tail}. {words}")?;
+                let reason = message(error);
+                let prefix = if is_dry_run { "Can not" } else { "Could not" };
+                writeln!(out, "{prefix} {command} {name}{suffix}. {reason}")?;
             }
         }
     }
     match failures {
         0 => Ok(()),
-        n => Err(Failure::plain(format!(
-            "{n} out of {} operation(s) failed.",
+        n => Err(Failure::on_stderr(format!(
+            "{n} of {} feature updates failed",
             results.len()
         ))),
     }
@@ -243,30 +245,32 @@ mod tests {
 
     fn check(command: &str, line: &str) -> Result<BTreeMap<String, i16>, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let wanted = SPEC.parse(&args).and_then(|args| wanted(command, &args));
-        wanted.map_err(|failure| failure.stderr)
+        let levels = SPEC
+            .parse(&args)
+            .and_then(|args| target_levels(command, &args));
+        levels.map_err(|failure| failure.stderr)
     }
 
     #[test]
-    fn levels_are_given_one_by_one_or_by_a_release() {
+    fn levels_come_from_features_or_a_release() {
         let one = check("upgrade", "--feature group.version=1");
         assert_eq!(one, Ok([("group.version".to_owned(), 1)].into()));
         let none = check("disable", "--feature group.version");
         assert_eq!(none, Ok([("group.version".to_owned(), 0)].into()));
         let release = check("upgrade", "--release-version 4.0").expect("levels");
-        assert_eq!(release.get(METADATA), Some(&25));
+        assert_eq!(release.get(METADATA_VERSION), Some(&25));
         assert_eq!(release.get("transaction.version"), Some(&2));
-        let refused = |line: &str, words: &str| {
-            assert_eq!(check("upgrade", line), Err(words.to_owned()));
+        let assert_rejected = |line: &str, expected: &str| {
+            assert_eq!(check("upgrade", line), Err(expected.to_owned()));
         };
-        refused("", "You must specify at least one feature to upgrade");
-        refused(
+        assert_rejected("", "nothing to upgrade: add --feature");
+        assert_rejected(
             "--feature group.version",
-            "Can't parse feature=level string group.version: equals sign not found.",
+            "invalid value 'group.version' for --feature: expected name=level",
         );
-        refused(
+        assert_rejected(
             "--feature a=1 --release-version 4.0",
-            "Can not specify `release-version` with other feature flags.",
+            "--release-version cannot be combined with --feature or --metadata",
         );
     }
 
@@ -279,13 +283,13 @@ mod tests {
         let features = Features {
             by_name: [
                 ("group.version".to_owned(), feature((0, 1), None)),
-                (METADATA.to_owned(), feature((7, 30), Some(30))),
+                (METADATA_VERSION.to_owned(), feature((7, 30), Some(30))),
             ]
             .into(),
             epoch: Some(185),
         };
         assert_eq!(
-            shown(&features),
+            format_features(&features),
             "Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 0                Epoch: 185\n\
              Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.3-IV0          FinalizedVersionLevel: 4.3-IV0          Epoch: 185\n"
         );

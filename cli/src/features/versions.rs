@@ -1,6 +1,7 @@
-//! The releases of Kafka by the levels of their features: what `version-mapping` shows, and how `metadata.version` is printed.
+//! The feature levels of each Kafka release, used by `version-mapping` and to print
+//! `metadata.version` by name.
 
-/// Level, name and release of each `metadata.version`.
+/// The level, name and Kafka release of each `metadata.version`.
 const RELEASES: [(i16, &str, &str); 25] = [
     (7, "3.3-IV3", "3.3"),
     (8, "3.4-IV0", "3.4"),
@@ -29,9 +30,10 @@ const RELEASES: [(i16, &str, &str); 25] = [
     (31, "4.4-IV0", "4.4"),
 ];
 
-pub const METADATA: &str = "metadata.version";
+pub const METADATA_VERSION: &str = "metadata.version";
 
-/// The other features, in Kafka's order: the level that each has with releases from a `metadata.version` on.
+/// The other features, in Kafka's order. Each pair is a minimum `metadata.version` level and the
+/// feature's level from there on.
 const FEATURES: [(&str, &[(i16, i16)]); 6] = [
     ("kraft.version", &[(21, 1)]),
     ("transaction.version", &[(24, 2)]),
@@ -41,8 +43,8 @@ const FEATURES: [(&str, &[(i16, i16)]); 6] = [
     ("streams.version", &[(29, 1)]),
 ];
 
-/// `eligible.leader.replicas.version` 1 needs this level of `metadata.version`.
-const ELIGIBLE_LEADERS: (&str, i16) = ("eligible.leader.replicas.version", 23);
+/// Level 1 of `eligible.leader.replicas.version` requires this `metadata.version` level.
+const ELR_DEPENDENCY: (&str, i16) = ("eligible.leader.replicas.version", 23);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
@@ -58,7 +60,7 @@ pub fn latest() -> Release {
     release(&RELEASES[RELEASES.len() - 1])
 }
 
-/// By its name, or the newest of a release (`4.3`).
+/// Looks up a version by its full name (`4.2-IV0`), or the newest version of a release (`4.3`).
 pub fn parse(text: &str) -> Result<Release, String> {
     let found = RELEASES
         .iter()
@@ -67,23 +69,23 @@ pub fn parse(text: &str) -> Result<Release, String> {
     found.map(release).ok_or_else(|| {
         let names: Vec<&str> = RELEASES.iter().map(|(_, name, _)| *name).collect();
         format!(
-            "Unknown metadata.version '{text}'. Supported metadata.version are: {}",
+            "unknown release '{text}': expected a number such as 4.0, or one of {}",
             names.join(", ")
         )
     })
 }
 
-/// As `describe` shows a level: that of `metadata.version` by its name.
+/// Formats a level for `describe`. Levels of `metadata.version` are shown by name.
 pub fn level_text(feature: &str, level: i16) -> String {
     let named = RELEASES.iter().find(|(known, ..)| *known == level);
     match named {
-        Some((_, name, _)) if feature == METADATA => (*name).to_owned(),
-        None if feature == METADATA => format!("UNKNOWN [{level}]"),
+        Some((_, name, _)) if feature == METADATA_VERSION => (*name).to_owned(),
+        None if feature == METADATA_VERSION => format!("UNKNOWN [{level}]"),
         _ => level.to_string(),
     }
 }
 
-/// The levels that a release brings.
+/// Returns the level of each feature in a release.
 pub fn features_of(release: Release) -> Vec<(&'static str, i16)> {
     let level = |steps: &[(i16, i16)]| {
         let reached = steps.iter().rev().find(|(from, _)| *from <= release.level);
@@ -95,23 +97,23 @@ pub fn features_of(release: Release) -> Vec<(&'static str, i16)> {
         .collect()
 }
 
-/// What a level of a feature needs of `metadata.version`, if anything.
+/// Returns the `metadata.version` level that a feature level requires, if any.
 pub fn dependency(feature: &str, level: i16) -> Result<Option<i16>, String> {
     let newest = match FEATURES.iter().find(|(name, _)| *name == feature) {
         Some((_, steps)) => steps.iter().map(|(_, level)| *level).max().unwrap_or(0),
-        None if feature == METADATA => {
+        None if feature == METADATA_VERSION => {
             return match RELEASES.iter().any(|(known, ..)| *known == level) {
                 true => Ok(None),
-                false => Err(format!("No metadata.version with feature level {level}")),
+                false => Err(format!("metadata.version has no level {level}")),
             };
         }
-        None => return Err(format!("Unknown feature: {feature}")),
+        None => return Err(format!("there is no feature named {feature}")),
     };
     if !(0..=newest).contains(&level) {
-        return Err(format!("No feature:{feature} with feature level {level}"));
+        return Err(format!("{feature} has no level {level}"));
     }
-    let (eligible, needs) = ELIGIBLE_LEADERS;
-    Ok((feature == eligible && level > 0).then_some(needs))
+    let (eligible, required_level) = ELR_DEPENDENCY;
+    Ok((feature == eligible && level > 0).then_some(required_level))
 }
 
 #[cfg(test)]
@@ -119,31 +121,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_release_is_known_by_its_name_and_by_its_number() {
+    fn release_is_found_by_name_or_number() {
         assert_eq!(parse("4.2").map(|r| r.level), Ok(29));
         assert_eq!(parse("4.2-IV0").map(|r| r.level), Ok(28));
         assert!(parse("2.0").is_err());
-        assert_eq!(level_text(METADATA, 30), "4.3-IV0");
+        assert_eq!(level_text(METADATA_VERSION, 30), "4.3-IV0");
         assert_eq!(level_text("group.version", 1), "1");
     }
 
     #[test]
-    fn a_release_brings_the_levels_of_its_day() {
-        let of = |text: &str| features_of(parse(text).expect("a release"));
-        assert!(of("3.3").iter().all(|(_, level)| *level == 0));
-        let levels: Vec<i16> = of("4.0-IV2").into_iter().map(|(_, level)| level).collect();
+    fn release_maps_to_its_feature_levels() {
+        let features_for = |text: &str| features_of(parse(text).expect("a release"));
+        assert!(features_for("3.3").iter().all(|(_, level)| *level == 0));
+        let levels: Vec<i16> = features_for("4.0-IV2")
+            .into_iter()
+            .map(|(_, level)| level)
+            .collect();
         assert_eq!(levels, [1, 2, 1, 0, 0, 0]);
         assert!(features_of(latest()).iter().all(|(_, level)| *level > 0));
     }
 
     #[test]
-    fn only_what_exists_has_dependencies() {
+    fn dependency_lookup_rejects_unknown_features_and_levels() {
         assert_eq!(
             dependency("eligible.leader.replicas.version", 1),
             Ok(Some(23))
         );
         assert_eq!(dependency("group.version", 1), Ok(None));
-        assert_eq!(dependency("foo", 1), Err("Unknown feature: foo".to_owned()));
+        assert_eq!(
+            dependency("foo", 1),
+            Err("there is no feature named foo".to_owned())
+        );
         assert!(dependency("group.version", 9).is_err());
     }
 }

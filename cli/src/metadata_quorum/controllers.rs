@@ -1,6 +1,7 @@
-//! `add-controller` and `remove-controller`: who votes on the metadata, by hand.
+//! `add-controller` and `remove-controller`: manual changes to the voters of the metadata quorum.
 //!
-//! A controller that is added is known by the settings that it is started with, and by the `meta.properties` of its first directory.
+//! The controller to add is identified by its own config file and by the `meta.properties` in its
+//! first log directory.
 
 use crate::Output;
 use crate::args::Args;
@@ -12,9 +13,9 @@ use millrace_client::properties::Properties;
 use millrace_client::uuid::{self, Uuid};
 use millrace_client::wire::meta_properties::MetaProperties;
 
-const QUESTION: &str = "Is this a valid controller configuration file?";
+const CONFIG_HINT: &str = "Pass the new controller's server.properties as --command-config.";
 
-/// `settings` are those of `--command-config`.
+/// Adds the controller described by `settings`, the contents of `--command-config`.
 pub async fn add(
     client: &Client,
     args: &Args,
@@ -22,16 +23,16 @@ pub async fn add(
     out: &mut Output,
 ) -> Result<(), Failure> {
     if !args.has("command-config") {
-        return Err(Failure::plain(
-            "You must supply the configuration file of the controller you are adding when using add-controller.",
+        return Err(Failure::on_stderr(
+            "add-controller needs --command-config with the new controller's server.properties",
         ));
     }
     let id = node_id(settings)?;
     let directory = directory_id(settings)?;
     let endpoints = endpoints(settings)?;
-    let shown: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
-    let is_dry = args.has("dry-run");
-    if !is_dry {
+    let addresses: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
+    let is_dry_run = args.has("dry-run");
+    if !is_dry_run {
         client
             .add_raft_voter(RaftVoter { id, directory }, &endpoints)
             .await?;
@@ -39,18 +40,18 @@ pub async fn add(
     Ok(writeln!(
         out,
         "{} controller {id} with directory id {} and endpoints: {}",
-        if is_dry { "DRY RUN of adding" } else { "Added" },
+        if is_dry_run {
+            "DRY RUN of adding"
+        } else {
+            "Added"
+        },
         uuid::to_text(directory),
-        shown.join(", ")
+        addresses.join(", ")
     )?)
 }
 
 pub async fn remove(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let missing = |name: &str| {
-        args.usage(format!(
-            "kafka-metadata-quorum: error: argument {name} is required"
-        ))
-    };
+    let missing = |name: &str| args.usage(format!("remove-controller needs {name}"));
     let id: i32 = args
         .number("controller-id")?
         .ok_or_else(|| missing("--controller-id/-i"))?;
@@ -58,26 +59,26 @@ pub async fn remove(client: &Client, args: &Args, out: &mut Output) -> Result<()
         .value("controller-directory-id")?
         .ok_or_else(|| missing("--controller-directory-id/-d"))?;
     if id < 0 {
-        return Err(Failure::plain(format!(
-            "Invalid negative --controller-id: {id}"
+        return Err(Failure::on_stderr(format!(
+            "invalid value {id} for --controller-id: it cannot be negative"
         )));
     }
     let directory = uuid::parse(directory).map_err(|error| {
-        Failure::plain(format!(
-            "Failed to parse --controller-directory-id: {error}"
+        Failure::on_stderr(format!(
+            "invalid value for --controller-directory-id: {error}"
         ))
     })?;
-    let is_dry = args.has("dry-run");
-    if !is_dry {
+    let is_dry_run = args.has("dry-run");
+    if !is_dry_run {
         client
             .remove_raft_voter(RaftVoter { id, directory })
             .await?;
     }
     Ok(writeln!(
         out,
-        // Kafka has two blanks there.
+        // Kafka prints two spaces after the verb.
         "{} KRaft controller {id} with directory id {}",
-        if is_dry {
+        if is_dry_run {
             "DRY RUN of removing "
         } else {
             "Removed "
@@ -87,21 +88,19 @@ pub async fn remove(client: &Client, args: &Args, out: &mut Output) -> Result<()
 }
 
 fn node_id(settings: &Properties) -> Result<i32, Failure> {
-    let id = settings.number::<i32>("node.id")?.ok_or_else(|| {
-        Failure::plain(format!(
-            "node.id not found in configuration file. {QUESTION}"
-        ))
-    })?;
+    let id = settings
+        .number::<i32>("node.id")?
+        .ok_or_else(|| Failure::on_stderr(format!("node.id is not set. {CONFIG_HINT}")))?;
     if id < 0 {
-        return Err(Failure::plain(format!(
-            "node.id was negative in configuration file. {QUESTION}"
+        return Err(Failure::on_stderr(format!(
+            "node.id cannot be negative. {CONFIG_HINT}"
         )));
     }
     let roles = settings.get("process.roles").unwrap_or_default();
     match roles.contains("controller") {
         true => Ok(id),
-        false => Err(Failure::plain(format!(
-            "process.roles did not contain 'controller' in configuration file. {QUESTION}"
+        false => Err(Failure::on_stderr(format!(
+            "process.roles must include controller. {CONFIG_HINT}"
         ))),
     }
 }
@@ -111,24 +110,30 @@ fn directory_id(settings: &Properties) -> Result<Uuid, Failure> {
         .iter()
         .all(|name| settings.get(name).is_none())
     {
-        return Err(Failure::plain(format!(
-            "Neither metadata.log.dir nor log.dirs were found. {QUESTION}"
+        return Err(Failure::on_stderr(format!(
+            "log.dirs is not set. {CONFIG_HINT}"
         )));
     }
     let directory = metadata_directory(settings)?;
-    let shown = directory.display();
+    let path = directory.display();
     let meta = MetaProperties::read(&directory)
-        .map_err(|error| Failure::plain(error.to_string()))?
-        .ok_or_else(|| Failure::plain(format!("Unable to read meta.properties from {shown}")))?;
-    uuid::parse(&meta.directory_id)
-        .map_err(|_| Failure::plain(format!("No directory id found in {shown}")))
+        .map_err(|error| Failure::on_stderr(error.to_string()))?
+        .ok_or_else(|| {
+            Failure::on_stderr(format!(
+                "{path} has no meta.properties; format it with kafka-storage first"
+            ))
+        })?;
+    uuid::parse(&meta.directory_id).map_err(|_| {
+        Failure::on_stderr(format!("{path}/meta.properties has no valid directory.id"))
+    })
 }
 
-/// Where it is reached: each of `controller.listener.names`, as advertised, or else as it listens.
+/// Returns the controller's endpoints: for each of `controller.listener.names`, the advertised
+/// address, or else the listen address.
 fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
     let names = settings.get("controller.listener.names").ok_or_else(|| {
-        Failure::plain(format!(
-            "controller.listener.names was not found. {QUESTION}"
+        Failure::on_stderr(format!(
+            "controller.listener.names is not set. {CONFIG_HINT}"
         ))
     })?;
     let find = |setting: &str, name: &str| {
@@ -146,8 +151,8 @@ fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
             .and_then(|address| address.rsplit_once(':'));
         let parsed = address.and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parsed.ok_or_else(|| {
-            Failure::plain(format!(
-                "Cannot find information about controller listener name: {listener}"
+            Failure::on_stderr(format!(
+                "controller listener {listener} has no host:port in listeners or advertised.listeners"
             ))
         })?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -170,48 +175,48 @@ mod tests {
     const SETTINGS: &str = "node.id=3\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
          listeners=PLAINTEXT://:9092,CONTROLLER://:9093\n";
 
-    /// What is said of a controller with these settings, or what is wrong with them.
-    fn said(settings: &str) -> String {
+    /// Returns the endpoints of a controller with these settings, or the validation error.
+    fn endpoints_or_error(settings: &str) -> String {
         let settings = Properties::parse(settings);
         let endpoints = node_id(&settings).and_then(|_| endpoints(&settings));
         match endpoints {
             Ok(endpoints) => {
-                let shown: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
-                shown.join(", ")
+                let addresses: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
+                addresses.join(", ")
             }
             Err(failure) => failure.stderr,
         }
     }
 
     #[test]
-    fn a_controller_is_reached_where_it_advertises_or_listens() {
-        assert_eq!(said(SETTINGS), "CONTROLLER://localhost:9093");
+    fn advertised_address_overrides_listen_address() {
+        assert_eq!(endpoints_or_error(SETTINGS), "CONTROLLER://localhost:9093");
         let advertised = format!("{SETTINGS}advertised.listeners=controller://[::1]:19093\n");
-        assert_eq!(said(&advertised), "CONTROLLER://[::1]:19093");
+        assert_eq!(endpoints_or_error(&advertised), "CONTROLLER://[::1]:19093");
     }
 
     #[test]
-    fn settings_that_are_none_of_a_controller_are_refused_as_kafka_does() {
+    fn invalid_controller_config_is_rejected() {
         for (settings, expected) in [
-            ("", "node.id not found in configuration file."),
-            (
-                "node.id=-1\n",
-                "node.id was negative in configuration file.",
-            ),
+            ("", "node.id is not set."),
+            ("node.id=-1\n", "node.id cannot be negative."),
             (
                 "node.id=1\nprocess.roles=broker\n",
-                "process.roles did not contain 'controller' in configuration file.",
+                "process.roles must include controller.",
             ),
             (
                 "node.id=1\nprocess.roles=controller\n",
-                "controller.listener.names was not found.",
+                "controller.listener.names is not set.",
             ),
         ] {
-            assert_eq!(said(settings), format!("{expected} {QUESTION}"));
+            assert_eq!(
+                endpoints_or_error(settings),
+                format!("{expected} {CONFIG_HINT}")
+            );
         }
         assert_eq!(
-            said(&SETTINGS.replace(",CONTROLLER:", ",OTHER:")),
-            "Cannot find information about controller listener name: CONTROLLER"
+            endpoints_or_error(&SETTINGS.replace(",CONTROLLER:", ",OTHER:")),
+            "controller listener CONTROLLER has no host:port in listeners or advertised.listeners"
         );
     }
 }

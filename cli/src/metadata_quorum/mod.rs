@@ -1,8 +1,9 @@
-//! `kafka-metadata-quorum`: who keeps the cluster's metadata, and how far each of them is.
+//! `kafka-metadata-quorum`: shows the members of the metadata quorum and their replication
+//! progress, and adds or removes voters.
 
 mod controllers;
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::clock::now_ms;
 use crate::failure::Failure;
 use crate::{Output, connect};
@@ -12,49 +13,49 @@ use millrace_client::properties::Properties;
 use millrace_client::uuid;
 use serde_json::json;
 
-const SPEC: Spec = Spec {
-    about: "This tool describes kraft metadata quorum status.\nusage: kafka-metadata-quorum --bootstrap-server HOST:PORT describe (--status | --replication [--human-readable])\n       kafka-metadata-quorum --bootstrap-server HOST:PORT --command-config FILE add-controller [--dry-run]\n       kafka-metadata-quorum --bootstrap-server HOST:PORT remove-controller --controller-id ID --controller-directory-id ID [--dry-run]",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Inspect the metadata quorum, or change its voters.\nusage: kafka-metadata-quorum --bootstrap-server HOST:PORT describe (--status | --replication [--human-readable])\n       kafka-metadata-quorum --bootstrap-server HOST:PORT --command-config FILE add-controller [--dry-run]\n       kafka-metadata-quorum --bootstrap-server HOST:PORT remove-controller --controller-id ID --controller-directory-id ID [--dry-run]",
     options: &[
         value(
             "bootstrap-server",
-            "String: host:port",
-            "A comma-separated list of host:port pairs to use for establishing the connection to the Kafka cluster.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas.",
         ),
         value(
             "bootstrap-controller",
-            "String: host:port",
-            connect::CONTROLLERS,
+            "host:port,...",
+            connect::BOOTSTRAP_CONTROLLER_HELP,
         ),
         value(
             "command-config",
-            "String: config file",
-            "Property file containing configs to be passed to Admin Client. For add-controller, the file is used to specify the controller properties as well.",
+            "file",
+            "Read client settings from this properties file. With add-controller, pass the new controller's server.properties.",
         ),
         flag(
             "status",
-            "With describe: a short summary of the quorum status.",
+            "With describe: show the leader, epoch, high watermark, voters and observers.",
         ),
         flag(
             "replication",
-            "With describe: detailed information about the status of replication.",
+            "With describe: show each replica's end offset, lag and last fetch time.",
         ),
         flag(
             "human-readable",
-            "With --replication: how long ago rather than when.",
+            "With --replication: show times as milliseconds ago instead of timestamps.",
         ),
         value(
             "controller-id",
-            "Integer: id",
-            "With remove-controller: the id of the controller to remove (-i).",
+            "id",
+            "With remove-controller: the voter's node ID. Short form: -i.",
         ),
         value(
             "controller-directory-id",
-            "String: directory id",
-            "With remove-controller: the directory ID of the controller to remove (-d).",
+            "uuid",
+            "With remove-controller: the voter's directory ID. Short form: -d.",
         ),
         flag(
             "dry-run",
-            "With add-controller and remove-controller: print what would be done, but do not do it.",
+            "With add-controller or remove-controller: print the change without applying it.",
         ),
     ],
 };
@@ -62,17 +63,19 @@ const SPEC: Spec = Spec {
 const COMMANDS: [&str; 3] = ["describe", "add-controller", "remove-controller"];
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let long = args.iter().map(|arg| match arg.as_str() {
+    let expanded = args.iter().map(|arg| match arg.as_str() {
         "-i" => "--controller-id".to_owned(),
         "-d" => "--controller-directory-id".to_owned(),
         other => other.to_owned(),
     });
-    let long: Vec<String> = long.collect();
-    let (command, args) = SPEC.parse_command(&long, &COMMANDS)?;
+    let expanded: Vec<String> = expanded.collect();
+    let (command, args) = SPEC.parse_command(&expanded, &COMMANDS)?;
     let Some(command) = command else {
-        return Err(args.usage("kafka-metadata-quorum: error: too few arguments"));
+        return Err(
+            args.usage("missing command: expected describe, add-controller or remove-controller")
+        );
     };
-    let settings = connect::file(&args, "command-config")?;
+    let settings = connect::properties_file(&args, "command-config")?;
     let client = client(&args, &settings)?;
     match command {
         "add-controller" => controllers::add(&client, &args, &settings, out).await,
@@ -83,24 +86,28 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 
 async fn describe(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
     match (args.has("status"), args.has("replication")) {
-        (true, true) => Err(Failure::plain(
-            "Only one of --status or --replication should be specified with describe sub-command",
+        (true, true) => Err(Failure::on_stderr(
+            "--status cannot be combined with --replication",
         )),
-        (true, false) if args.has("human-readable") => Err(Failure::plain(
-            "The option --human-readable is only supported along with --replication",
-        )),
+        (true, false) if args.has("human-readable") => {
+            Err(Failure::on_stderr("--human-readable needs --replication"))
+        }
         (true, false) => {
             let cluster = client.describe_cluster(false).await?;
             let quorum = client.describe_quorum().await?;
-            Ok(write!(out, "{}", status(&cluster.cluster_id, &quorum))?)
+            Ok(write!(
+                out,
+                "{}",
+                format_status(&cluster.cluster_id, &quorum)
+            )?)
         }
         (false, true) => {
             let quorum = client.describe_quorum().await?;
             let now_ms = args.has("human-readable").then(now_ms);
-            Ok(write!(out, "{}", replication(&quorum, now_ms))?)
+            Ok(write!(out, "{}", format_replication(&quorum, now_ms))?)
         }
-        (false, false) => Err(Failure::plain(
-            "One of --status or --replication must be specified with describe sub-command",
+        (false, false) => Err(Failure::on_stderr(
+            "describe needs --status or --replication",
         )),
     }
 }
@@ -108,14 +115,14 @@ async fn describe(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
 fn client(args: &Args, settings: &Properties) -> Result<Client, Failure> {
     let bootstrap = connect::bootstrap(args)?;
     if bootstrap.is_none() {
-        return Err(args.usage(
-            "kafka-metadata-quorum: error: one of the arguments --bootstrap-server --bootstrap-controller is required",
-        ));
+        return Err(
+            args.usage("missing required option --bootstrap-server (or --bootstrap-controller)")
+        );
     }
     connect::client(bootstrap, settings, "adminclient-1")
 }
 
-fn status(cluster_id: &str, quorum: &Quorum) -> String {
+fn format_status(cluster_id: &str, quorum: &Quorum) -> String {
     let leader = quorum
         .voters
         .iter()
@@ -127,14 +134,14 @@ fn status(cluster_id: &str, quorum: &Quorum) -> String {
     let max_lag = slowest.map_or(0, |slowest| end - slowest);
     let caught_up = leader.and_then(|leader| leader.last_caught_up_ms);
     let oldest = followers().map(|v| v.last_caught_up_ms.unwrap_or(-1)).min();
-    // One that never caught up has no time to be behind by.
+    // A follower that has never caught up has no lag time, which is shown as -1.
     let max_lag_ms = match (max_lag, caught_up, oldest) {
         (0, ..) | (_, None, _) | (.., None) => 0,
         (.., Some(-1)) => -1,
         (_, Some(now), Some(then)) => now - then,
     };
-    let listed = |replicas: &[QuorumReplica]| {
-        let nodes: Vec<String> = replicas.iter().map(|r| node(quorum, r)).collect();
+    let format_nodes = |replicas: &[QuorumReplica]| {
+        let nodes: Vec<String> = replicas.iter().map(|r| format_node(quorum, r)).collect();
         format!("[{}]", nodes.join(", "))
     };
     format!(
@@ -142,13 +149,13 @@ fn status(cluster_id: &str, quorum: &Quorum) -> String {
         quorum.leader,
         quorum.leader_epoch,
         quorum.high_watermark,
-        listed(&quorum.voters),
-        listed(&quorum.observers),
+        format_nodes(&quorum.voters),
+        format_nodes(&quorum.observers),
     )
 }
 
-/// As Kafka prints it: JSON with blanks behind the commas.
-fn node(quorum: &Quorum, replica: &QuorumReplica) -> String {
+/// Formats a replica as Kafka does: JSON with a space after each comma.
+fn format_node(quorum: &Quorum, replica: &QuorumReplica) -> String {
     let mut text = format!("{{\"id\": {}", replica.id);
     if !replica.directory.is_nil() {
         let directory = uuid::to_text(replica.directory);
@@ -163,7 +170,7 @@ fn node(quorum: &Quorum, replica: &QuorumReplica) -> String {
     text
 }
 
-fn replication(quorum: &Quorum, now_ms: Option<i64>) -> String {
+fn format_replication(quorum: &Quorum, now_ms: Option<i64>) -> String {
     let leader_end = quorum
         .voters
         .iter()
@@ -227,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_is_kafkas() {
+    fn status_matches_kafka() {
         expect_test::expect![[r#"
             ClusterId:              Bja4BjeGTUas7RkT0PyB2A
             LeaderId:               1
@@ -238,13 +245,13 @@ mod tests {
             CurrentVoters:          [{"id": 1, "endpoints": ["CONTROLLER://127.0.0.1:45319"]}, {"id": 2}]
             CurrentObservers:       []
         "#]]
-        .assert_eq(&status("Bja4BjeGTUas7RkT0PyB2A", &quorum()));
+        .assert_eq(&format_status("Bja4BjeGTUas7RkT0PyB2A", &quorum()));
     }
 
     #[test]
-    fn replication_stands_in_kafkas_columns() {
+    fn replication_table_matches_kafka() {
         assert_eq!(
-            replication(&quorum(), Some(1_024)),
+            format_replication(&quorum(), Some(1_024)),
             "NodeId\tDirectoryId           \tLogEndOffset\tLag\tLastFetchTimestamp\tLastCaughtUpTimestamp\tStatus  \t\n\
              1     \tAAAAAAAAAAAAAAAAAAAAAA\t143         \t0  \t24 ms ago         \t24 ms ago            \tLeader  \t\n\
              2     \tAAAAAAAAAAAAAAAAAAAAAA\t140         \t3  \t124 ms ago        \t124 ms ago           \tFollower\t\n"

@@ -1,96 +1,92 @@
-//! `kafka-consumer-perf-test`: how fast records come out.
+//! `kafka-consumer-perf-test`: measures consumer throughput.
 
 use super::MIB;
-use crate::args::{Opt, Spec, Takes, flag, value};
+use crate::args::{Arity, Opt, ToolSpec, flag, value};
 use crate::failure::Failure;
-use crate::pattern::Included;
-use crate::source::Source;
+use crate::pattern::TopicPattern;
+use crate::source::RecordSource;
 use crate::{Output, connect};
 use jiff::Zoned;
-use millrace_client::consumer::{ConsumerConfig, Following, GroupConfig, Reset};
+use millrace_client::consumer::{ConsumerConfig, GroupConfig, OffsetReset, TopicSubscription};
 use std::time::{Duration, Instant};
 
-const SPEC: Spec = Spec {
-    about: "This tool is used to verify the consumer performance.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Consume a fixed number of records and report the throughput.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The server(s) to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
-        value("topic", "String: topic", "The topic to consume from."),
+        value("topic", "name", "Read this topic."),
         value(
             "include",
-            "String: Java regex (String)",
-            "Regular expression specifying list of topics to include for consumption.",
+            "regex",
+            "Read every topic whose name matches this pattern.",
         ),
         value(
             "group",
-            "String: gid",
-            "The group id to consume on. (default: perf-consumer- and a random number)",
+            "id",
+            "Join this consumer group. (default: perf-consumer-<random number>)",
         ),
         value(
             "num-records",
-            "Long: count",
-            "REQUIRED: The number of records to consume.",
+            "count",
+            "Stop after this many records. Required.",
         ),
-        value(
-            "messages",
-            "Long: count",
-            "(DEPRECATED) The old name of --num-records.",
-        ),
+        value("messages", "count", "Deprecated alias of --num-records."),
         value(
             "fetch-size",
-            "Integer: size",
-            "The maximum amount of data to fetch from a single partition per request. (default: 1048576)",
+            "bytes",
+            "Per-partition size limit of each fetch. (default: 1048576)",
         ),
         value(
             "socket-buffer-size",
-            "Integer: size",
-            "Accepted and not used: the system chooses. (default: 2097152)",
+            "bytes",
+            "Ignored: the operating system sizes socket buffers.",
         ),
         flag(
             "from-latest",
-            "If the consumer does not already have an established offset to consume from, start with the latest record present in the log rather than the earliest record.",
+            "Read only new records instead of starting at the oldest. The group's committed offsets take precedence.",
         ),
-        flag("print-metrics", "Print out the metrics."),
+        flag(
+            "print-metrics",
+            "Finish with the total record and byte counts.",
+        ),
         flag(
             "show-detailed-stats",
-            "If set, stats are reported for each reporting interval as configured by reporting-interval.",
+            "Print a row every --reporting-interval instead of one at the end.",
         ),
-        flag(
-            "hide-header",
-            "If set, skips printing the header for the stats.",
-        ),
+        flag("hide-header", "Omit the row of column names."),
         value(
             "reporting-interval",
-            "Long: interval_ms",
-            "Interval in milliseconds at which to print progress info. (default: 5000)",
+            "ms",
+            "Time between rows with --show-detailed-stats. (default: 5000)",
         ),
         Opt {
             name: "timeout",
-            takes: Takes::MaybeValue("Long: milliseconds"),
-            about: "The maximum allowed time in milliseconds between returned records. (default: 10000)",
+            arity: Arity::OptionalValue("ms"),
+            about: "Stop early when no record has arrived for this long. (default: 10000)",
         },
         value(
             "date-format",
-            "String: date format",
-            "The date format to use for formatting the time field: letters of java.text.SimpleDateFormat for dates and times. (default: yyyy-MM-dd HH:mm:ss:SSS)",
+            "pattern",
+            "Layout of the time columns, using the Java pattern letters y, M, d, H, m, s, S and Z. (default: yyyy-MM-dd HH:mm:ss:SSS)",
         ),
         value(
             "command-property",
-            "String: prop1=val1",
-            "Kafka consumer related configuration properties like client.id.",
+            "key=value",
+            "Set one client setting, overriding --command-config. Can be repeated.",
         ),
         value(
             "consumer.config",
-            "String: config file",
-            "(DEPRECATED) The old name of --command-config.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "String: config file",
-            "Config properties file.",
+            "file",
+            "Read client settings from this properties file.",
         ),
     ],
 };
@@ -99,22 +95,18 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["bootstrap-server"])?;
     if args.has("topic") == args.has("include") {
-        return Err(
-            args.usage("Exactly one of the following arguments is required: [topic], [include]")
-        );
+        return Err(args.usage("expected exactly one of --topic or --include"));
     }
     let records: Option<u64> = match args.number("num-records")? {
         Some(records) => Some(records),
         None => args.number("messages")?,
     };
-    let records = records.ok_or_else(|| {
-        args.usage("Exactly one of the following arguments is required: [num-records], [messages]")
-    })?;
-    connect::deprecated(&args, "messages", "num-records");
-    connect::deprecated(&args, "consumer.config", "command-config");
-    let mut properties = connect::file(&args, "consumer.config")?;
-    properties.extend(connect::file(&args, "command-config")?);
-    properties.extend(connect::pairs(&args, "command-property")?);
+    let records = records.ok_or_else(|| args.usage("missing required option --num-records"))?;
+    connect::warn_if_deprecated(&args, "messages", "num-records");
+    connect::warn_if_deprecated(&args, "consumer.config", "command-config");
+    let mut properties = connect::properties_file(&args, "consumer.config")?;
+    properties.extend(connect::properties_file(&args, "command-config")?);
+    properties.extend(connect::property_pairs(&args, "command-property")?);
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
@@ -128,25 +120,25 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     config.apply(&properties)?;
     if properties.get("auto.offset.reset").is_none() {
         config.reset = match args.has("from-latest") {
-            true => Reset::Latest,
-            false => Reset::Earliest,
+            true => OffsetReset::Latest,
+            false => OffsetReset::Earliest,
         };
     }
-    let following = match (args.value("topic")?, args.value("include")?) {
-        (Some(topic), _) => Following::Named(vec![topic.to_owned()]),
+    let subscription = match (args.value("topic")?, args.value("include")?) {
+        (Some(topic), _) => TopicSubscription::Named(vec![topic.to_owned()]),
         (None, include) => {
-            let included = Included::parse(include.unwrap_or_default())?;
-            Following::Matching(Box::new(move |topic: &str| included.matches(topic)))
+            let pattern = TopicPattern::parse(include.unwrap_or_default())?;
+            TopicSubscription::Matching(Box::new(move |topic: &str| pattern.matches(topic)))
         }
     };
-    let named = args.value("group")?.or(properties.get("group.id"));
-    let named = named.map(str::to_owned);
+    let group_id = args.value("group")?.or(properties.get("group.id"));
+    let group_id = group_id.map(str::to_owned);
     let group =
-        named.unwrap_or_else(|| format!("perf-consumer-{}", rand::random_range(0..100_000)));
-    let mut member = GroupConfig::new(group);
-    member.apply(&properties)?;
-    let consumer = Source::member(client, config, member, following);
-    let report = Report {
+        group_id.unwrap_or_else(|| format!("perf-consumer-{}", rand::random_range(0..100_000)));
+    let mut group_config = GroupConfig::new(group);
+    group_config.apply(&properties)?;
+    let consumer = RecordSource::member(client, config, group_config, subscription);
+    let report = ReportFormat {
         date_format: date_format(
             args.value("date-format")?
                 .unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"),
@@ -159,7 +151,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         out.flush()?;
     }
     let timeout = Duration::from_millis(args.number("timeout")?.unwrap_or(10_000));
-    let read = read(consumer, records, timeout, &report, out).await?;
+    let read = consume(consumer, records, timeout, &report, out).await?;
     if args.has("print-metrics") {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
@@ -177,20 +169,20 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
 }
 
-struct Report {
+struct ReportFormat {
     date_format: String,
     is_detailed: bool,
     interval: Duration,
 }
 
 #[derive(Default)]
-struct Read {
+struct ReadTotals {
     records: u64,
     bytes: u64,
     is_interrupted: bool,
 }
 
-impl Report {
+impl ReportFormat {
     fn header(&self) -> String {
         let first = if self.is_detailed {
             "time, threadId"
@@ -207,44 +199,50 @@ impl Report {
     }
 }
 
-/// The columns after the times. `whole` is what was read in all, `part` in the time that the rates are about.
-fn columns(whole: &Read, part: &Read, elapsed: Duration, assigning: Duration) -> String {
+/// Formats the columns that follow the times. `total` covers the whole test, and `window` the
+/// period that the rates refer to.
+fn format_columns(
+    total: &ReadTotals,
+    window: &ReadTotals,
+    elapsed: Duration,
+    join_time: Duration,
+) -> String {
     let mib = |bytes: u64| bytes as f64 / MIB;
     let seconds = elapsed.as_secs_f64();
-    let fetching = elapsed.saturating_sub(assigning);
+    let fetch_time = elapsed.saturating_sub(join_time);
     let rate = |amount: f64, seconds: f64| if seconds > 0.0 { amount / seconds } else { 0.0 };
     format!(
         "{:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}",
-        mib(whole.bytes),
-        rate(mib(part.bytes), seconds),
-        whole.records,
-        rate(part.records as f64, seconds),
-        assigning.as_millis(),
-        fetching.as_millis(),
-        rate(mib(part.bytes), fetching.as_secs_f64()),
-        rate(part.records as f64, fetching.as_secs_f64()),
+        mib(total.bytes),
+        rate(mib(window.bytes), seconds),
+        total.records,
+        rate(window.records as f64, seconds),
+        join_time.as_millis(),
+        fetch_time.as_millis(),
+        rate(mib(window.bytes), fetch_time.as_secs_f64()),
+        rate(window.records as f64, fetch_time.as_secs_f64()),
     )
 }
 
-async fn read(
-    mut consumer: Source,
-    wanted: u64,
+async fn consume(
+    mut consumer: RecordSource,
+    max_records: u64,
     timeout: Duration,
-    report: &Report,
+    report: &ReportFormat,
     out: &mut Output,
-) -> Result<Read, Failure> {
-    let began = Zoned::now();
+) -> Result<ReadTotals, Failure> {
+    let started_at = Zoned::now();
     let start = Instant::now();
-    let mut read = Read::default();
-    let mut window = Read::default();
+    let mut read = ReadTotals::default();
+    let mut window = ReadTotals::default();
     let mut window_start = start;
-    let mut heard = start;
-    // How long it took to join the group.
-    let mut assigned: Option<Duration> = None;
-    let mut window_assigning = None;
+    let mut last_received = start;
+    // Time taken to join the group.
+    let mut joined_after: Option<Duration> = None;
+    let mut window_join_time = None;
     let interrupted = tokio::signal::ctrl_c();
     tokio::pin!(interrupted);
-    while read.records < wanted {
+    while read.records < max_records {
         let polled = tokio::select! {
             biased;
             _ = &mut interrupted => {
@@ -253,12 +251,12 @@ async fn read(
             }
             polled = consumer.poll(Duration::from_millis(100)) => polled?,
         };
-        if assigned.is_none() && consumer.has_partitions() {
-            assigned = Some(start.elapsed());
-            window_assigning = assigned;
+        if joined_after.is_none() && consumer.has_partitions() {
+            joined_after = Some(start.elapsed());
+            window_join_time = joined_after;
         }
         if !polled.is_empty() {
-            heard = Instant::now();
+            last_received = Instant::now();
         }
         for record in &polled {
             let bytes = record.payload_bytes() as u64;
@@ -269,35 +267,35 @@ async fn read(
         }
         let elapsed = window_start.elapsed();
         if report.is_detailed && elapsed >= report.interval {
-            let assigning = window_assigning.take().unwrap_or_default();
+            let join_time = window_join_time.take().unwrap_or_default();
             writeln!(
                 out,
                 "{}, 0, {}",
                 report.time(&Zoned::now()),
-                columns(&read, &window, elapsed, assigning)
+                format_columns(&read, &window, elapsed, join_time)
             )?;
             out.flush()?;
-            window = Read::default();
+            window = ReadTotals::default();
             window_start = Instant::now();
         }
-        if heard.elapsed() > timeout {
+        if last_received.elapsed() > timeout {
             writeln!(
                 out,
-                "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use the --timeout option to increase the timeout.",
+                "WARNING: stopping early because no record arrived for {} ms. Raise --timeout to wait longer.",
                 timeout.as_millis()
             )?;
             break;
         }
     }
     if !report.is_detailed {
-        let ended = Zoned::now();
+        let ended_at = Zoned::now();
         let elapsed = start.elapsed();
-        let line = columns(&read, &read, elapsed, assigned.unwrap_or_default());
+        let line = format_columns(&read, &read, elapsed, joined_after.unwrap_or_default());
         writeln!(
             out,
             "{}, {}, {line}",
-            report.time(&began),
-            report.time(&ended)
+            report.time(&started_at),
+            report.time(&ended_at)
         )?;
     }
     out.flush()?;
@@ -305,21 +303,21 @@ async fn read(
     Ok(read)
 }
 
-/// From the letters of Java's format to those of strftime.
-fn date_format(java: &str) -> Result<String, Failure> {
+/// Converts a Java `SimpleDateFormat` pattern to a strftime format.
+fn date_format(java_pattern: &str) -> Result<String, Failure> {
     let mut format = String::new();
-    let mut letters = java.chars().peekable();
-    while let Some(letter) = letters.next() {
+    let mut chars = java_pattern.chars().peekable();
+    while let Some(letter) = chars.next() {
         if letter == '\'' {
             format.extend(
-                letters
+                chars
                     .by_ref()
                     .take_while(|&quoted| quoted != '\'')
                     .map(|c| c.to_string()),
             );
             continue;
         }
-        while letters.next_if_eq(&letter).is_some() {}
+        while chars.next_if_eq(&letter).is_some() {}
         match letter {
             'y' => format.push_str("%Y"),
             'M' => format.push_str("%m"),
@@ -331,8 +329,8 @@ fn date_format(java: &str) -> Result<String, Failure> {
             'Z' | 'X' => format.push_str("%z"),
             '%' => format.push_str("%%"),
             other if other.is_ascii_alphabetic() => {
-                return Err(Failure::plain(format!(
-                    "the date format {java} has the letter {other}: y, M, d, H, m, s, S and Z are known"
+                return Err(Failure::on_stderr(format!(
+                    "unsupported letter {other} in --date-format {java_pattern}: expected y, M, d, H, m, s, S or Z"
                 )));
             }
             other => format.push(other),
@@ -346,14 +344,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_kafkas() {
-        let read = Read {
+    fn columns_match_kafka() {
+        let read = ReadTotals {
             records: 5000,
             bytes: 500_000,
             is_interrupted: false,
         };
         assert_eq!(
-            columns(
+            format_columns(
                 &read,
                 &read,
                 Duration::from_millis(2250),
@@ -364,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn javas_date_format_is_understood() {
+    fn java_date_format_is_converted() {
         assert_eq!(
             date_format("yyyy-MM-dd HH:mm:ss:SSS").expect("known"),
             "%Y-%m-%d %H:%M:%S:%3f"

@@ -1,4 +1,4 @@
-//! The performance tools, with the lines that people's scripts read.
+//! The performance test tools. Their output matches Kafka's, because scripts parse it.
 
 pub mod consumer;
 pub mod end_to_end;
@@ -8,9 +8,9 @@ mod stats;
 
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// `--name a b` becomes `--name a --name b`, for options that take many values.
-fn spread(args: &[String], names: &[&str]) -> Vec<String> {
-    let mut spread = Vec::new();
+/// Rewrites `--name a b` as `--name a --name b` for the multi-valued options in `names`.
+fn expand_multi_values(args: &[String], names: &[&str]) -> Vec<String> {
+    let mut expanded = Vec::new();
     let mut current: Option<&String> = None;
     let mut values = 0;
     for arg in args {
@@ -20,16 +20,16 @@ fn spread(args: &[String], names: &[&str]) -> Vec<String> {
                 .any(|name| arg.strip_prefix("--") == Some(name))
                 .then_some(arg);
             values = 0;
-            spread.push(arg.clone());
+            expanded.push(arg.clone());
             continue;
         }
         if let Some(name) = current.filter(|_| values > 0) {
-            spread.push(name.clone());
+            expanded.push(name.clone());
         }
         values += 1;
-        spread.push(arg.clone());
+        expanded.push(arg.clone());
     }
-    spread
+    expanded
 }
 
 #[cfg(test)]
@@ -43,9 +43,9 @@ mod tests {
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
-        let spread = spread(&words("--a 1 --props x=1 y=2 z=3 --b 2"), &["props"]);
+        let expanded = expand_multi_values(&words("--a 1 --props x=1 y=2 z=3 --b 2"), &["props"]);
         assert_eq!(
-            spread,
+            expanded,
             words("--a 1 --props x=1 --props y=2 --props z=3 --b 2")
         );
     }

@@ -1,10 +1,10 @@
-//! `kafka-producer-perf-test`: how fast records go in, and how long each takes.
+//! `kafka-producer-perf-test`: measures producer throughput and latency.
 
-use super::records::{Keys, Payload, payloads};
-use super::spread;
+use super::expand_multi_values;
+use super::records::{KeyGenerator, PayloadGenerator, read_payloads};
 use super::stats::Stats;
-use crate::args::{Args, Spec, flag, value};
-use crate::failure::{Failure, describe};
+use crate::args::{Args, ToolSpec, flag, value};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, clock, connect};
 use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 use millrace_client::properties::Properties;
@@ -14,137 +14,142 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// Records whose fate was not looked at yet; sending waits beyond it.
-const MAX_UNSEEN: usize = 1_000_000;
+/// Maximum number of sent records whose result has not been checked yet. Sending pauses at this
+/// limit.
+const MAX_PENDING_DELIVERIES: usize = 1_000_000;
 
-/// So many are sent in a row, and looked at together; then the connections have their turn.
-const BUNCH: usize = 64;
-const BUNCH_BYTES: usize = 64 << 10;
+/// Records are sent and checked in bursts of at most this many. Between bursts, the task yields to
+/// the connections.
+const MAX_BURST_RECORDS: usize = 64;
+const MAX_BURST_BYTES: usize = 64 << 10;
 
-/// Timers are no finer: what is late by less is made up for by the next.
-const TIMER: Duration = Duration::from_millis(1);
+/// The timer's resolution. Shorter delays are not slept; the following records make up for them.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-const SPEC: Spec = Spec {
-    about: "This tool is used to verify the producer performance.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Produce a fixed number of records and report the throughput and latency.",
     options: &[
         value(
             "bootstrap-server",
-            "BOOTSTRAP-SERVER",
-            "The server(s) to connect to. This config takes precedence over bootstrap.servers specified via --command-property or --command-config.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Overrides the bootstrap.servers setting.",
         ),
-        value("topic", "TOPIC", "Produce records to this topic."),
+        value("topic", "name", "Write to this topic. Required."),
         value(
             "num-records",
-            "NUM-RECORDS",
-            "Number of records to produce.",
+            "count",
+            "Stop after this many records. Required.",
         ),
         value(
             "record-size",
-            "RECORD-SIZE",
-            "Record size in bytes. Note that you must provide exactly one of --record-size, --payload-file or --payload-monotonic.",
+            "bytes",
+            "Send values of this many random letters. Use exactly one of this option, --payload-file and --payload-monotonic.",
         ),
         value(
             "payload-file",
-            "PAYLOAD-FILE",
-            "File to read the record payloads from. Payloads will be read from this file and a payload will be randomly selected when sending records.",
+            "file",
+            "Send values picked at random from the lines of this file.",
         ),
-        flag(
-            "payload-monotonic",
-            "Payload is a monotonically increasing integer.",
-        ),
+        flag("payload-monotonic", "Send the values 0, 1, 2 and so on."),
         value(
             "payload-delimiter",
-            "PAYLOAD-DELIMITER",
-            "Provides the delimiter to be used when --payload-file is provided. Defaults to new line.",
+            "text",
+            "Split --payload-file at this text instead of at line ends.",
         ),
         value(
             "key-distribution",
-            "KEY-DISTRIBUTION",
-            "Which keys records get: none, range (each of --record-key-range in turn) or random (any of them). (default: none)",
+            "mode",
+            "How to choose keys from --record-key-range: none (no keys), range (round robin) or random. (default: none)",
         ),
         value(
             "record-key-range",
-            "KEY-RANGE",
-            "Keys are the numbers from 0 to below this one.",
+            "count",
+            "Number of distinct keys, counting from 0.",
         ),
         value(
             "random-seed",
-            "RANDOM-SEED",
-            "The same seed makes the same random keys and payloads. (default: 0)",
+            "number",
+            "Seed for random keys and values, to make runs repeatable. (default: 0)",
         ),
         value(
             "throughput",
-            "THROUGHPUT",
-            "Throttle maximum record throughput to *approximately* THROUGHPUT records/sec. Set this to -1 to disable throttling.",
+            "rate",
+            "Target records per second, or -1 for as fast as possible. Required.",
         ),
         value(
             "producer-props",
-            "PROP-NAME=PROP-VALUE",
-            "(DEPRECATED) The old name of --command-property.",
+            "key=value ...",
+            "Deprecated alias of --command-property.",
         ),
         value(
             "command-property",
-            "PROP-NAME=PROP-VALUE",
-            "Kafka producer related configuration properties like client.id, one or more.",
+            "key=value ...",
+            "Set one or more client settings, overriding --command-config.",
         ),
         value(
             "producer.config",
-            "CONFIG-FILE",
-            "(DEPRECATED) The old name of --command-config.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "CONFIG-FILE",
-            "Producer config properties file.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag("print-metrics", "Print out metrics at the end of the test."),
+        flag(
+            "print-metrics",
+            "Finish with the total record, error and byte counts.",
+        ),
         value(
             "transactional-id",
-            "TRANSACTIONAL-ID",
-            "Transactions are not served yet.",
+            "id",
+            "Transactions are not supported yet.",
         ),
         value(
             "transaction-duration-ms",
-            "TRANSACTION-DURATION",
-            "Transactions are not served yet.",
+            "ms",
+            "Transactions are not supported yet.",
         ),
         value(
             "warmup-records",
-            "WARMUP-RECORDS",
-            "The number of records to treat as warmup. These initial records will not be included in steady-state statistics. An additional summary line will be printed describing the steady-state statistics. (default: 0)",
+            "count",
+            "Print a second, steady-state summary that leaves out this many initial records. (default: 0)",
         ),
         value(
             "reporting-interval",
-            "INTERVAL-MS",
-            "Interval in milliseconds at which to print progress info. (default: 5000)",
+            "ms",
+            "Time between progress lines. (default: 5000)",
         ),
     ],
 };
 
-fn error(message: impl std::fmt::Display) -> Failure {
-    Failure::plain(format!(
+fn usage_error(message: impl std::fmt::Display) -> Failure {
+    Failure::on_stderr(format!(
         "{}\nkafka-producer-perf-test: error: {message}",
         SPEC.help()
     ))
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(&spread(args, &["producer-props", "command-property"]))?;
-    let plan = Plan::of(&args)?;
-    for (old, today) in [
+    let args = SPEC.parse(&expand_multi_values(
+        args,
+        &["producer-props", "command-property"],
+    ))?;
+    let workload = Workload::from_args(&args)?;
+    for (old, replacement) in [
         ("producer-props", "command-property"),
         ("producer.config", "command-config"),
     ] {
-        connect::deprecated(&args, old, today);
+        connect::warn_if_deprecated(&args, old, replacement);
     }
     let mut properties = Properties::default();
     properties.set("client.id", "perf-producer-client");
-    properties.extend(connect::file(&args, "producer.config")?);
-    properties.extend(connect::file(&args, "command-config")?);
-    properties.extend(connect::pairs(&args, "producer-props")?);
-    properties.extend(connect::pairs(&args, "command-property")?);
+    properties.extend(connect::properties_file(&args, "producer.config")?);
+    properties.extend(connect::properties_file(&args, "command-config")?);
+    properties.extend(connect::property_pairs(&args, "producer-props")?);
+    properties.extend(connect::property_pairs(&args, "command-property")?);
     if args.has("transactional-id") || args.has("transaction-duration-ms") {
-        return Err(error("transactions are not served yet"));
+        return Err(usage_error("transactions are not supported yet"));
     }
     let client = connect::client(
         args.value("bootstrap-server")?,
@@ -154,26 +159,26 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
     let producer = Producer::new(client, config)?;
-    let mut tally = Tally::new(&plan);
-    let (unseen, deliveries) = mpsc::channel(MAX_UNSEEN / BUNCH);
-    let sending = tokio::spawn(send(plan, producer, unseen));
+    let mut results = TestResults::new(&workload);
+    let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES / MAX_BURST_RECORDS);
+    let send_task = tokio::spawn(send(workload, producer, pending));
     let is_interrupted = tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => true,
-        watched = tally.watch(deliveries, out) => watched.map(|()| false)?,
+        watched = results.watch(deliveries, out) => watched.map(|()| false)?,
     };
-    tally.sum_up(out)?;
+    results.print_summary(out)?;
     if is_interrupted {
-        sending.abort();
-    } else if let Ok(Err(error)) = sending.await {
-        return Err(Failure::plain(describe(&error)));
+        send_task.abort();
+    } else if let Ok(Err(error)) = send_task.await {
+        return Err(Failure::on_stderr(describe_error(&error)));
     }
     if args.has("print-metrics") {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
-            ("record-send-total", tally.sent),
-            ("record-error-total", tally.failed),
-            ("byte-total", tally.bytes),
+            ("record-send-total", results.sent),
+            ("record-error-total", results.failed),
+            ("byte-total", results.bytes),
         ] {
             let name = format!("producer-metrics:{name}:{{client-id=perf-producer-client}}");
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
@@ -185,21 +190,21 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
 }
 
-struct Plan {
+struct Workload {
     topic: Arc<str>,
     records: u64,
     per_second: Option<f64>,
-    keys: Keys,
-    payload: Payload,
+    keys: KeyGenerator,
+    payload: PayloadGenerator,
     warmup: u64,
     interval_ms: u64,
 }
 
-impl Plan {
-    fn of(args: &Args) -> Result<Plan, Failure> {
+impl Workload {
+    fn from_args(args: &Args) -> Result<Workload, Failure> {
         let required = |name: &str| -> Result<&str, Failure> {
             args.value(name)?
-                .ok_or_else(|| error(format!("argument --{name} is required")))
+                .ok_or_else(|| usage_error(format!("missing required option --{name}")))
         };
         let topic = required("topic")?;
         let records: u64 = number(required("num-records")?, "num-records")?;
@@ -209,8 +214,8 @@ impl Plan {
             .filter(|name| args.has(name))
             .count();
         if given != 1 {
-            return Err(error(
-                "one of the arguments --record-size --payload-file --payload-monotonic is required",
+            return Err(usage_error(
+                "expected exactly one of --record-size, --payload-file or --payload-monotonic",
             ));
         }
         let seed: i64 = args.number("random-seed")?.unwrap_or(0);
@@ -218,22 +223,22 @@ impl Plan {
         let keys = keys(args, SmallRng::from_rng(&mut rng))?;
         let payload = match (args.value("record-size")?, args.value("payload-file")?) {
             (Some(bytes), _) => match number::<usize>(bytes, "record-size")? {
-                0 => return Err(error("--record-size should be greater than zero.")),
-                bytes => Payload::Random { bytes, rng },
+                0 => return Err(usage_error("--record-size must be at least 1")),
+                bytes => PayloadGenerator::Random { bytes, rng },
             },
-            (None, Some(path)) => Payload::Listed {
-                payloads: payloads(path, args.value("payload-delimiter")?.unwrap_or("\\n"))?,
+            (None, Some(path)) => PayloadGenerator::FromFile {
+                payloads: read_payloads(path, args.value("payload-delimiter")?.unwrap_or("\\n"))?,
                 rng,
             },
-            (None, None) => Payload::Monotonic,
+            (None, None) => PayloadGenerator::Monotonic,
         };
         let warmup: u64 = args.number("warmup-records")?.unwrap_or(0);
         if warmup > 0 && warmup >= records {
-            return Err(error(
-                "The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records.",
+            return Err(usage_error(
+                "--warmup-records must be less than --num-records",
             ));
         }
-        Ok(Plan {
+        Ok(Workload {
             topic: Arc::from(topic),
             records,
             per_second: Some(throughput).filter(|throughput| *throughput > 0.0),
@@ -245,74 +250,79 @@ impl Plan {
     }
 }
 
-fn keys(args: &Args, rng: SmallRng) -> Result<Keys, Failure> {
+fn keys(args: &Args, rng: SmallRng) -> Result<KeyGenerator, Failure> {
     let distribution = args.value("key-distribution")?.unwrap_or("none");
     match (distribution, args.number("record-key-range")?) {
-        ("none", None) => Ok(Keys::None),
-        ("none", Some(_)) => Err(error(
-            "--record-key-range needs --key-distribution range or random.",
+        ("none", None) => Ok(KeyGenerator::None),
+        ("none", Some(_)) => Err(usage_error(
+            "--record-key-range needs --key-distribution range or random",
         )),
-        ("range" | "random", None) => Err(error(format!(
-            "--key-distribution {distribution} needs --record-key-range."
+        ("range" | "random", None) => Err(usage_error(format!(
+            "--key-distribution {distribution} needs --record-key-range"
         ))),
-        (_, Some(0)) => Err(error("--record-key-range should be greater than zero.")),
-        ("range", Some(below)) => Ok(Keys::InTurns { below }),
-        ("random", Some(below)) => Ok(Keys::Random { below, rng }),
-        _ => Err(error(format!(
-            "argument --key-distribution: invalid choice: '{distribution}' (choose from {{none,range,random}})"
+        (_, Some(0)) => Err(usage_error("--record-key-range must be at least 1")),
+        ("range", Some(key_count)) => Ok(KeyGenerator::RoundRobin { key_count }),
+        ("random", Some(key_count)) => Ok(KeyGenerator::Random { key_count, rng }),
+        _ => Err(usage_error(format!(
+            "invalid value '{distribution}' for --key-distribution: expected none, range or random"
         ))),
     }
 }
 
 fn number<T: std::str::FromStr>(text: &str, name: &str) -> Result<T, Failure> {
     text.parse().map_err(|_| {
-        error(format!(
-            "argument --{name}: could not convert '{text}' to a number"
+        usage_error(format!(
+            "invalid value '{text}' for --{name}: not a number, or out of range"
         ))
     })
 }
 
-/// Sent, of so many bytes, at that time.
-type Unseen = (Delivery, (u64, Instant));
+/// A sent record's delivery handle, its size in bytes and its send time.
+type PendingDelivery = (Delivery, (u64, Instant));
 
 async fn send(
-    mut plan: Plan,
+    mut workload: Workload,
     producer: Producer,
-    unseen: mpsc::Sender<Vec<Unseen>>,
+    pending: mpsc::Sender<Vec<PendingDelivery>>,
 ) -> Result<(), millrace_client::Error> {
     let start = Instant::now();
     let start_ms = clock::now_ms();
-    let due = |index: u64| Some(start + Duration::from_secs_f64(index as f64 / plan.per_second?));
+    let due =
+        |index: u64| Some(start + Duration::from_secs_f64(index as f64 / workload.per_second?));
     let mut next = 0;
-    while next < plan.records {
-        match due(next).filter(|due| *due > Instant::now() + TIMER) {
+    while next < workload.records {
+        match due(next).filter(|due| *due > Instant::now() + TIMER_RESOLUTION) {
             Some(due) => tokio::time::sleep_until(due.into()).await,
             None => tokio::task::yield_now().await,
         }
         let now = Instant::now();
-        let (mut records, mut facts) = (Vec::with_capacity(BUNCH), Vec::with_capacity(BUNCH));
+        let (mut records, mut sizes_and_times) = (
+            Vec::with_capacity(MAX_BURST_RECORDS),
+            Vec::with_capacity(MAX_BURST_RECORDS),
+        );
         let mut bytes = 0;
-        while next < plan.records
-            && records.len() < BUNCH
-            && bytes < BUNCH_BYTES
-            && due(next).is_none_or(|due| due <= now + TIMER)
+        while next < workload.records
+            && records.len() < MAX_BURST_RECORDS
+            && bytes < MAX_BURST_BYTES
+            && due(next).is_none_or(|due| due <= now + TIMER_RESOLUTION)
         {
-            // One that those before it have held up has waited since it was due, and tells consumers so.
-            let late = due(next).filter(|due| now > *due + 2 * TIMER);
-            let value = plan.payload.next(next);
+            // A record delayed by earlier ones counts its latency from when it was due, and carries
+            // that time as its timestamp so that consumers see the delay too.
+            let late = due(next).filter(|due| now > *due + 2 * TIMER_RESOLUTION);
+            let value = workload.payload.next(next);
             bytes += value.len();
-            facts.push((value.len() as u64, late.unwrap_or(now)));
+            sizes_and_times.push((value.len() as u64, late.unwrap_or(now)));
             records.push(ProducerRecord {
-                key: plan.keys.next(next),
+                key: workload.keys.next(next),
                 timestamp_ms: late.map(|due| start_ms + ms_between(start, due) as i64),
-                ..ProducerRecord::new(Arc::clone(&plan.topic), value)
+                ..ProducerRecord::new(Arc::clone(&workload.topic), value)
             });
             next += 1;
         }
         let mut deliveries = Vec::with_capacity(records.len());
         let sent = producer.send_all(records, &mut deliveries).await;
-        if unseen
-            .send(deliveries.into_iter().zip(facts).collect())
+        if pending
+            .send(deliveries.into_iter().zip(sizes_and_times).collect())
             .await
             .is_err()
         {
@@ -320,7 +330,7 @@ async fn send(
         }
         sent?;
     }
-    drop(unseen);
+    drop(pending);
     producer.close().await;
     Ok(())
 }
@@ -329,13 +339,14 @@ fn ms_between(from: Instant, to: Instant) -> u64 {
     u64::try_from(to.saturating_duration_since(from).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What has become of the records so far.
-struct Tally {
+/// The results of the records sent so far.
+struct TestResults {
     start: Instant,
     records: u64,
     warmup: u64,
     stats: Stats,
-    /// Of those behind the warm-up, and when the first of them was acknowledged.
+    /// Statistics for the records after the warm-up, and the time at which the first of them was
+    /// acknowledged.
     steady: Option<(Stats, u64)>,
     last_ms: u64,
     sent: u64,
@@ -343,13 +354,13 @@ struct Tally {
     bytes: u64,
 }
 
-impl Tally {
-    fn new(plan: &Plan) -> Tally {
-        Tally {
+impl TestResults {
+    fn new(workload: &Workload) -> TestResults {
+        TestResults {
             start: Instant::now(),
-            records: plan.records,
-            warmup: plan.warmup,
-            stats: Stats::new(plan.records, plan.interval_ms, 0, false),
+            records: workload.records,
+            warmup: workload.warmup,
+            stats: Stats::new(workload.records, workload.interval_ms, 0, false),
             steady: None,
             last_ms: 0,
             sent: 0,
@@ -360,16 +371,16 @@ impl Tally {
 
     async fn watch(
         &mut self,
-        mut deliveries: mpsc::Receiver<Vec<Unseen>>,
+        mut deliveries: mpsc::Receiver<Vec<PendingDelivery>>,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        while let Some(bunch) = deliveries.recv().await {
-            for (delivery, (bytes, sent_at)) in bunch {
-                let (at, result) = delivery.wait_timed().await;
+        while let Some(burst) = deliveries.recv().await {
+            for (delivery, (bytes, sent_at)) in burst {
+                let (acked_at, result) = delivery.wait_timed().await;
                 if let Err(error) = result {
                     self.failed += 1;
-                    eprintln!("{}", describe(&error));
-                } else if let Some(line) = self.acknowledged(bytes, sent_at, at) {
+                    eprintln!("{}", describe_error(&error));
+                } else if let Some(line) = self.record_ack(bytes, sent_at, acked_at) {
                     writeln!(out, "{line}")?;
                     out.flush()?;
                 }
@@ -378,22 +389,25 @@ impl Tally {
         Ok(())
     }
 
-    /// With a line where an interval has ended.
-    fn acknowledged(&mut self, bytes: u64, sent_at: Instant, at: Instant) -> Option<String> {
-        let (latency_ms, now_ms) = (ms_between(sent_at, at), ms_between(self.start, at));
+    /// Counts an acknowledged record. Returns a progress line if a reporting interval has ended.
+    fn record_ack(&mut self, bytes: u64, sent_at: Instant, acked_at: Instant) -> Option<String> {
+        let (latency_ms, now_ms) = (
+            ms_between(sent_at, acked_at),
+            ms_between(self.start, acked_at),
+        );
         self.last_ms = self.last_ms.max(now_ms);
         self.sent += 1;
         self.bytes += bytes;
         if self.warmup > 0 && self.sent > self.warmup {
-            let left = self.records - self.warmup;
-            let begin = || (Stats::new(left, u64::MAX, now_ms, true), now_ms);
+            let remaining = self.records - self.warmup;
+            let begin = || (Stats::new(remaining, u64::MAX, now_ms, true), now_ms);
             let (steady, _) = self.steady.get_or_insert_with(begin);
             steady.record(bytes, latency_ms, now_ms);
         }
         self.stats.record(bytes, latency_ms, now_ms)
     }
 
-    fn sum_up(&mut self, out: &mut Output) -> std::io::Result<()> {
+    fn print_summary(&mut self, out: &mut Output) -> std::io::Result<()> {
         writeln!(out, "{}", self.stats.total(0, self.last_ms))?;
         if let Some((steady, start_ms)) = &mut self.steady {
             writeln!(out, "{}", steady.total(*start_ms, self.last_ms))?;
@@ -406,12 +420,13 @@ impl Tally {
 mod tests {
     use super::*;
 
-    fn refused(line: &str) -> String {
+    fn last_error_line(line: &str) -> String {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let plan = SPEC
+        let workload = SPEC
             .parse(&args)
-            .and_then(|args| Plan::of(&args).map(|_| ()));
-        plan.expect_err("refused")
+            .and_then(|args| Workload::from_args(&args).map(|_| ()));
+        workload
+            .expect_err("invalid options")
             .stderr
             .lines()
             .last()
@@ -420,38 +435,42 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn usage_errors_name_the_option() {
         assert_eq!(
-            refused("--num-records 1"),
-            "kafka-producer-perf-test: error: argument --topic is required"
+            last_error_line("--num-records 1"),
+            "kafka-producer-perf-test: error: missing required option --topic"
         );
         assert_eq!(
-            refused("--topic t --num-records 1 --throughput -1"),
-            "kafka-producer-perf-test: error: one of the arguments --record-size --payload-file --payload-monotonic is required"
+            last_error_line("--topic t --num-records 1 --throughput -1"),
+            "kafka-producer-perf-test: error: expected exactly one of --record-size, --payload-file or --payload-monotonic"
         );
         assert_eq!(
-            refused("--topic t --num-records x --throughput -1 --record-size 1"),
-            "kafka-producer-perf-test: error: argument --num-records: could not convert 'x' to a number"
+            last_error_line("--topic t --num-records x --throughput -1 --record-size 1"),
+            "kafka-producer-perf-test: error: invalid value 'x' for --num-records: not a number, or out of range"
         );
     }
 
     #[test]
     fn keys_need_a_distribution_and_a_range() {
-        for (options, why) in [
+        for (options, expected) in [
             ("--record-key-range 3", "needs --key-distribution"),
             ("--key-distribution range", "needs --record-key-range"),
             (
                 "--key-distribution random --record-key-range 0",
-                "greater than zero",
+                "must be at least 1",
             ),
             (
                 "--key-distribution zipf --record-key-range 3",
-                "invalid choice: 'zipf'",
+                "invalid value 'zipf'",
             ),
         ] {
             let line =
                 format!("--topic t --num-records 1 --throughput -1 --record-size 1 {options}");
-            assert!(refused(&line).contains(why), "{}", refused(&line));
+            assert!(
+                last_error_line(&line).contains(expected),
+                "{}",
+                last_error_line(&line)
+            );
         }
     }
 }

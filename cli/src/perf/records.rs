@@ -5,38 +5,39 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore};
 
-/// Payloads are read whole.
+/// Upper bound on the payload file, which is loaded into memory.
 const MAX_PAYLOAD_FILE_BYTES: u64 = 1 << 30;
 
-/// Numbers below a bound, as text (KIP-1299).
-pub enum Keys {
+/// Generates keys: decimal numbers from 0 up to, but excluding, `key_count` (KIP-1299).
+pub enum KeyGenerator {
     None,
-    InTurns { below: u64 },
-    Random { below: u64, rng: SmallRng },
+    RoundRobin { key_count: u64 },
+    Random { key_count: u64, rng: SmallRng },
 }
 
-impl Keys {
+impl KeyGenerator {
     pub fn next(&mut self, index: u64) -> Option<Bytes> {
         let key = match self {
-            Keys::None => return None,
-            Keys::InTurns { below } => index % *below,
-            Keys::Random { below, rng } => rng.random_range(0..*below),
+            KeyGenerator::None => return None,
+            KeyGenerator::RoundRobin { key_count } => index % *key_count,
+            KeyGenerator::Random { key_count, rng } => rng.random_range(0..*key_count),
         };
         Some(Bytes::from(key.to_string()))
     }
 }
 
-pub enum Payload {
+pub enum PayloadGenerator {
     Random { bytes: usize, rng: SmallRng },
-    Listed { payloads: Vec<Bytes>, rng: SmallRng },
+    FromFile { payloads: Vec<Bytes>, rng: SmallRng },
     Monotonic,
 }
 
-impl Payload {
+impl PayloadGenerator {
     pub fn next(&mut self, index: u64) -> Bytes {
         match self {
-            Payload::Random { bytes, rng } => {
-                // Letters, as in Kafka's tool: what a compression makes of them can be compared.
+            PayloadGenerator::Random { bytes, rng } => {
+                // Use uppercase letters like Kafka's tool, so that compression ratios are
+                // comparable.
                 let mut payload = vec![0; *bytes];
                 rng.fill_bytes(&mut payload);
                 for byte in &mut payload {
@@ -44,17 +45,17 @@ impl Payload {
                 }
                 Bytes::from(payload)
             }
-            Payload::Listed { payloads, rng } => {
+            PayloadGenerator::FromFile { payloads, rng } => {
                 payloads[rng.random_range(0..payloads.len())].clone()
             }
-            Payload::Monotonic => Bytes::from(index.to_string()),
+            PayloadGenerator::Monotonic => Bytes::from(index.to_string()),
         }
     }
 }
 
-pub fn payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
+pub fn read_payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
     let unreadable =
-        |reason: std::io::Error| Failure::plain(format!("cannot read {path}: {reason}"));
+        |reason: std::io::Error| Failure::on_stderr(format!("cannot read {path}: {reason}"));
     let text = crate::text_file::read(path, MAX_PAYLOAD_FILE_BYTES).map_err(unreadable)?;
     let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t");
     let parts = text.split(&*delimiter).filter(|part| !part.is_empty());
@@ -62,9 +63,7 @@ pub fn payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
         .map(|part| Bytes::copy_from_slice(part.as_bytes()))
         .collect();
     match payloads.is_empty() {
-        true => Err(Failure::plain(format!(
-            "File does not exist or empty file provided: {path}"
-        ))),
+        true => Err(Failure::on_stderr(format!("{path} contains no payloads"))),
         false => Ok(payloads),
     }
 }
@@ -76,18 +75,19 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn keys_are_all_the_numbers_of_their_range() {
-        let all = |mut keys: Keys, count| (0..count).filter_map(move |index| keys.next(index));
-        assert_eq!(all(Keys::None, 4).count(), 0);
-        assert!(all(Keys::InTurns { below: 3 }, 4).eq(["0", "1", "2", "0"]));
+    fn keys_cover_their_range() {
+        let all =
+            |mut keys: KeyGenerator, count| (0..count).filter_map(move |index| keys.next(index));
+        assert_eq!(all(KeyGenerator::None, 4).count(), 0);
+        assert!(all(KeyGenerator::RoundRobin { key_count: 3 }, 4).eq(["0", "1", "2", "0"]));
         let rng = SmallRng::seed_from_u64(0);
-        let seen: BTreeSet<Bytes> = all(Keys::Random { below: 3, rng }, 100).collect();
+        let seen: BTreeSet<Bytes> = all(KeyGenerator::Random { key_count: 3, rng }, 100).collect();
         assert!(seen.into_iter().eq(["0", "1", "2"]));
     }
 
     #[test]
     fn random_payloads_are_letters_and_differ() {
-        let mut payload = Payload::Random {
+        let mut payload = PayloadGenerator::Random {
             bytes: 1000,
             rng: SmallRng::seed_from_u64(0),
         };
@@ -95,6 +95,6 @@ mod tests {
         assert!(first.iter().all(u8::is_ascii_uppercase));
         assert!(first.contains(&b'A') && first.contains(&b'Z'));
         assert_ne!(first, payload.next(1));
-        assert_eq!(Payload::Monotonic.next(12), "12");
+        assert_eq!(PayloadGenerator::Monotonic.next(12), "12");
     }
 }

@@ -1,30 +1,30 @@
-//! What the producer's test counts, window by window and in all.
+//! Throughput and latency statistics of the producer test, for each reporting window and in total.
 
 use super::MIB;
 
-/// Latencies kept; of more records only every n-th is.
+/// Target number of latency samples. Longer tests sample only every n-th record.
 const MAX_SAMPLES: u64 = 500_000;
 
 #[derive(Debug)]
 pub struct Stats {
     interval_ms: u64,
-    sampling: u64,
+    sample_every: u64,
     latencies_ms: Vec<u32>,
-    all: Tally,
-    window: Tally,
+    all: Totals,
+    window: Totals,
     window_start_ms: u64,
     is_steady_state: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct Totals {
     records: u64,
     bytes: u64,
     total_latency_ms: u64,
     max_latency_ms: u64,
 }
 
-impl Tally {
+impl Totals {
     fn add(&mut self, bytes: u64, latency_ms: u64) {
         self.records += 1;
         self.bytes += bytes;
@@ -38,22 +38,22 @@ impl Tally {
 }
 
 impl Stats {
-    /// Times are milliseconds since the test began.
+    /// Creates empty statistics. All times are in milliseconds since the start of the test.
     pub fn new(records: u64, interval_ms: u64, start_ms: u64, is_steady_state: bool) -> Stats {
         Stats {
             interval_ms,
-            sampling: (records / records.clamp(1, MAX_SAMPLES)).max(1),
+            sample_every: (records / records.clamp(1, MAX_SAMPLES)).max(1),
             latencies_ms: Vec::new(),
-            all: Tally::default(),
-            window: Tally::default(),
+            all: Totals::default(),
+            window: Totals::default(),
             window_start_ms: start_ms,
             is_steady_state,
         }
     }
 
-    /// The line of a window that is over with this record, if one is.
+    /// Counts one record. Returns the window's report line if the window has ended.
     pub fn record(&mut self, bytes: u64, latency_ms: u64, now_ms: u64) -> Option<String> {
-        if self.all.records.is_multiple_of(self.sampling) {
+        if self.all.records.is_multiple_of(self.sample_every) {
             self.latencies_ms
                 .push(u32::try_from(latency_ms).unwrap_or(u32::MAX));
         }
@@ -76,14 +76,14 @@ impl Stats {
         ))
     }
 
-    /// The last line, of everything between `start_ms` and `now_ms`.
+    /// Returns the summary line for the period from `start_ms` to `now_ms`.
     pub fn total(&mut self, start_ms: u64, now_ms: u64) -> String {
         let seconds = now_ms.saturating_sub(start_ms).max(1) as f64 / 1000.0;
         self.latencies_ms.sort_unstable();
-        let percentile = |part: f64| {
-            let at = (part * self.latencies_ms.len() as f64) as usize;
+        let percentile = |quantile: f64| {
+            let index = (quantile * self.latencies_ms.len() as f64) as usize;
             self.latencies_ms
-                .get(at)
+                .get(index)
                 .or(self.latencies_ms.last())
                 .copied()
                 .unwrap_or(0)
@@ -118,7 +118,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn windows_and_the_total_have_kafkas_words() {
+    fn report_lines_match_kafka() {
         let mut stats = Stats::new(4, 1000, 0, false);
         assert_eq!(stats.record(1 << 20, 10, 500), None);
         let window = stats.record(1 << 20, 30, 1000).expect("a window");

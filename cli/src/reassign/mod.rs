@@ -1,97 +1,102 @@
-//! `kafka-reassign-partitions`: moves partitions' replicas between brokers and directories.
+//! `kafka-reassign-partitions`: moves partition replicas between brokers and log directories.
 
 mod options;
 mod plan;
 mod throttle;
 
 use crate::args::Args;
-use crate::failure::{Failure, describe};
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect, json_file};
 use millrace_client::admin::Reassignment;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition};
 use options::{Action, SPEC};
-use plan::{ANY, Brokers, Placed, Plan, list};
+use plan::{ANY_DIRECTORY, BrokerRacks, ReassignmentPlan, ReplicaAssignment, join};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often a broker is asked again whether it has the replica whose directory is chosen.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Delay before retrying a log directory move on a broker that does not have the replica yet.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    let action = options::check(&args)?;
-    let properties = connect::file(&args, "command-config")?;
+    let action = options::validate(&args)?;
+    let properties = connect::properties_file(&args, "command-config")?;
     let bootstrap = connect::bootstrap(&args)?;
     let client = connect::client(bootstrap, &properties, "reassign-partitions-tool")?;
-    let done = match action {
+    let result = match action {
         Action::Generate => generate(&client, &args, out).await,
         Action::Execute => execute(&client, &args, out).await,
         Action::Verify => verify(&client, &args, out).await,
         Action::Cancel => cancel(&client, &args, out).await,
-        Action::List => show_all(&client, out).await,
+        Action::List => list_active(&client, out).await,
     };
-    // Kafka's tool says its errors on standard output.
-    done.map_err(|failure| match failure.stderr.is_empty() {
+    // Kafka's tool prints its errors on standard output.
+    result.map_err(|failure| match failure.stderr.is_empty() {
         true => failure,
         false => Failure::on_stdout(format!("Error: {}", failure.stderr)),
     })
 }
 
-type Replicas = BTreeMap<TopicPartition, Vec<i32>>;
+type ReplicaMap = BTreeMap<TopicPartition, Vec<i32>>;
 
-/// The replicas of all partitions of these topics.
-async fn current(client: &Client, topics: &BTreeSet<&str>) -> Result<Replicas, Failure> {
-    let mut replicas = Replicas::new();
+/// Returns the current replicas of every partition of these topics.
+async fn current_replicas(client: &Client, topics: &BTreeSet<&str>) -> Result<ReplicaMap, Failure> {
+    let mut replicas = ReplicaMap::new();
     for topic in client.list_topics().await? {
         if topics.contains(topic.name.as_str()) {
             let partitions = topic.partitions.iter();
             replicas.extend(partitions.map(|partition| {
-                let at = TopicPartition::new(topic.name.as_str(), partition.id);
-                (at, partition.replicas.clone())
+                let tp = TopicPartition::new(topic.name.as_str(), partition.id);
+                (tp, partition.replicas.clone())
             }));
         }
     }
     Ok(replicas)
 }
 
-fn topics_of(plan: &Plan) -> BTreeSet<&str> {
-    plan.keys().map(|at| &*at.topic).collect()
+fn topics_of(plan: &ReassignmentPlan) -> BTreeSet<&str> {
+    plan.keys().map(|tp| &*tp.topic).collect()
 }
 
-fn unknown(message: String) -> Failure {
-    let error = Error::of(ErrorCode::UnknownTopicOrPartition, Some(&message));
-    Failure::plain(describe(&error))
+fn unknown_topic_error(message: String) -> Failure {
+    let error = Error::from_code(ErrorCode::UnknownTopicOrPartition, Some(&message));
+    Failure::on_stderr(describe_error(&error))
 }
 
-async fn racks(client: &Client) -> Result<Brokers, Failure> {
+async fn broker_racks(client: &Client) -> Result<BrokerRacks, Failure> {
     let cluster = client.describe_cluster(false).await?;
     let brokers = cluster.brokers.into_iter();
     Ok(brokers.map(|broker| (broker.id, broker.rack)).collect())
 }
 
-/// With the directory of each replica that is there; `ANY` where its broker does not say.
-async fn with_directories(client: &Client, replicas: &Replicas) -> Result<Plan, Failure> {
-    let known = racks(client).await?;
+/// Adds each replica's current log directory, or `ANY_DIRECTORY` if its broker does not report one.
+async fn with_directories(
+    client: &Client,
+    replicas: &ReplicaMap,
+) -> Result<ReassignmentPlan, Failure> {
+    let known = broker_racks(client).await?;
     let brokers: BTreeSet<i32> = replicas.values().flatten().copied().collect();
     let mut paths: BTreeMap<(i32, TopicPartition), String> = BTreeMap::new();
     for &broker in brokers.iter().filter(|id| known.contains_key(id)) {
         for directory in client.describe_log_dirs(broker).await? {
-            let settled = directory.replicas.into_iter().filter(|r| !r.is_future);
-            paths.extend(settled.map(|r| ((broker, r.partition), directory.path.clone())));
+            let in_place = directory.replicas.into_iter().filter(|r| !r.is_future);
+            paths.extend(in_place.map(|r| ((broker, r.partition), directory.path.clone())));
         }
     }
-    let placed = replicas.iter().map(|(at, ids)| {
-        let path = |id: &i32| paths.get(&(*id, at.clone())).cloned();
-        let directories = ids.iter().map(|id| path(id).unwrap_or(ANY.to_owned()));
-        let placed = Placed {
+    let assignment = replicas.iter().map(|(tp, ids)| {
+        let path = |id: &i32| paths.get(&(*id, tp.clone())).cloned();
+        let directories = ids
+            .iter()
+            .map(|id| path(id).unwrap_or(ANY_DIRECTORY.to_owned()));
+        let assignment = ReplicaAssignment {
             directories: directories.collect(),
             replicas: ids.clone(),
         };
-        (at.clone(), placed)
+        (tp.clone(), assignment)
     });
-    Ok(placed.collect())
+    Ok(assignment.collect())
 }
 
 async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
@@ -99,45 +104,52 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
     let ids: Vec<i32> = ids
         .split(',')
         .map(|id| {
-            id.trim()
-                .parse()
-                .map_err(|_| Failure::plain(format!("For input string: \"{id}\"")))
+            id.trim().parse().map_err(|_| {
+                Failure::on_stderr(format!(
+                    "invalid broker ID '{id}' in --broker-list: expected a number"
+                ))
+            })
         })
         .collect::<Result<_, _>>()?;
     let unique: BTreeSet<i32> = ids.iter().copied().collect();
     if unique.len() < ids.len() {
-        return Err(Failure::plain(format!(
-            "Broker list contains duplicate entries: {}",
-            list(&ids, ",")
+        return Err(Failure::on_stderr(format!(
+            "--broker-list {} names a broker more than once",
+            join(&ids, ",")
         )));
     }
     let path = args.value("topics-to-move-json-file")?.unwrap_or_default();
-    let topics = plan::topics_to_move(&json_file::read(path)?).map_err(Failure::plain)?;
-    let replicas = current(client, &topics.iter().map(String::as_str).collect()).await?;
-    let mut wanted: BTreeMap<String, Vec<(i32, usize)>> = BTreeMap::new();
-    for (at, replicas) in &replicas {
-        let partitions = wanted.entry(at.topic.to_string()).or_default();
-        partitions.push((at.partition, replicas.len()));
+    let topics = plan::topics_to_move(&json_file::read(path)?).map_err(Failure::on_stderr)?;
+    let replicas = current_replicas(client, &topics.iter().map(String::as_str).collect()).await?;
+    let mut replication_factors: BTreeMap<String, Vec<(i32, usize)>> = BTreeMap::new();
+    for (tp, replicas) in &replicas {
+        let partitions = replication_factors.entry(tp.topic.to_string()).or_default();
+        partitions.push((tp.partition, replicas.len()));
     }
-    if let Some(missing) = topics.iter().find(|topic| !wanted.contains_key(*topic)) {
-        return Err(unknown(format!("Topic {missing} not found.")));
+    if let Some(missing) = topics
+        .iter()
+        .find(|topic| !replication_factors.contains_key(*topic))
+    {
+        return Err(unknown_topic_error(format!(
+            "there is no topic named {missing}"
+        )));
     }
-    let known = racks(client).await?;
-    let ignores_racks = args.has("disable-rack-aware");
-    let mut brokers = Brokers::new();
+    let known = broker_racks(client).await?;
+    let ignore_racks = args.has("disable-rack-aware");
+    let mut brokers = BrokerRacks::new();
     for id in ids {
         let rack = known
             .get(&id)
-            .ok_or_else(|| Failure::plain(format!("Unknown broker id {id}")))?;
-        brokers.insert(id, rack.clone().filter(|_| !ignores_racks));
+            .ok_or_else(|| Failure::on_stderr(format!("Unknown broker id {id}")))?;
+        brokers.insert(id, rack.clone().filter(|_| !ignore_racks));
     }
     let has_rack = brokers.values().filter(|rack| rack.is_some()).count();
     if has_rack > 0 && has_rack < brokers.len() {
-        return Err(Failure::plain(
-            "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment without rack information.",
+        return Err(Failure::on_stderr(
+            "only some of the brokers have a rack; set broker.rack on all of them, or pass --disable-rack-aware",
         ));
     }
-    let proposed = plan::generate(&wanted, &brokers).map_err(Failure::plain)?;
+    let proposed = plan::generate(&replication_factors, &brokers).map_err(Failure::on_stderr)?;
     let now = with_directories(client, &replicas).await?;
     writeln!(
         out,
@@ -152,13 +164,13 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
     Ok(())
 }
 
-fn plan_of(args: &Args) -> Result<Plan, Failure> {
+fn read_plan(args: &Args) -> Result<ReassignmentPlan, Failure> {
     let path = args.value("reassignment-json-file")?.unwrap_or_default();
-    plan::parse(&json_file::read(path)?).map_err(Failure::plain)
+    plan::parse(&json_file::read(path)?).map_err(Failure::on_stderr)
 }
 
 async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let plan = plan_of(args)?;
+    let plan = read_plan(args)?;
     let rate = args.number("throttle")?.unwrap_or(-1);
     let directory_rate = args
         .number("replica-alter-log-dirs-throttle")?
@@ -166,61 +178,64 @@ async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), F
     let timeout = Duration::from_millis(args.number("timeout")?.unwrap_or(10_000));
     let moving = client.list_reassignments().await?;
     if !moving.is_empty() && !args.has("additional") {
-        return Err(Failure::plain(format!(
-            "Cannot execute because there is an existing partition assignment. Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment. Being moved: {}",
-            throttle::moving(&moving)
+        return Err(Failure::on_stderr(format!(
+            "another reassignment is still running. Pass --additional to start this one anyway, or to change the throttle. Partitions being moved: {}",
+            throttle::partition_names(&moving)
         )));
     }
-    let known = racks(client).await?;
-    let named = plan.values().flat_map(|placed| &placed.replicas);
+    let known = broker_racks(client).await?;
+    let named = plan.values().flat_map(|assignment| &assignment.replicas);
     if let Some(id) = named.into_iter().find(|id| !known.contains_key(id)) {
-        return Err(Failure::plain(format!("Unknown broker id {id}")));
+        return Err(Failure::on_stderr(format!("Unknown broker id {id}")));
     }
-    let replicas = current(client, &topics_of(&plan)).await?;
-    for at in plan.keys() {
-        if !replicas.keys().any(|known| known.topic == at.topic) {
-            return Err(unknown(format!("Topic {} not found.", at.topic)));
+    let replicas = current_replicas(client, &topics_of(&plan)).await?;
+    for tp in plan.keys() {
+        if !replicas.keys().any(|known| known.topic == tp.topic) {
+            return Err(unknown_topic_error(format!(
+                "there is no topic named {}",
+                tp.topic
+            )));
         }
-        if !replicas.contains_key(at) {
-            return Err(unknown(format!("Unable to find partition: {at}")));
+        if !replicas.contains_key(tp) {
+            return Err(unknown_topic_error(format!("there is no partition {tp}")));
         }
     }
-    let touched: Replicas = replicas
+    let affected: ReplicaMap = replicas
         .into_iter()
-        .filter(|(at, _)| plan.contains_key(at))
+        .filter(|(tp, _)| plan.contains_key(tp))
         .collect();
-    let before = with_directories(client, &touched).await?;
+    let before = with_directories(client, &affected).await?;
     writeln!(
         out,
-        "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during rollback",
+        "Current partition replica assignment\n\n{}\n\nTo roll back, pass the JSON above as --reassignment-json-file.",
         plan::to_json(&before)
     )?;
     if rate >= 0 || directory_rate >= 0 {
         writeln!(
             out,
-            "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed."
+            "Warning: the throttle stays in place until you run --verify after the reassignment has finished."
         )?;
-        throttle::set(client, &plan, &touched, rate, directory_rate, out).await?;
+        throttle::set(client, &plan, &affected, rate, directory_rate, out).await?;
     }
     let targets = plan
         .iter()
-        .map(|(at, placed)| (at.clone(), Some(placed.replicas.clone())));
-    let may_change = !args.has("disallow-replication-factor-change");
+        .map(|(tp, assignment)| (tp.clone(), Some(assignment.replicas.clone())));
+    let allow_factor_change = !args.has("disallow-replication-factor-change");
     let results = client
-        .alter_reassignments(&targets.collect(), may_change)
+        .alter_reassignments(&targets.collect(), allow_factor_change)
         .await?;
     let failed: Vec<String> = results
         .iter()
-        .filter_map(|(at, result)| {
+        .filter_map(|(tp, result)| {
             result
                 .as_ref()
                 .err()
-                .map(|error| format!("{at}: {}", describe(error)))
+                .map(|error| format!("{tp}: {}", describe_error(error)))
         })
         .collect();
     if !failed.is_empty() {
-        return Err(Failure::plain(format!(
-            "Error reassigning partition(s):\n{}",
+        return Err(Failure::on_stderr(format!(
+            "some partitions could not be reassigned:\n{}",
             failed.join("\n")
         )));
     }
@@ -229,101 +244,106 @@ async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), F
         out,
         "Successfully started partition reassignment{} for {}",
         if plan.len() == 1 { "" } else { "s" },
-        list(&names, ",")
+        join(&names, ",")
     )?;
     move_directories(client, &plan, timeout, out).await
 }
 
-/// Chosen directories, by broker.
-fn directories(plan: &Plan) -> BTreeMap<i32, BTreeMap<TopicPartition, String>> {
-    let mut chosen: BTreeMap<i32, BTreeMap<TopicPartition, String>> = BTreeMap::new();
-    for (at, placed) in plan {
-        for (id, path) in placed.replicas.iter().zip(&placed.directories) {
-            if path != ANY {
-                chosen
+/// Returns the explicitly requested log directories, grouped by broker.
+fn requested_directories(
+    plan: &ReassignmentPlan,
+) -> BTreeMap<i32, BTreeMap<TopicPartition, String>> {
+    let mut requested: BTreeMap<i32, BTreeMap<TopicPartition, String>> = BTreeMap::new();
+    for (tp, assignment) in plan {
+        for (id, path) in assignment.replicas.iter().zip(&assignment.directories) {
+            if path != ANY_DIRECTORY {
+                requested
                     .entry(*id)
                     .or_default()
-                    .insert(at.clone(), path.clone());
+                    .insert(tp.clone(), path.clone());
             }
         }
     }
-    chosen
+    requested
 }
 
 async fn move_directories(
     client: &Client,
-    plan: &Plan,
+    plan: &ReassignmentPlan,
     timeout: Duration,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let give_up = Instant::now() + timeout;
-    for (broker, mut left) in directories(plan) {
-        while !left.is_empty() {
-            for (at, result) in client.alter_replica_log_dirs(broker, &left).await? {
+    let deadline = Instant::now() + timeout;
+    for (broker, mut remaining) in requested_directories(plan) {
+        while !remaining.is_empty() {
+            for (tp, result) in client.alter_replica_log_dirs(broker, &remaining).await? {
                 match result {
                     Ok(()) => {
-                        let path = left.remove(&at).unwrap_or_default();
+                        let path = remaining.remove(&tp).unwrap_or_default();
                         writeln!(
                             out,
-                            "Successfully started moving log directory to {path} for replica {at} with broker {broker} "
+                            "Successfully started moving log directory to {path} for replica {tp} with broker {broker} "
                         )?;
                     }
-                    // It is on its way there.
+                    // The replica has not been created on this broker yet; retry.
                     Err(error) if error.code() == Some(ErrorCode::ReplicaNotAvailable) => {}
                     Err(error) => {
-                        return Err(Failure::plain(format!(
-                            "Failed to alter dir for {at}-{broker}: {}",
-                            describe(&error)
+                        return Err(Failure::on_stderr(format!(
+                            "Failed to alter dir for {tp}-{broker}: {}",
+                            describe_error(&error)
                         )));
                     }
                 }
             }
-            if left.is_empty() {
+            if remaining.is_empty() {
                 break;
             }
-            if Instant::now() >= give_up {
-                let names: Vec<String> = left.keys().map(|at| format!("{at}-{broker}")).collect();
-                return Err(Failure::plain(format!(
-                    "Timed out before log directory move{} could be started for: {}",
+            if Instant::now() >= deadline {
+                let names: Vec<String> = remaining
+                    .keys()
+                    .map(|tp| format!("{tp}-{broker}"))
+                    .collect();
+                return Err(Failure::on_stderr(format!(
+                    "the log directory move{} did not start within --timeout: {}",
                     if names.len() == 1 { "" } else { "s" },
                     names.join(",")
                 )));
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_BACKOFF).await;
         }
     }
     Ok(())
 }
 
-/// Of one partition, and whether it is still moved.
+/// Returns a partition's status line, and whether it is still being moved.
 fn status(
-    at: &TopicPartition,
-    placed: &Placed,
+    tp: &TopicPartition,
+    assignment: &ReplicaAssignment,
     now: &[i32],
     moving: Option<&Reassignment>,
 ) -> (String, bool) {
-    let done = now == placed.replicas;
+    let done = now == assignment.replicas;
     let text = match (moving, done) {
-        (Some(_), _) => format!("Reassignment of partition {at} is still in progress."),
-        (None, true) => format!("Reassignment of partition {at} is completed."),
+        (Some(_), _) => format!("Reassignment of partition {tp} is still in progress."),
+        (None, true) => format!("Reassignment of partition {tp} is completed."),
         (None, false) => format!(
-            "There is no active reassignment of partition {at}, but replica set is {} rather than {}.",
-            list(now, ","),
-            list(&placed.replicas, ",")
+            "There is no active reassignment of partition {tp}, but replica set is {} rather than {}.",
+            join(now, ","),
+            join(&assignment.replicas, ",")
         ),
     };
     (text, moving.is_some())
 }
 
 async fn verify(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let plan = plan_of(args)?;
+    let plan = read_plan(args)?;
     let moving = client.list_reassignments().await?;
-    let replicas = current(client, &topics_of(&plan)).await?;
+    let replicas = current_replicas(client, &topics_of(&plan)).await?;
     writeln!(out, "Status of partition reassignment:")?;
     let mut is_moving = false;
-    for (at, placed) in &plan {
-        let now = replicas.get(at).map_or(&[][..], Vec::as_slice);
-        let (text, moves) = status(at, placed, now, moving.get(at));
+    for (tp, assignment) in &plan {
+        let now = replicas.get(tp).map_or(&[][..], Vec::as_slice);
+        let (text, moves) = status(tp, assignment, now, moving.get(tp));
         is_moving |= moves;
         writeln!(out, "{text}")?;
     }
@@ -331,55 +351,55 @@ async fn verify(client: &Client, args: &Args, out: &mut Output) -> Result<(), Fa
     if args.has("preserve-throttles") || is_moving || !moving.is_empty() {
         return Ok(());
     }
-    if directories(&plan).is_empty() {
+    if requested_directories(&plan).is_empty() {
         writeln!(out)?;
     }
     throttle::clear(client, &plan, &replicas, out).await
 }
 
-/// Whether a replica is still on its way to its directory.
+/// Prints the status of each log directory move. Returns whether any is still in progress.
 async fn verify_directories(
     client: &Client,
-    plan: &Plan,
+    plan: &ReassignmentPlan,
     out: &mut Output,
 ) -> Result<bool, Failure> {
-    let known = racks(client).await?;
+    let known = broker_racks(client).await?;
     let mut is_moving = false;
-    for (broker, chosen) in directories(plan) {
-        let mut here: BTreeMap<TopicPartition, String> = BTreeMap::new();
-        let mut future: BTreeMap<TopicPartition, String> = BTreeMap::new();
+    for (broker, requested) in requested_directories(plan) {
+        let mut current_dirs: BTreeMap<TopicPartition, String> = BTreeMap::new();
+        let mut future_dirs: BTreeMap<TopicPartition, String> = BTreeMap::new();
         if known.contains_key(&broker) {
             for directory in client.describe_log_dirs(broker).await? {
                 for replica in directory.replicas {
-                    let of = if replica.is_future {
-                        &mut future
+                    let dirs = if replica.is_future {
+                        &mut future_dirs
                     } else {
-                        &mut here
+                        &mut current_dirs
                     };
-                    of.insert(replica.partition, directory.path.clone());
+                    dirs.insert(replica.partition, directory.path.clone());
                 }
             }
         }
-        for (at, target) in chosen {
-            let text = match (here.get(&at), future.get(&at)) {
+        for (tp, target) in requested {
+            let text = match (current_dirs.get(&tp), future_dirs.get(&tp)) {
                 (_, Some(to)) if *to == target => {
                     is_moving = true;
-                    format!("Reassignment of replica {at}-{broker} is still in progress.")
+                    format!("Reassignment of replica {tp}-{broker} is still in progress.")
                 }
                 (_, Some(to)) => {
                     is_moving = true;
                     format!(
-                        "Partition {at} on broker {broker} is being moved to log dir {to} instead of {target}."
+                        "Partition {tp} on broker {broker} is being moved to log dir {to} instead of {target}."
                     )
                 }
                 (Some(path), None) if *path == target => {
-                    format!("Reassignment of replica {at}-{broker} completed successfully.")
+                    format!("Reassignment of replica {tp}-{broker} completed successfully.")
                 }
                 (Some(path), None) => format!(
-                    "Partition {at} on broker {broker} is not being moved from log dir {path} to {target}."
+                    "Partition {tp} on broker {broker} is not being moved from log dir {path} to {target}."
                 ),
                 (None, None) => format!(
-                    "Partition {at} cannot be found in any live log directory on broker {broker}."
+                    "Partition {tp} cannot be found in any live log directory on broker {broker}."
                 ),
             };
             writeln!(out, "{text}")?;
@@ -389,25 +409,25 @@ async fn verify_directories(
 }
 
 async fn cancel(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let plan = plan_of(args)?;
+    let plan = read_plan(args)?;
     let moving = client.list_reassignments().await?;
-    let active: Vec<&TopicPartition> = plan.keys().filter(|at| moving.contains_key(at)).collect();
+    let active: Vec<&TopicPartition> = plan.keys().filter(|tp| moving.contains_key(tp)).collect();
     if active.is_empty() {
         writeln!(
             out,
             "None of the specified partition reassignments are active."
         )?;
     } else {
-        let targets = active.iter().map(|at| ((*at).clone(), None)).collect();
-        for (at, result) in client.alter_reassignments(&targets, true).await? {
+        let targets = active.iter().map(|tp| ((*tp).clone(), None)).collect();
+        for (tp, result) in client.alter_reassignments(&targets, true).await? {
             match result {
                 Ok(()) => {}
-                // It ended by itself meanwhile.
+                // The reassignment finished in the meantime.
                 Err(error) if error.code() == Some(ErrorCode::NoReassignmentInProgress) => {}
                 Err(error) => {
-                    return Err(Failure::plain(format!(
-                        "Error cancelling partition reassignment for: {at}: {}",
-                        describe(&error)
+                    return Err(Failure::on_stderr(format!(
+                        "cannot cancel the reassignment of {tp}: {}",
+                        describe_error(&error)
                     )));
                 }
             }
@@ -416,34 +436,34 @@ async fn cancel(client: &Client, args: &Args, out: &mut Output) -> Result<(), Fa
             out,
             "Successfully cancelled partition reassignment{} for: {}",
             if active.len() == 1 { "" } else { "s" },
-            list(&active, ",")
+            join(&active, ",")
         )?;
     }
     if args.has("preserve-throttles") {
         return Ok(());
     }
-    let replicas = current(client, &topics_of(&plan)).await?;
+    let replicas = current_replicas(client, &topics_of(&plan)).await?;
     throttle::clear(client, &plan, &replicas, out).await
 }
 
-async fn show_all(client: &Client, out: &mut Output) -> Result<(), Failure> {
+async fn list_active(client: &Client, out: &mut Output) -> Result<(), Failure> {
     let moving = client.list_reassignments().await?;
     if moving.is_empty() {
         return Ok(writeln!(out, "No partition reassignments found.")?);
     }
     writeln!(out, "Current partition reassignments:")?;
-    for (at, reassignment) in moving {
+    for (tp, reassignment) in moving {
         write!(
             out,
-            "{at}: replicas: {}.",
-            list(&reassignment.replicas, ",")
+            "{tp}: replicas: {}.",
+            join(&reassignment.replicas, ",")
         )?;
-        for (what, ids) in [
+        for (label, ids) in [
             ("adding", &reassignment.adding),
             ("removing", &reassignment.removing),
         ] {
             if !ids.is_empty() {
-                write!(out, " {what}: {}.", list(ids, ","))?;
+                write!(out, " {label}: {}.", join(ids, ","))?;
             }
         }
         writeln!(out)?;
@@ -456,23 +476,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_says_what_is_wanted_and_what_is() {
-        let at = TopicPartition::new("a", 0);
-        let placed = Placed {
+    fn status_compares_current_and_target_replicas() {
+        let tp = TopicPartition::new("a", 0);
+        let assignment = ReplicaAssignment {
             replicas: vec![2],
-            directories: vec![ANY.to_owned()],
+            directories: vec![ANY_DIRECTORY.to_owned()],
         };
-        let of = |now: &[i32], moving: Option<&Reassignment>| status(&at, &placed, now, moving).0;
+        let dirs =
+            |now: &[i32], moving: Option<&Reassignment>| status(&tp, &assignment, now, moving).0;
         assert_eq!(
-            of(&[2], None),
+            dirs(&[2], None),
             "Reassignment of partition a-0 is completed."
         );
         assert_eq!(
-            of(&[1], None),
+            dirs(&[1], None),
             "There is no active reassignment of partition a-0, but replica set is 1 rather than 2."
         );
         assert_eq!(
-            of(&[1], Some(&Reassignment::default())),
+            dirs(&[1], Some(&Reassignment::default())),
             "Reassignment of partition a-0 is still in progress."
         );
     }

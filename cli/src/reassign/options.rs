@@ -1,86 +1,86 @@
-//! The options of `kafka-reassign-partitions`, and which of them go with which action.
+//! The options of `kafka-reassign-partitions` and the actions they apply to.
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::connect;
 use crate::failure::Failure;
 
-pub const SPEC: Spec = Spec {
-    about: "This tool helps to move topic partitions between replicas.",
+pub const SPEC: ToolSpec = ToolSpec {
+    about: "Plan, start, monitor and cancel moves of partition replicas.",
     options: &[
         value(
             "bootstrap-server",
-            "String: Server(s) to use for bootstrapping",
-            "the server(s) to use for bootstrapping.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas.",
         ),
         value(
             "bootstrap-controller",
-            "String: bootstrap controller to connect to",
-            connect::CONTROLLERS,
+            "host:port,...",
+            connect::BOOTSTRAP_CONTROLLER_HELP,
         ),
         value(
             "command-config",
-            "String: Admin client property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
         flag(
             "generate",
-            "Generate a candidate partition reassignment configuration. Note that this only generates a candidate assignment, it does not execute it.",
+            "Print a plan that spreads the topics in --topics-to-move-json-file over --broker-list. Nothing is moved.",
         ),
-        flag(
-            "execute",
-            "Kick off the reassignment as specified by the --reassignment-json-file option.",
-        ),
+        flag("execute", "Start the moves in --reassignment-json-file."),
         flag(
             "verify",
-            "Verify if the reassignment completed as specified by the --reassignment-json-file option. If there is a throttle engaged for the replicas specified, and the rebalance has completed, the throttle will be removed",
+            "Report the progress of the moves in --reassignment-json-file, and clear the throttles once all moves are done.",
         ),
-        flag("cancel", "Cancel an active reassignment."),
-        flag("list", "List all active partition reassignments."),
+        flag(
+            "cancel",
+            "Stop the moves in --reassignment-json-file and clear their throttles.",
+        ),
+        flag("list", "Show the moves that are in progress."),
         value(
             "reassignment-json-file",
-            "String: manual assignment json file path",
-            "The JSON file with the partition reassignment configuration. The format to use is -\n{\"partitions\":\n  [{\"topic\": \"foo\",\n    \"partition\": 1,\n    \"replicas\": [1,2,3],\n    \"log_dirs\": [\"dir1\",\"dir2\",\"dir3\"]}],\n \"version\":1\n}\nNote that \"log_dirs\" is optional. When it is specified, its length must equal the length of the replicas list. The value in this list can be either \"any\" or the absolute path of the log directory on the broker.",
+            "file",
+            "The plan, as printed by --generate. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"replicas\": [1,2], \"log_dirs\": [\"any\",\"/data/b\"]}]}\nIf present, log_dirs has one entry for each replica: an absolute path, or \"any\" to let the broker choose.",
         ),
         value(
             "topics-to-move-json-file",
-            "String: topics to reassign json file path",
-            "Generate a reassignment configuration to move the partitions of the specified topics to the list of brokers specified by the --broker-list option. The format to use is -\n{\"topics\":\n  [{\"topic\": \"foo\"},{\"topic\": \"foo1\"}],\n \"version\":1\n}",
+            "file",
+            "With --generate: the topics to plan for. Example:\n{\"version\": 1, \"topics\": [{\"topic\": \"orders\"}]}",
         ),
         value(
             "broker-list",
-            "String: brokerlist",
-            "The list of brokers to which the partitions need to be reassigned in the form \"0,1,2\". This is required if --topics-to-move-json-file is used to generate reassignment configuration",
+            "id,...",
+            "With --generate: the brokers to place replicas on.",
         ),
         flag(
             "disable-rack-aware",
-            "Disable rack aware replica assignment",
+            "With --generate: ignore racks when placing replicas.",
         ),
         flag(
             "disallow-replication-factor-change",
-            "Denies the ability to change a partition's replication factor as part of this reassignment through adding validation against it.",
+            "With --execute: reject moves that would change a partition's number of replicas.",
         ),
         flag(
             "additional",
-            "Execute this reassignment in addition to any other ongoing ones. This option can also be used to change the throttle of an ongoing reassignment.",
+            "With --execute: proceed while other moves are running. Use it to resubmit a plan with a new --throttle.",
         ),
         flag(
             "preserve-throttles",
-            "Do not modify broker or topic throttles.",
+            "With --verify or --cancel: leave the throttles in place.",
         ),
         value(
             "throttle",
-            "Long: throttle",
-            "The movement of partitions between brokers will be throttled to this value (bytes/sec). This option can be included with --execute when a reassignment is started, and it can be altered by resubmitting the current reassignment along with the --additional flag. The throttle rate should be at least 1 KB/s. (default: -1)",
+            "bytes/s",
+            "With --execute: limit the rate of copying between brokers. Use at least 1024. (default: no limit)",
         ),
         value(
             "replica-alter-log-dirs-throttle",
-            "Long: replicaAlterLogDirsThrottle",
-            "The movement of replicas between log directories on the same broker will be throttled to this value (bytes/sec). (default: -1)",
+            "bytes/s",
+            "With --execute: limit the rate of copying between one broker's log directories. (default: no limit)",
         ),
         value(
             "timeout",
-            "Long: timeout",
-            "The maximum time in ms to wait for log directory replica assignment to begin. (default: 10000)",
+            "ms",
+            "How long to keep trying to start log directory moves. (default: 10000)",
         ),
     ],
 };
@@ -94,7 +94,7 @@ pub enum Action {
     List,
 }
 
-/// What an action needs, and what else it may have beside it.
+/// Each action's flag, its required options and its other allowed options.
 const ACTIONS: [(&str, Action, &[&str], &[&str]); 5] = [
     (
         "generate",
@@ -129,7 +129,7 @@ const ACTIONS: [(&str, Action, &[&str], &[&str]); 5] = [
     ("list", Action::List, &[], &[]),
 ];
 
-const ALWAYS: [&str; 5] = [
+const COMMON_OPTIONS: [&str; 5] = [
     "bootstrap-server",
     "bootstrap-controller",
     "command-config",
@@ -137,32 +137,30 @@ const ALWAYS: [&str; 5] = [
     "version",
 ];
 
-pub fn check(args: &Args) -> Result<Action, Failure> {
+pub fn validate(args: &Args) -> Result<Action, Failure> {
     let given: Vec<_> = ACTIONS.iter().filter(|(name, ..)| args.has(name)).collect();
-    let [(name, action, needs, may_have)] = given[..] else {
+    let [(name, action, required, optional)] = given[..] else {
         let names: Vec<String> = ACTIONS
             .iter()
             .map(|(name, ..)| format!("--{name}"))
             .collect();
         let names = names.join(", ");
-        return Err(args.usage(format!("Command must include exactly one action: {names}")));
+        return Err(args.usage(format!("expected exactly one of {names}")));
     };
     let controller = args.has("bootstrap-controller");
     if !args.has("bootstrap-server") && !controller {
         return Err(
-            args.usage("Please specify either --bootstrap-server or --bootstrap-controller")
+            args.usage("missing required option --bootstrap-server (or --bootstrap-controller)")
         );
     }
     if args.has("bootstrap-server") && controller {
-        return Err(
-            args.usage("Please don't specify both --bootstrap-server and --bootstrap-controller")
-        );
+        return Err(args.usage("--bootstrap-server cannot be combined with --bootstrap-controller"));
     }
-    args.require(needs)?;
+    args.require(required)?;
     let allowed = |option: &&str| {
-        needs.contains(option)
-            || may_have.contains(option)
-            || ALWAYS.contains(option)
+        required.contains(option)
+            || optional.contains(option)
+            || COMMON_OPTIONS.contains(option)
             || option == name
     };
     let options = SPEC.options.iter().map(|option| option.name);
@@ -170,9 +168,7 @@ pub fn check(args: &Args) -> Result<Action, Failure> {
         .filter(|option| args.has(option))
         .find(|option| !allowed(option))
     {
-        Some(other) => Err(args.usage(format!(
-            "Option \"[{other}]\" can't be used with action \"[{name}]\""
-        ))),
+        Some(other) => Err(args.usage(format!("--{other} does not apply to --{name}"))),
         None => Ok(*action),
     }
 }
@@ -186,26 +182,24 @@ mod tests {
         let check = |line: &str| {
             let line = format!("--bootstrap-server h:1 {line}");
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            let checked = SPEC.parse(&args).and_then(|args| check(&args));
-            checked.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
+            let result = SPEC.parse(&args).and_then(|args| validate(&args));
+            result.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
         };
         assert_eq!(check("--list"), Ok(Action::List));
         assert_eq!(
             check("--execute --reassignment-json-file f --throttle 5000"),
             Ok(Action::Execute)
         );
-        let refused = |line: &str, words: &str| assert_eq!(check(line), Err(words.to_owned()));
-        refused(
+        let assert_rejected =
+            |line: &str, expected: &str| assert_eq!(check(line), Err(expected.to_owned()));
+        assert_rejected(
             "--list --verify",
-            "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list",
+            "expected exactly one of --generate, --execute, --verify, --cancel, --list",
         );
-        refused(
+        assert_rejected(
             "--execute",
-            "Missing required argument \"[reassignment-json-file]\"",
+            "missing required option --reassignment-json-file",
         );
-        refused(
-            "--list --throttle 5",
-            "Option \"[throttle]\" can't be used with action \"[list]\"",
-        );
+        assert_rejected("--list --throttle 5", "--throttle does not apply to --list");
     }
 }

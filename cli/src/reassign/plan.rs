@@ -1,45 +1,45 @@
-//! Assignments: their files, and where the partitions of topics could go.
+//! Reassignment plans: their JSON format, and the generation of a balanced plan.
 
 use crate::json_file;
 use millrace_client::TopicPartition;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// In place of a directory: the broker chooses.
-pub const ANY: &str = "any";
+/// A log directory value that lets the broker choose.
+pub const ANY_DIRECTORY: &str = "any";
 
-/// A partition's replicas, the preferred leader first, and the directory of each.
+/// A partition's replicas, with the preferred leader first, and the log directory of each.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Placed {
+pub struct ReplicaAssignment {
     pub replicas: Vec<i32>,
     pub directories: Vec<String>,
 }
 
-pub type Plan = BTreeMap<TopicPartition, Placed>;
+pub type ReassignmentPlan = BTreeMap<TopicPartition, ReplicaAssignment>;
 
-pub fn parse(text: &str) -> Result<Plan, String> {
-    let mut plan = Plan::new();
-    let mut twice = BTreeSet::new();
-    for entry in json_file::versioned(text, "partitions")? {
-        let at = json_file::partition(&entry)?;
-        let missing = || format!("an entry of partitions needs the field replicas: {entry}");
+pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
+    let mut plan = ReassignmentPlan::new();
+    let mut duplicates = BTreeSet::new();
+    for entry in json_file::parse_entries(text, "partitions")? {
+        let tp = json_file::partition(&entry)?;
+        let missing = || format!("an entry in \"partitions\" has no \"replicas\" array: {entry}");
         let replicas = entry.get("replicas").and_then(Value::as_array);
         let replicas = replicas.ok_or_else(missing)?.iter().map(|id| {
             let id = id.as_i64().and_then(|id| i32::try_from(id).ok());
-            id.ok_or_else(|| format!("replicas must be ids of brokers: {entry}"))
+            id.ok_or_else(|| format!("\"replicas\" must contain only broker IDs: {entry}"))
         });
         let replicas: Vec<i32> = replicas.collect::<Result<_, String>>()?;
         if replicas.is_empty() {
-            return Err("Partition replica list cannot be empty".to_owned());
+            return Err("every partition needs at least one replica".to_owned());
         }
         if replicas.iter().collect::<BTreeSet<_>>().len() < replicas.len() {
             return Err(format!(
-                "Partition replica lists may not contain duplicate entries: {at} contains multiple entries for {}",
-                list(&replicas, ",")
+                "the replicas of {tp} name a broker more than once: {}",
+                join(&replicas, ",")
             ));
         }
         let directories = match entry.get("log_dirs").and_then(Value::as_array) {
-            None => vec![ANY.to_owned(); replicas.len()],
+            None => vec![ANY_DIRECTORY.to_owned(); replicas.len()],
             Some(dirs) => dirs
                 .iter()
                 .filter_map(Value::as_str)
@@ -48,84 +48,85 @@ pub fn parse(text: &str) -> Result<Plan, String> {
         };
         if directories.len() != replicas.len() {
             return Err(format!(
-                "Size of replicas list {} is different from size of log dirs list {} for partition {at}",
+                "{} replicas but {} log_dirs for partition {tp}: the counts must match",
                 replicas.len(),
                 directories.len()
             ));
         }
-        let placed = Placed {
+        let assignment = ReplicaAssignment {
             replicas,
             directories,
         };
-        if plan.insert(at.clone(), placed).is_some() {
-            twice.insert(at.to_string());
+        if plan.insert(tp.clone(), assignment).is_some() {
+            duplicates.insert(tp.to_string());
         }
     }
     if plan.is_empty() {
-        return Err("Partition reassignment list cannot be empty".to_owned());
+        return Err("the plan lists no partitions".to_owned());
     }
-    match twice.is_empty() {
+    match duplicates.is_empty() {
         true => Ok(plan),
         false => Err(format!(
-            "Partition reassignment contains duplicate topic partitions: {}",
-            twice.into_iter().collect::<Vec<_>>().join(",")
+            "partitions listed more than once in the plan: {}",
+            duplicates.into_iter().collect::<Vec<_>>().join(",")
         )),
     }
 }
 
 pub fn topics_to_move(text: &str) -> Result<Vec<String>, String> {
     let mut topics: Vec<String> = Vec::new();
-    for entry in json_file::versioned(text, "topics")? {
+    for entry in json_file::parse_entries(text, "topics")? {
         let topic = entry.get("topic").and_then(Value::as_str);
-        let topic =
-            topic.ok_or_else(|| format!("an entry of topics needs the field topic: {entry}"))?;
+        let topic = topic.ok_or_else(|| {
+            format!("an entry in \"topics\" has no valid \"topic\" field: {entry}")
+        })?;
         if topics.iter().any(|known| known == topic) {
-            return Err(format!(
-                "List of topics to reassign contains duplicate entries: {topic}"
-            ));
+            return Err(format!("topic {topic} is listed more than once"));
         }
         topics.push(topic.to_owned());
     }
     Ok(topics)
 }
 
-/// In the order of Kafka's fields, which a map of the JSON library would lose.
-pub fn to_json(plan: &Plan) -> String {
+/// Formats a plan by hand, because a `serde_json` map would not keep Kafka's field order.
+pub fn to_json(plan: &ReassignmentPlan) -> String {
     let entries: Vec<String> = plan
         .iter()
-        .map(|(at, placed)| {
+        .map(|(tp, assignment)| {
             format!(
                 "{{\"topic\":{},\"partition\":{},\"replicas\":{},\"log_dirs\":{}}}",
-                json!(&*at.topic),
-                at.partition,
-                json!(placed.replicas),
-                json!(placed.directories)
+                json!(&*tp.topic),
+                tp.partition,
+                json!(assignment.replicas),
+                json!(assignment.directories)
             )
         })
         .collect();
     format!("{{\"version\":1,\"partitions\":[{}]}}", entries.join(","))
 }
 
-pub fn list<T: ToString>(items: &[T], between: &str) -> String {
+pub fn join<T: ToString>(items: &[T], separator: &str) -> String {
     items
         .iter()
         .map(T::to_string)
         .collect::<Vec<_>>()
-        .join(between)
+        .join(separator)
 }
 
-/// Brokers with their racks; `None` for all when racks do not matter.
-pub type Brokers = BTreeMap<i32, Option<String>>;
+/// The rack of each broker. All racks are `None` when placement ignores racks.
+pub type BrokerRacks = BTreeMap<i32, Option<String>>;
 
-/// Each topic's partitions over the brokers, evenly, each partition's replicas in different racks as far as there are any.
+/// Spreads each topic's partitions evenly over the brokers, with a partition's replicas in
+/// different racks where possible.
 pub fn generate(
     topics: &BTreeMap<String, Vec<(i32, usize)>>,
-    brokers: &Brokers,
-) -> Result<Plan, String> {
-    let mut plan = Plan::new();
+    brokers: &BrokerRacks,
+) -> Result<ReassignmentPlan, String> {
+    let mut plan = ReassignmentPlan::new();
     for (topic, partitions) in topics {
-        // Not always the same broker first: it would lead the first partition of every topic.
-        let mut order = alternating(brokers);
+        // Start at a random broker, so that the same one does not lead the first partition of every
+        // topic.
+        let mut order = interleave_racks(brokers);
         if order.is_empty() {
             return Err("there is no broker to move partitions to".to_owned());
         }
@@ -134,23 +135,23 @@ pub fn generate(
         for (n, &(partition, factor)) in partitions.iter().enumerate() {
             if factor > order.len() {
                 return Err(format!(
-                    "Replication factor: {factor} larger than available brokers: {}.",
+                    "cannot place {factor} replicas of a partition on {} brokers",
                     order.len()
                 ));
             }
-            let replicas = replicas_of(&order, brokers, n, factor);
-            let placed = Placed {
-                directories: vec![ANY.to_owned(); replicas.len()],
+            let replicas = place_replicas(&order, brokers, n, factor);
+            let assignment = ReplicaAssignment {
+                directories: vec![ANY_DIRECTORY.to_owned(); replicas.len()],
                 replicas,
             };
-            plan.insert(TopicPartition::new(topic.as_str(), partition), placed);
+            plan.insert(TopicPartition::new(topic.as_str(), partition), assignment);
         }
     }
     Ok(plan)
 }
 
-/// One of each rack in turn.
-fn alternating(brokers: &Brokers) -> Vec<i32> {
+/// Orders the brokers by taking one from each rack in turn.
+fn interleave_racks(brokers: &BrokerRacks) -> Vec<i32> {
     let mut racks: BTreeMap<&Option<String>, Vec<i32>> = BTreeMap::new();
     for (id, rack) in brokers {
         racks.entry(rack).or_default().push(*id);
@@ -160,20 +161,21 @@ fn alternating(brokers: &Brokers) -> Vec<i32> {
     (0..longest).flat_map(nth).collect()
 }
 
-fn replicas_of(order: &[i32], brokers: &Brokers, n: usize, factor: usize) -> Vec<i32> {
+fn place_replicas(order: &[i32], brokers: &BrokerRacks, n: usize, factor: usize) -> Vec<i32> {
     let leader = order[n % order.len()];
     let mut replicas = vec![leader];
-    // With each lap of the leaders the followers are others.
-    let lap = n / order.len();
+    // Shift the followers on each pass through the leaders, so that a leader does not always get
+    // the same ones.
+    let round = n / order.len();
     let others = order.len() - 1;
-    let follower = |i: usize| order[(n + 1 + (lap + i) % others.max(1)) % order.len()];
-    for keeps_racks_apart in [true, false] {
+    let follower = |i: usize| order[(n + 1 + (round + i) % others.max(1)) % order.len()];
+    for require_new_rack in [true, false] {
         for id in (0..others).map(follower) {
             let rack = |id: i32| brokers.get(&id).cloned().flatten();
-            let is_apart = rack(id).is_none() || replicas.iter().all(|&r| rack(r) != rack(id));
+            let is_new_rack = rack(id).is_none() || replicas.iter().all(|&r| rack(r) != rack(id));
             if replicas.len() < factor
                 && !replicas.contains(&id)
-                && (is_apart || !keeps_racks_apart)
+                && (is_new_rack || !require_new_rack)
             {
                 replicas.push(id);
             }
@@ -187,37 +189,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_is_read_as_it_is_written() {
+    fn plan_round_trips_and_invalid_plans_are_rejected() {
         let text = r#"{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2],"log_dirs":["any","/d"]}]}"#;
         assert_eq!(to_json(&parse(text).expect("a plan")), text);
-        let refused = |partitions: &str, words: &str| {
+        let assert_rejected = |partitions: &str, expected: &str| {
             let text = format!(r#"{{"version":1,"partitions":[{partitions}]}}"#);
-            assert_eq!(parse(&text), Err(words.to_owned()));
+            assert_eq!(parse(&text), Err(expected.to_owned()));
         };
-        refused("", "Partition reassignment list cannot be empty");
-        refused(
+        assert_rejected("", "the plan lists no partitions");
+        assert_rejected(
             r#"{"topic":"a","partition":0,"replicas":[]}"#,
-            "Partition replica list cannot be empty",
+            "every partition needs at least one replica",
         );
-        refused(
+        assert_rejected(
             r#"{"topic":"a","partition":0,"replicas":[1,1]}"#,
-            "Partition replica lists may not contain duplicate entries: a-0 contains multiple entries for 1,1",
+            "the replicas of a-0 name a broker more than once: 1,1",
         );
         let one = r#"{"topic":"a","partition":0,"replicas":[1]}"#;
-        refused(
+        assert_rejected(
             &format!("{one},{one}"),
-            "Partition reassignment contains duplicate topic partitions: a-0",
+            "partitions listed more than once in the plan: a-0",
         );
-        refused(
+        assert_rejected(
             r#"{"topic":"a","partition":0,"replicas":[1],"log_dirs":[]}"#,
-            "Size of replicas list 1 is different from size of log dirs list 0 for partition a-0",
+            "1 replicas but 0 log_dirs for partition a-0: the counts must match",
         );
     }
 
     #[test]
     fn partitions_are_spread_over_brokers_and_racks() {
         let rack = |name: &str| Some(name.to_owned());
-        let brokers: Brokers = [
+        let brokers: BrokerRacks = [
             (1, rack("x")),
             (2, rack("x")),
             (3, rack("y")),
@@ -227,13 +229,16 @@ mod tests {
         let partitions: Vec<(i32, usize)> = (0..12).map(|id| (id, 2)).collect();
         let topics = [("t".to_owned(), partitions)].into();
         let plan = generate(&topics, &brokers).expect("a plan");
-        let mut led: BTreeMap<i32, usize> = BTreeMap::new();
-        for placed in plan.values() {
-            *led.entry(placed.replicas[0]).or_default() += 1;
-            let racks: BTreeSet<_> = placed.replicas.iter().map(|id| &brokers[id]).collect();
-            assert_eq!(racks.len(), 2, "{placed:?}");
+        let mut leader_counts: BTreeMap<i32, usize> = BTreeMap::new();
+        for assignment in plan.values() {
+            *leader_counts.entry(assignment.replicas[0]).or_default() += 1;
+            let racks: BTreeSet<_> = assignment.replicas.iter().map(|id| &brokers[id]).collect();
+            assert_eq!(racks.len(), 2, "{assignment:?}");
         }
-        assert_eq!(led.into_values().collect::<Vec<_>>(), [3, 3, 3, 3]);
+        assert_eq!(
+            leader_counts.into_values().collect::<Vec<_>>(),
+            [3, 3, 3, 3]
+        );
         let topics = [("t".to_owned(), vec![(0, 5)])].into();
         assert!(generate(&topics, &brokers).is_err());
     }

@@ -1,4 +1,5 @@
-//! `kafka-server-start` and `kafka-dump-log` become the broker's program; `kafka-server-stop` asks brokers to end.
+//! `kafka-server-start` and `kafka-dump-log` exec the broker binary. `kafka-server-stop` signals
+//! running brokers to shut down.
 
 use crate::Output;
 use crate::failure::Failure;
@@ -7,11 +8,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The broker's program, beside this one.
-const BROKER: &str = "millrace";
+/// The name of the broker binary, which is installed next to this one.
+const BROKER_BINARY: &str = "millrace";
 
 const START_USAGE: &str =
-    "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*";
+    "usage: kafka-server-start.sh [-daemon] <properties file> [--override key=value]...";
 
 pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let is_daemon = args
@@ -22,11 +23,11 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .split_first()
         .filter(|(config, _)| !config.starts_with('-'))
     else {
-        return Err(Failure::plain(START_USAGE));
+        return Err(Failure::on_stderr(START_USAGE));
     };
     if !Path::new(config).is_file() {
-        return Err(Failure::plain(format!(
-            "{config} is no file: name a server.properties, as in config/server.properties"
+        return Err(Failure::on_stderr(format!(
+            "{config} is not a file; pass a broker config such as config/server.properties"
         )));
     }
     check_overrides(rest)?;
@@ -35,9 +36,9 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
     command.arg("server").arg(config).args(rest);
     if !is_daemon {
         out.flush()?;
-        // Only what hindered it comes back.
+        // `exec` returns only on failure.
         let error = command.exec();
-        return Err(Failure::plain(format!(
+        return Err(Failure::on_stderr(format!(
             "cannot run {}: {error}",
             broker.display()
         )));
@@ -50,14 +51,14 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .stdin(Stdio::null())
         .stdout(file.try_clone()?)
         .stderr(file);
-    // A group of its own: the terminal's Ctrl-C is not meant for it.
+    // Use a new process group, so that Ctrl-C in the terminal does not reach the daemon.
     command.process_group(0);
     let child = command
         .spawn()
-        .map_err(|error| Failure::plain(format!("cannot run {}: {error}", broker.display())))?;
+        .map_err(|error| Failure::on_stderr(format!("cannot run {}: {error}", broker.display())))?;
     writeln!(
         out,
-        "started as process {}, its output goes to {}",
+        "started the broker as process {}, logging to {}",
         child.id(),
         path.display()
     )?;
@@ -71,57 +72,59 @@ fn check_overrides(args: &[String]) -> Result<(), Failure> {
             Some("") => args.next().map(String::as_str),
             Some(attached) => attached.strip_prefix('='),
             None => {
-                return Err(Failure::plain(format!(
-                    "Found non argument parameters: {arg}\n{START_USAGE}"
+                return Err(Failure::on_stderr(format!(
+                    "unexpected argument '{arg}'\n{START_USAGE}"
                 )));
             }
         };
         if !pair.is_some_and(|pair| pair.contains('=')) {
-            return Err(Failure::plain(format!(
-                "--override needs property=value\n{START_USAGE}"
+            return Err(Failure::on_stderr(format!(
+                "--override needs key=value\n{START_USAGE}"
             )));
         }
     }
     Ok(())
 }
 
-/// `kafka-dump-log` is of the broker's program, which knows its files.
+/// Runs `kafka-dump-log`, which the broker binary implements because it knows the storage format.
 pub async fn dump_log(args: &[String], out: &mut Output) -> Result<(), Failure> {
     out.flush()?;
     let broker = find_broker()?;
     let error = Command::new(&broker).arg("dump-log").args(args).exec();
-    Err(Failure::plain(format!(
+    Err(Failure::on_stderr(format!(
         "cannot run {}: {error}",
         broker.display()
     )))
 }
 
 fn find_broker() -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe()?;
-    // Through a link, the program is where the link points.
-    let own = own.canonicalize().unwrap_or(own);
-    let beside = own.with_file_name(BROKER);
+    let exe = std::env::current_exe()?;
+    // Resolve symlinks, to search next to the real binary.
+    let exe = exe.canonicalize().unwrap_or(exe);
+    let sibling = exe.with_file_name(BROKER_BINARY);
     let home = std::env::var_os("MILLRACE_HOME").map(PathBuf::from);
     let candidates = [
-        Some(beside.clone()),
-        home.as_ref().map(|home| home.join("bin").join(BROKER)),
-        home.map(|home| home.join("target/release").join(BROKER)),
+        Some(sibling.clone()),
+        home.as_ref()
+            .map(|home| home.join("bin").join(BROKER_BINARY)),
+        home.map(|home| home.join("target/release").join(BROKER_BINARY)),
     ];
     let found = candidates.into_iter().flatten().find(|path| path.is_file());
     found.ok_or_else(|| {
-        Failure::plain(format!(
-            "there is no {}: run `make build` first",
-            beside.display()
+        Failure::on_stderr(format!(
+            "the broker binary {} does not exist; run `make build` first",
+            sibling.display()
         ))
     })
 }
 
-/// SIGTERM to every broker of this user's, or to the one whose node id or role is asked for.
+/// Sends SIGTERM (or `$SIGNAL`) to all of this user's brokers, or only to those with the given node
+/// ID or role.
 pub async fn stop(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let wanted = StopWanted::parse(args)?;
+    let filter = StopFilter::parse(args)?;
     let mut stopped = 0;
-    for (pid, config) in brokers()? {
-        if !wanted.includes(&config) {
+    for (pid, config) in running_brokers()? {
+        if !filter.matches(&config) {
             continue;
         }
         let signal = match std::env::var("SIGNAL").as_deref() {
@@ -130,7 +133,7 @@ pub async fn stop(args: &[String], out: &mut Output) -> Result<(), Failure> {
             Ok(_) | Err(_) => Signal::TERM,
         };
         kill_process(pid, signal).map_err(|error| {
-            Failure::plain(format!(
+            Failure::on_stderr(format!(
                 "cannot stop process {}: {error}",
                 pid.as_raw_nonzero()
             ))
@@ -144,35 +147,36 @@ pub async fn stop(args: &[String], out: &mut Output) -> Result<(), Failure> {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-struct StopWanted {
+struct StopFilter {
     node_id: Option<String>,
     role: Option<String>,
 }
 
-impl StopWanted {
-    fn parse(args: &[String]) -> Result<StopWanted, Failure> {
-        let mut wanted = StopWanted::default();
+impl StopFilter {
+    fn parse(args: &[String]) -> Result<StopFilter, Failure> {
+        let mut filter = StopFilter::default();
         for arg in args {
             if let Some(id) = arg.strip_prefix("--node-id=") {
-                wanted.node_id = Some(id.to_owned());
+                filter.node_id = Some(id.to_owned());
             } else if let Some(role) = arg.strip_prefix("--process-role=") {
                 if !matches!(role, "broker" | "controller") {
-                    return Err(Failure::plain(
-                        "Invalid process role, should be either 'broker' or 'controller'.",
+                    return Err(Failure::on_stderr(
+                        "invalid value for --process-role: expected broker or controller",
                     ));
                 }
-                wanted.role = Some(role.to_owned());
+                filter.role = Some(role.to_owned());
             } else {
-                return Err(Failure::plain(format!(
-                    "{arg} is not recognized: --node-id=<id> and --process-role=<broker|controller> are"
+                return Err(Failure::on_stderr(format!(
+                    "unknown option {arg}: expected --node-id=<id> or --process-role=<broker|controller>"
                 )));
             }
         }
-        Ok(wanted)
+        Ok(filter)
     }
 
-    /// With options, the broker's own file says whether it is meant; its node id first, as in Kafka's script.
-    fn includes(&self, config: &Path) -> bool {
+    /// Returns whether the broker with this config file matches the filter. As in Kafka's script,
+    /// the node ID takes precedence over the role.
+    fn matches(&self, config: &Path) -> bool {
         if self.node_id.is_none() && self.role.is_none() {
             return true;
         }
@@ -181,8 +185,8 @@ impl StopWanted {
         };
         match (&self.node_id, &self.role) {
             (Some(id), _) => {
-                let own = properties.get("node.id").or(properties.get("broker.id"));
-                own.map(str::trim) == Some(id)
+                let configured = properties.get("node.id").or(properties.get("broker.id"));
+                configured.map(str::trim) == Some(id)
             }
             (None, Some(role)) => properties
                 .get("process.roles")
@@ -194,11 +198,11 @@ impl StopWanted {
     }
 }
 
-/// Processes that are `millrace server FILE`, with their files.
-fn brokers() -> Result<Vec<(Pid, PathBuf)>, Failure> {
+/// Finds the running `millrace server FILE` processes and their config files.
+fn running_brokers() -> Result<Vec<(Pid, PathBuf)>, Failure> {
     let mut found = Vec::new();
     let entries = std::fs::read_dir("/proc")
-        .map_err(|error| Failure::plain(format!("cannot list processes: {error}")))?;
+        .map_err(|error| Failure::on_stderr(format!("cannot list processes: {error}")))?;
     for entry in entries.flatten() {
         let Some(id) = entry
             .file_name()
@@ -221,14 +225,14 @@ fn brokers() -> Result<Vec<(Pid, PathBuf)>, Failure> {
     Ok(found)
 }
 
-/// The file of settings, when the command line is a broker's.
+/// Returns the config file if the command line is that of a broker.
 fn broker_config(command: &[u8]) -> Option<PathBuf> {
     let mut words = command
         .split(|&byte| byte == 0)
         .map(String::from_utf8_lossy);
     let program = words.next()?;
     let is_broker =
-        Path::new(&*program).file_name()?.to_str()? == BROKER && words.next()? == "server";
+        Path::new(&*program).file_name()?.to_str()? == BROKER_BINARY && words.next()? == "server";
     let config = words
         .next()
         .filter(|config| is_broker && !config.is_empty())?;
@@ -256,9 +260,9 @@ mod tests {
 
     #[test]
     fn overrides_are_pairs() {
-        let check = |line: &str, is_right: bool| {
+        let check = |line: &str, is_valid: bool| {
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            assert_eq!(check_overrides(&args).is_ok(), is_right, "{line}");
+            assert_eq!(check_overrides(&args).is_ok(), is_valid, "{line}");
         };
         check("", true);
         check("--override a=b --override c=d", true);
@@ -269,15 +273,15 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_chosen_by_its_file() {
+    fn stop_filter_matches_the_config_file() {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("server.properties");
         std::fs::write(&file, "node.id=3\nprocess.roles=broker,controller\n").expect("written");
-        let wanted = |arg: &str| StopWanted::parse(&[arg.to_owned()]).expect("an option");
-        assert!(wanted("--node-id=3").includes(&file));
-        assert!(!wanted("--node-id=4").includes(&file));
-        assert!(wanted("--process-role=controller").includes(&file));
-        assert!(StopWanted::default().includes(Path::new("/nowhere")));
-        assert!(StopWanted::parse(&["--process-role=x".to_owned()]).is_err());
+        let filter = |arg: &str| StopFilter::parse(&[arg.to_owned()]).expect("an option");
+        assert!(filter("--node-id=3").matches(&file));
+        assert!(!filter("--node-id=4").matches(&file));
+        assert!(filter("--process-role=controller").matches(&file));
+        assert!(StopFilter::default().matches(Path::new("/nowhere")));
+        assert!(StopFilter::parse(&["--process-role=x".to_owned()]).is_err());
     }
 }

@@ -1,74 +1,71 @@
-//! `kafka-storage`: the directories that a broker keeps its data in are given an identity before their first use.
+//! `kafka-storage`: formats a broker's log directories, which gives them a cluster and node
+//! identity before first use.
 //!
-//! `quorum.rs` has what the options and the settings say of the first controllers.
+//! `quorum.rs` derives the initial controllers from the options and the config.
 
 mod quorum;
 #[cfg(test)]
 mod tests;
 
 use crate::Output;
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::Failure;
 use millrace_client::properties::Properties;
 use millrace_client::uuid;
 use millrace_client::wire::meta_properties::{self, Error as MetaError, MetaProperties};
-use quorum::Quorum;
+use quorum::InitialQuorum;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const USAGE: &str = "usage: kafka-storage [-h] {info,format,random-uuid} ...
+const USAGE: &str = "usage: kafka-storage [-h] {info,format,random-uuid} ...\n\nPrepare and inspect a node's log directories.\n\nCommands:\n  info          Show which directories are formatted, and their metadata.\n  format        Write meta.properties to each directory.\n  random-uuid   Generate an ID for a cluster or a directory.\n\nRun info or format with --help to see the options.";
 
-The Kafka storage tool.
-
-positional arguments:
-  {info,format,random-uuid}
-    info                 Get information about  the  Kafka  log directories
-                         on this node.
-    format               Format the Kafka log directories on this node.
-    random-uuid          Print a random UUID.
-
-optional arguments:
-  -h, --help             show this help message and exit";
-
-const SPEC: Spec = Spec {
-    about: "The Kafka storage tool.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Prepare and inspect a node's log directories.",
     options: &[
-        value("config", "CONFIG", "The Kafka configuration file to use."),
-        value("cluster-id", "CLUSTER_ID", "The cluster ID to use."),
+        value(
+            "config",
+            "file",
+            "The node's server.properties. Required. Short form: -c.",
+        ),
+        value(
+            "cluster-id",
+            "uuid",
+            "With format: the cluster this node belongs to, from random-uuid. Required. Short form: -t.",
+        ),
         flag(
             "ignore-formatted",
-            "When this option is passed, the format command will skip over already formatted directories rather than failing.",
+            "Leave formatted directories as they are and format only the rest. Short form: -g.",
         ),
         flag(
             "standalone",
-            "Used to initialize a controller as a single-node dynamic quorum. When setting this flag, the controller.quorum.voters config must not be set, and controller.quorum.bootstrap.servers is set instead.",
+            "Start a new metadata quorum with this node as its only voter. Not valid with controller.quorum.voters. Short form: -s.",
         ),
         flag(
             "no-initial-controllers",
-            "Used to initialize a server without specifying a dynamic quorum, which it joins later. When setting this flag, the controller.quorum.voters config should not be set, and controller.quorum.bootstrap.servers is set instead.",
+            "Format this node to join an existing quorum, found through controller.quorum.bootstrap.servers. Short form: -N.",
         ),
         value(
             "initial-controllers",
-            "INITIAL_CONTROLLERS",
-            "Used to initialize a server with the specified dynamic quorum. The argument is a comma-separated list of id@hostname:port:directory. The same values must be used to format all nodes. When setting this flag, the controller.quorum.voters config must not be set, and controller.quorum.bootstrap.servers is set instead.",
+            "id@host:port:directory-id,...",
+            "Start a new metadata quorum with these voters. Give every node the same list. Not valid with controller.quorum.voters. Short form: -I.",
         ),
         value(
             "release-version",
-            "RELEASE_VERSION",
-            "Accepted: directories do not carry a release here.",
+            "release",
+            "Ignored: Millrace does not store a release in its directories.",
         ),
         value(
             "feature",
-            "FEATURE",
-            "Accepted: directories do not carry features here.",
+            "name=level",
+            "Ignored: Millrace does not store feature levels in its directories.",
         ),
     ],
 };
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let Some((command, rest)) = args.split_first() else {
-        return Err(Failure::plain(format!(
-            "{}\nkafka-storage: error: too few arguments",
+        return Err(Failure::on_stderr(format!(
+            "{}\nkafka-storage: missing command",
             usage_line()
         )));
     };
@@ -80,8 +77,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         "random-uuid" => Ok(writeln!(out, "{}", uuid::to_text(uuid::random()))?),
         "info" => info(&parse(rest)?, out),
         "format" => format(&parse(rest)?, out),
-        other => Err(Failure::plain(format!(
-            "{}\nkafka-storage: error: invalid choice: '{other}' (choose from 'info', 'format', 'random-uuid')",
+        other => Err(Failure::on_stderr(format!(
+            "{}\nkafka-storage: unknown command '{other}'; expected info, format or random-uuid",
             usage_line()
         ))),
     }
@@ -91,9 +88,9 @@ fn usage_line() -> &'static str {
     USAGE.lines().next().unwrap_or_default()
 }
 
-/// With the short forms that every tutorial uses.
+/// Parses the options, after expanding the short forms that tutorials commonly use.
 fn parse(args: &[String]) -> Result<Args, Failure> {
-    let long = args.iter().map(|arg| match arg.as_str() {
+    let expanded = args.iter().map(|arg| match arg.as_str() {
         "-c" => "--config".to_owned(),
         "-t" => "--cluster-id".to_owned(),
         "-g" => "--ignore-formatted".to_owned(),
@@ -104,35 +101,36 @@ fn parse(args: &[String]) -> Result<Args, Failure> {
         "-I" => "--initial-controllers".to_owned(),
         other => other.to_owned(),
     });
-    let long: Vec<String> = long.collect();
-    let args = SPEC.parse(&long)?;
-    quorum::check_exclusive(&long)?;
+    let expanded: Vec<String> = expanded.collect();
+    let args = SPEC.parse(&expanded)?;
+    quorum::check_exclusive(&expanded)?;
     Ok(args)
 }
 
-fn config(args: &Args) -> Result<(Properties, Directories), Failure> {
-    let path = args
-        .value("config")?
-        .ok_or_else(|| Failure::plain("kafka-storage: error: argument --config/-c is required"))?;
+fn load_config(args: &Args) -> Result<(Properties, NodeDirectories), Failure> {
+    let path = args.value("config")?.ok_or_else(|| {
+        Failure::on_stderr("kafka-storage: missing required option --config (-c)")
+    })?;
     let properties = Properties::read(Path::new(path))?;
     let directories = log_dirs(&properties)?;
     Ok((properties, directories))
 }
 
-/// Which of a node's directories holds its metadata, by its settings.
+/// Returns the directory that holds the node's metadata, according to its config.
 pub fn metadata_directory(properties: &Properties) -> Result<PathBuf, Failure> {
-    Ok(log_dirs(properties)?.of_metadata)
+    Ok(log_dirs(properties)?.metadata_dir)
 }
 
-struct Directories {
-    /// In the order of their names, each once; not empty.
+struct NodeDirectories {
+    /// Sorted by path, without duplicates, and never empty.
     all: Vec<PathBuf>,
-    /// The first of `log.dirs`, wherever Kafka would keep the metadata.
-    of_metadata: PathBuf,
+    /// The first of `log.dirs`, regardless of where Kafka would keep the metadata.
+    metadata_dir: PathBuf,
 }
 
-/// Kafka's rule: `log.dirs`, else `log.dir`, else `/tmp/kafka-logs`; and the metadata's own.
-fn log_dirs(properties: &Properties) -> Result<Directories, Failure> {
+/// Resolves the directories as Kafka does: `log.dirs`, else `log.dir`, else `/tmp/kafka-logs`, plus
+/// `metadata.log.dir`.
+fn log_dirs(properties: &Properties) -> Result<NodeDirectories, Failure> {
     let dirs = properties
         .get("log.dirs")
         .or(properties.get("log.dir"))
@@ -150,64 +148,68 @@ fn log_dirs(properties: &Properties) -> Result<Directories, Failure> {
             found.push(dir);
         }
     }
-    let of_metadata = found
+    let metadata_dir = found
         .first()
         .cloned()
-        .ok_or_else(|| Failure::plain("log.dirs is empty: name at least one directory"))?;
+        .ok_or_else(|| Failure::on_stderr("log.dirs is empty: list at least one directory"))?;
     found.sort();
-    Ok(Directories {
+    Ok(NodeDirectories {
         all: found,
-        of_metadata,
+        metadata_dir,
     })
 }
 
 fn info(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (_, directories) = config(args)?;
+    let (_, directories) = load_config(args)?;
     let mut formatted = Vec::new();
     let mut problems = Vec::new();
     let mut metadata: BTreeMap<String, String> = BTreeMap::new();
     for directory in &directories.all {
-        let shown = directory.display();
+        let path = directory.display();
         match MetaProperties::read(directory) {
-            _ if !directory.exists() => problems.push(format!("{shown} does not exist")),
-            _ if !directory.is_dir() => problems.push(format!("{shown} is not a directory")),
-            Ok(None) => problems.push(format!("{shown} is not formatted.")),
-            Err(error) => problems.push(error_loading(error)),
+            _ if !directory.exists() => problems.push(format!("{path} does not exist")),
+            _ if !directory.is_dir() => problems.push(format!("{path} is not a directory")),
+            Ok(None) => problems.push(format!("{path} is not formatted.")),
+            Err(error) => problems.push(read_error(error)),
             Ok(Some(found)) => {
-                formatted.push(shown.to_string());
+                formatted.push(path.to_string());
                 if metadata.is_empty() {
                     metadata = found.entries();
                 } else if metadata.get("cluster.id") != Some(&found.cluster_id) {
-                    problems.push(format!("Metadata for {shown}/meta.properties was {:?}, but other directories featured {metadata:?}", found.entries()));
+                    problems.push(format!("{path}/meta.properties belongs to another cluster: it has {:?}, while the first formatted directory has {metadata:?}", found.entries()));
                 }
             }
         }
     }
-    section(
+    print_section(
         out,
         ["Found log directory:", "Found log directories:"],
         &formatted,
     )?;
     if !metadata.is_empty() {
-        let shown: Vec<String> = metadata
+        let pairs: Vec<String> = metadata
             .iter()
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
-        writeln!(out, "Found metadata: {{{}}}\n", shown.join(", "))?;
+        writeln!(out, "Found metadata: {{{}}}\n", pairs.join(", "))?;
     }
-    section(out, ["Found problem:", "Found problems:"], &problems)?;
+    print_section(out, ["Found problem:", "Found problems:"], &problems)?;
     if problems.is_empty() {
         return Ok(());
     }
     Err(Failure::silent(1))
 }
 
-/// Nothing without lines.
-fn section(out: &mut Output, [one, many]: [&str; 2], lines: &[String]) -> Result<(), Failure> {
+/// Prints a heading and its lines, or nothing if there are no lines.
+fn print_section(
+    out: &mut Output,
+    [singular, plural]: [&str; 2],
+    lines: &[String],
+) -> Result<(), Failure> {
     if lines.is_empty() {
         return Ok(());
     }
-    writeln!(out, "{}", if lines.len() == 1 { one } else { many })?;
+    writeln!(out, "{}", if lines.len() == 1 { singular } else { plural })?;
     for line in lines {
         writeln!(out, "  {line}")?;
     }
@@ -215,39 +217,39 @@ fn section(out: &mut Output, [one, many]: [&str; 2], lines: &[String]) -> Result
 }
 
 fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (properties, directories) = config(args)?;
+    let (properties, directories) = load_config(args)?;
     let cluster_id = args.value("cluster-id")?.ok_or_else(|| {
-        Failure::plain("kafka-storage: error: argument --cluster-id/-t is required")
+        Failure::on_stderr("kafka-storage: missing required option --cluster-id (-t)")
     })?;
     uuid::parse(cluster_id).map_err(|error| {
-        Failure::plain(format!(
-            "Cluster ID string {cluster_id} does not appear to be a valid UUID: {error}"
+        Failure::on_stderr(format!(
+            "invalid value '{cluster_id}' for --cluster-id (generate one with kafka-storage random-uuid): {error}"
         ))
     })?;
     let node_id = node_id(&properties)?;
-    let quorum = Quorum::of(args, &properties, node_id)?;
+    let quorum = InitialQuorum::from_args(args, &properties, node_id)?;
     let mut to_format = Vec::new();
     for directory in &directories.all {
-        let shown = directory.display();
+        let path = directory.display();
         let found = MetaProperties::read(directory);
-        match found.map_err(|error| Failure::plain(error_loading(error)))? {
+        match found.map_err(|error| Failure::on_stderr(read_error(error)))? {
             None => to_format.push(directory),
             Some(found) if found.cluster_id != cluster_id => {
-                return Err(Failure::plain(format!(
-                    "Invalid cluster.id in: {shown}/meta.properties. Expected {cluster_id}, but read {}",
+                return Err(Failure::on_stderr(format!(
+                    "--cluster-id is {cluster_id}, but {path}/meta.properties belongs to cluster {}",
                     found.cluster_id
                 )));
             }
             Some(found) if found.node_id != node_id => {
-                return Err(Failure::plain(format!(
-                    "Stored node id {} doesn't match previous node id {node_id} in {shown}/meta.properties",
+                return Err(Failure::on_stderr(format!(
+                    "{path}/meta.properties belongs to node {}, but the configuration has node.id={node_id}",
                     found.node_id
                 )));
             }
             Some(_) if args.has("ignore-formatted") => {}
             Some(_) => {
-                return Err(Failure::plain(format!(
-                    "Log directory {shown} is already formatted. Use --ignore-formatted to ignore this directory and format the others."
+                return Err(Failure::on_stderr(format!(
+                    "{path} is already formatted; pass --ignore-formatted to skip it"
                 )));
             }
         }
@@ -256,36 +258,36 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
         writeln!(out, "All of the log directories are already formatted.")?;
     }
     for directory in to_format {
-        let is_of_metadata = *directory == directories.of_metadata;
-        let kind = match is_of_metadata {
-            true => quorum.directory,
+        let is_metadata_dir = *directory == directories.metadata_dir;
+        let kind = match is_metadata_dir {
+            true => quorum.directory_label,
             false => "data directory",
         };
         writeln!(out, "Formatting {kind} {}.", directory.display())?;
-        let known_id = quorum.directory_id.filter(|_| is_of_metadata);
+        let known_id = quorum.directory_id.filter(|_| is_metadata_dir);
         let meta = MetaProperties {
             cluster_id: cluster_id.to_owned(),
             node_id,
             directory_id: uuid::to_text(known_id.unwrap_or_else(uuid::random)),
-            // In each of them, although only the first of log.dirs holds metadata: their order may be changed one day.
-            metadata_replica: Some(meta_properties::draw_replica()),
+            // Written to every directory, although only the first of log.dirs holds metadata,
+            // because the list may be reordered later.
+            metadata_replica: Some(meta_properties::random_replica_id()),
             initial_controllers: quorum.initial_controllers.clone(),
         };
         meta.write(directory)
-            .map_err(|error| Failure::plain(format!("cannot format {error}")))?;
+            .map_err(|error| Failure::on_stderr(format!("cannot format {error}")))?;
     }
     Ok(())
 }
 
-/// In Kafka's words.
-fn error_loading(error: MetaError) -> String {
+fn read_error(error: MetaError) -> String {
     match error {
-        MetaError::Io { path, error } => format!("Error loading {path}: {error}"),
-        MetaError::Malformed { path, reason } => format!("Error loading {path}: {reason}"),
+        MetaError::Io { path, error } => format!("cannot read {path}: {error}"),
+        MetaError::Malformed { path, reason } => format!("cannot parse {path}: {reason}"),
     }
 }
 
-/// `broker.id` is its name in files of the ZooKeeper days.
+/// Reads `node.id`, or else its ZooKeeper-era name `broker.id`.
 fn node_id(properties: &Properties) -> Result<i32, Failure> {
     let node = properties.number::<i32>("node.id")?;
     let id = match node {
@@ -294,11 +296,11 @@ fn node_id(properties: &Properties) -> Result<i32, Failure> {
     };
     match id {
         Some(id) if id >= 0 => Ok(id),
-        Some(id) => Err(Failure::plain(format!(
-            "node.id={id}: it must be at least 0"
+        Some(id) => Err(Failure::on_stderr(format!(
+            "invalid node.id={id}: it cannot be negative"
         ))),
-        None => Err(Failure::plain(
-            "the configuration has no node.id: write one, as in node.id=1",
+        None => Err(Failure::on_stderr(
+            "node.id is not set; add it to the configuration, as in node.id=1",
         )),
     }
 }

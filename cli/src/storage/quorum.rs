@@ -1,4 +1,5 @@
-//! Who the first controllers are, by the options of `format` and the settings: what is said of it is Kafka's, word for word.
+//! Determines the initial controllers from the options of `format` and the node's config, following
+//! Kafka's rules.
 
 use crate::args::Args;
 use crate::failure::Failure;
@@ -6,26 +7,22 @@ use millrace_client::properties::Properties;
 use millrace_client::uuid::{self, Uuid};
 use millrace_client::wire::dynamic_voter::{self, DynamicVoter};
 
-/// At most one of them: the option, and its short form.
-const CHOICES: [(&str, &str); 3] = [
+/// The mutually exclusive quorum options, with their short forms.
+const QUORUM_OPTIONS: [(&str, &str); 3] = [
     ("standalone", "-s"),
     ("no-initial-controllers", "-N"),
     ("initial-controllers", "-I"),
 ];
 
-pub const USAGE: &str = "usage: kafka-storage format [-h] --config CONFIG --cluster-id CLUSTER_ID
-                     [--ignore-formatted]
-                     [--release-version RELEASE_VERSION]
-                     [--feature FEATURE] [--standalone |
-                     --no-initial-controllers |
-                     --initial-controllers INITIAL_CONTROLLERS]";
+pub const USAGE: &str = "usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]\n         [--standalone | --no-initial-controllers | --initial-controllers <voters>]";
 
-/// Of the options `given`, in their order, two that exclude each other.
+/// Fails if `given` contains two different quorum options, naming them by their order on the
+/// command line.
 pub fn check_exclusive(given: &[String]) -> Result<(), Failure> {
     let mut first: Option<(&str, &str)> = None;
     for arg in given {
         let name = arg.split('=').next().unwrap_or_default();
-        let Some(choice) = CHOICES
+        let Some(choice) = QUORUM_OPTIONS
             .into_iter()
             .find(|(long, _)| name.strip_prefix("--") == Some(long))
         else {
@@ -33,8 +30,8 @@ pub fn check_exclusive(given: &[String]) -> Result<(), Failure> {
         };
         match first {
             Some(first) if first != choice => {
-                return Err(Failure::plain(format!(
-                    "{USAGE}\nkafka-storage: error: argument --{}/{}: not allowed with argument --{}/{}",
+                return Err(Failure::on_stderr(format!(
+                    "{USAGE}\nkafka-storage: --{} ({}) cannot be combined with --{} ({})",
                     choice.0, choice.1, first.0, first.1
                 )));
             }
@@ -44,74 +41,87 @@ pub fn check_exclusive(given: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What formatting writes of it.
+/// The quorum information that formatting writes to `meta.properties`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Quorum {
-    /// As in [`millrace_client::wire::meta_properties::MetaProperties`].
+pub struct InitialQuorum {
+    /// See [`millrace_client::wire::meta_properties::MetaProperties`].
     pub initial_controllers: Option<Vec<DynamicVoter>>,
-    /// The id that the metadata's directory is known by to the other controllers.
+    /// The ID by which the other controllers know this node's metadata directory.
     pub directory_id: Option<Uuid>,
-    /// What the metadata's directory is called when it is formatted.
-    pub directory: &'static str,
+    /// How the output of `format` refers to the metadata directory.
+    pub directory_label: &'static str,
 }
 
-impl Quorum {
-    const UNSAID: Quorum = Quorum {
+impl InitialQuorum {
+    const UNSPECIFIED: InitialQuorum = InitialQuorum {
         initial_controllers: None,
         directory_id: None,
-        directory: "metadata directory",
+        directory_label: "metadata directory",
     };
 
-    pub fn of(args: &Args, properties: &Properties, node_id: i32) -> Result<Quorum, Failure> {
+    pub fn from_args(
+        args: &Args,
+        properties: &Properties,
+        node_id: i32,
+    ) -> Result<InitialQuorum, Failure> {
         let is_set = |name: &str| {
             properties
                 .get(name)
                 .is_some_and(|text| !text.trim().is_empty())
         };
         let initial = args.value("initial-controllers")?;
-        let (is_standalone, is_open) = (args.has("standalone"), args.has("no-initial-controllers"));
+        let (is_standalone, joins_later) =
+            (args.has("standalone"), args.has("no-initial-controllers"));
         if is_set("controller.quorum.voters") {
             return match is_standalone || initial.is_some() {
-                true => Err(Failure::plain(
-                    "You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.",
+                true => Err(Failure::on_stderr(
+                    "--standalone and --initial-controllers create a dynamic quorum, but controller.quorum.voters defines a static one; remove the option, or replace that setting with controller.quorum.bootstrap.servers",
                 )),
-                false => Ok(Quorum::UNSAID),
+                false => Ok(InitialQuorum::UNSPECIFIED),
             };
         }
         let is_controller = is_controller(properties);
         if is_standalone && !is_controller {
-            return Err(Failure::plain(
-                "You can only use --standalone on a controller.",
+            return Err(Failure::on_stderr(
+                "--standalone needs process.roles to include controller",
             ));
         }
-        let is_of_several = is_set("controller.quorum.bootstrap.servers");
+        let has_bootstrap_servers = is_set("controller.quorum.bootstrap.servers");
         match initial {
-            Some(text) => Quorum::listed(text, node_id, is_controller),
-            None if is_standalone => Quorum::standalone(properties, node_id, is_of_several),
-            None if is_open => Ok(Quorum {
+            Some(text) => InitialQuorum::from_voter_list(text, node_id, is_controller),
+            None if is_standalone => {
+                InitialQuorum::standalone(properties, node_id, has_bootstrap_servers)
+            }
+            None if joins_later => Ok(InitialQuorum {
                 initial_controllers: Some(Vec::new()),
-                ..Quorum::UNSAID
+                ..InitialQuorum::UNSPECIFIED
             }),
-            None if is_controller && is_of_several => Err(Failure::plain(
-                "Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers.",
+            None if is_controller && has_bootstrap_servers => Err(Failure::on_stderr(
+                "this controller uses a dynamic quorum: pass --standalone or --initial-controllers to start a new one, or --no-initial-controllers to join an existing one",
             )),
-            None => Ok(Quorum::UNSAID),
+            None => Ok(InitialQuorum::UNSPECIFIED),
         }
     }
 
-    fn listed(text: &str, node_id: i32, is_controller: bool) -> Result<Quorum, Failure> {
-        let voters = dynamic_voter::parse_list(text)
-            .map_err(|error| Failure::plain(format!("--initial-controllers {text}: {error}")))?;
-        let own = voters.iter().find(|voter| voter.id == node_id);
-        // Kafka formats it, and the quorum waits for a voter that never votes.
-        if own.is_some() && !is_controller {
-            return Err(Failure::plain(format!(
-                "--initial-controllers {text}: node {node_id} is this one, and its process.roles has no controller; add the role, or leave it out of the list"
+    fn from_voter_list(
+        text: &str,
+        node_id: i32,
+        is_controller: bool,
+    ) -> Result<InitialQuorum, Failure> {
+        let voters = dynamic_voter::parse_list(text).map_err(|error| {
+            Failure::on_stderr(format!("--initial-controllers {text}: {error}"))
+        })?;
+        let local_voter = voters.iter().find(|voter| voter.id == node_id);
+        // Kafka would format this node, and the quorum would then wait for a voter that never
+        // votes.
+        if local_voter.is_some() && !is_controller {
+            return Err(Failure::on_stderr(format!(
+                "--initial-controllers {text}: this node ({node_id}) is listed, but its process.roles does not include controller; add the role or remove the node from the list"
             )));
         }
-        Ok(Quorum {
-            directory_id: own.map(|own| own.directory_id),
-            directory: match own {
+        Ok(InitialQuorum {
+            directory_id: local_voter.map(|local_voter| local_voter.directory_id),
+            directory_label: match local_voter {
                 Some(_) => "dynamic metadata voter directory",
                 None => "dynamic metadata directory",
             },
@@ -122,21 +132,21 @@ impl Quorum {
     fn standalone(
         properties: &Properties,
         node_id: i32,
-        is_of_several: bool,
-    ) -> Result<Quorum, Failure> {
+        has_bootstrap_servers: bool,
+    ) -> Result<InitialQuorum, Failure> {
         let Some((host, port)) = controller_endpoint(properties)? else {
-            return match is_of_several {
-                true => Err(Failure::plain(
-                    "controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role",
+            return match has_bootstrap_servers {
+                true => Err(Failure::on_stderr(
+                    "--standalone needs a controller listener: none of controller.listener.names is defined in listeners",
                 )),
-                // A broker that nobody else is to find needs no listener for others.
-                false => Ok(Quorum::UNSAID),
+                // A single-node cluster does not need a controller listener.
+                false => Ok(InitialQuorum::UNSPECIFIED),
             };
         };
         let directory_id = uuid::random();
-        Ok(Quorum {
+        Ok(InitialQuorum {
             directory_id: Some(directory_id),
-            directory: "dynamic metadata voter directory",
+            directory_label: "dynamic metadata voter directory",
             initial_controllers: Some(vec![DynamicVoter {
                 id: node_id,
                 host,
@@ -147,7 +157,8 @@ impl Quorum {
     }
 }
 
-/// A node without roles, as in files of the ZooKeeper days, has both.
+/// Returns whether the node is a controller. A node without `process.roles`, as in ZooKeeper-era
+/// configs, has both roles.
 fn is_controller(properties: &Properties) -> bool {
     let roles = properties.get("process.roles");
     roles.is_none_or(|roles| items(roles).any(|role| role == "controller"))
@@ -159,8 +170,9 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-/// Where other controllers find this one: what is advertised of the first of `controller.listener.names` that is a listener, else the
-/// listener itself. `None` where there is no such listener.
+/// Returns the address at which other controllers reach this node. It takes the first of
+/// `controller.listener.names` that is in `listeners`, and prefers its advertised address. Returns
+/// `None` if there is no such listener.
 fn controller_endpoint(properties: &Properties) -> Result<Option<(String, u16)>, Failure> {
     let names: Vec<&str> = items(
         properties
@@ -168,7 +180,7 @@ fn controller_endpoint(properties: &Properties) -> Result<Option<(String, u16)>,
             .unwrap_or_default(),
     )
     .collect();
-    let of = |setting: &'static str, name: &str| {
+    let find_listener = |setting: &'static str, name: &str| {
         let listed = items(properties.get(setting).unwrap_or_default());
         let mut pairs = listed.filter_map(|item| item.split_once("://"));
         pairs
@@ -177,14 +189,14 @@ fn controller_endpoint(properties: &Properties) -> Result<Option<(String, u16)>,
     };
     let Some((name, listener)) = names
         .iter()
-        .find_map(|name| Some((name, of("listeners", name)?)))
+        .find_map(|name| Some((name, find_listener("listeners", name)?)))
     else {
         return Ok(None);
     };
-    let (setting, address) = of("advertised.listeners", name).unwrap_or(listener);
+    let (setting, address) = find_listener("advertised.listeners", name).unwrap_or(listener);
     let malformed = || {
-        Failure::plain(format!(
-            "{setting}: {name}://{address} is no listener; write NAME://host:port, as in CONTROLLER://localhost:9093"
+        Failure::on_stderr(format!(
+            "{setting}: invalid listener {name}://{address}; expected NAME://host:port, as in CONTROLLER://localhost:9093"
         ))
     };
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;

@@ -1,4 +1,4 @@
-//! What the tool says and writes.
+//! Tests of the output of `kafka-storage` and the files it writes.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -15,30 +15,31 @@ impl Node {
         Node { dir }
     }
 
-    /// What the tool says, without what differs from run to run; a line that begins with -t formats.
+    /// Runs the tool and compares its output, with paths and random IDs masked. A line that starts
+    /// with `-t` runs `format`; any other runs `info`.
     #[track_caller]
     fn check(&self, line: &str, expected: Expect) {
-        let said = match self.run(line) {
-            Ok(said) => said,
-            Err((said, failure)) => {
-                format!("{said}{}\nexit {}", failure.stderr, failure.exit_code)
+        let output = match self.run(line) {
+            Ok(output) => output,
+            Err((output, failure)) => {
+                format!("{output}{}\nexit {}", failure.stderr, failure.exit_code)
             }
         };
-        let mut said = said.replace(&self.dir.path().display().to_string(), "DIR");
-        for (drawn, name, shown) in [
+        let mut output = output.replace(&self.dir.path().display().to_string(), "DIR");
+        for (value_len, name, mask) in [
             (22, "directory.id=", "ID"),
             (0, "metadata.replica=", "DRAWN"),
         ] {
-            let Some(from) = said.find(name).map(|at| at + name.len()) else {
+            let Some(from) = output.find(name).map(|at| at + name.len()) else {
                 continue;
             };
-            let until = match drawn {
-                0 => from + said[from..].find([',', '}']).expect("an end"),
+            let until = match value_len {
+                0 => from + output[from..].find([',', '}']).expect("an end"),
                 length => from + length,
             };
-            said.replace_range(from..until, shown);
+            output.replace_range(from..until, mask);
         }
-        expected.assert_eq(&said);
+        expected.assert_eq(&output);
     }
 
     fn run(&self, line: &str) -> Result<String, (String, Failure)> {
@@ -56,16 +57,17 @@ impl Node {
                 false => info(&args, &mut out),
             }
         });
-        let said = String::from_utf8(out).expect("text");
+        let output = String::from_utf8(out).expect("text");
         match result {
-            Ok(()) => Ok(said),
-            Err(failure) => Err((said, failure)),
+            Ok(()) => Ok(output),
+            Err(failure) => Err((output, failure)),
         }
     }
 
     fn meta(&self, directory: &str) -> MetaProperties {
         let meta = MetaProperties::read(&self.dir.path().join(directory));
-        meta.expect("it can be read").expect("it is formatted")
+        meta.expect("readable meta.properties")
+            .expect("a formatted directory")
     }
 }
 
@@ -118,7 +120,7 @@ fn directories_are_formatted_once() {
 }
 
 #[test]
-fn a_cluster_needs_an_id_and_a_node_a_number() {
+fn format_requires_valid_cluster_id_and_node_id() {
     Node::new("node.id=1\n").check("-t xx", expect![[r#"
         Cluster ID string xx does not appear to be a valid UUID: Input string `xx` decoded as 1 bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID
         exit 1"#]]);
@@ -130,11 +132,11 @@ fn a_cluster_needs_an_id_and_a_node_a_number() {
     );
 }
 
-/// The settings of a controller of a dynamic quorum.
-const DYNAMIC: &str = "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
+/// The config of a controller in a dynamic quorum.
+const DYNAMIC_CONFIG: &str = "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
      listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.1:9193\n";
-const VOTERS: &str = "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.1:9193\n";
-const LISTED: &str =
+const STATIC_VOTERS: &str = "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.1:9193\n";
+const INITIAL_CONTROLLERS: &str =
     "1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ";
 
 fn voters(meta: &MetaProperties) -> Option<String> {
@@ -142,26 +144,26 @@ fn voters(meta: &MetaProperties) -> Option<String> {
 }
 
 #[test]
-fn every_formatting_draws_another_replica_of_the_metadata() {
+fn each_format_generates_a_new_metadata_replica_id() {
     let node = Node::new("node.id=1\n");
     let line = format!("-t {ID}");
     node.run(&line).expect("formatted");
     let (a, b) = (node.meta("a").replica(), node.meta("b").replica());
     assert!(a > 1 && b > 1 && a != b);
-    std::fs::remove_dir_all(node.dir.path().join("a")).expect("a lost volume");
+    std::fs::remove_dir_all(node.dir.path().join("a")).expect("remove the directory");
     node.run(&(line + " -g")).expect("formatted again");
     assert_ne!(node.meta("a").replica(), a);
     assert_eq!(node.meta("b").replica(), b);
 }
 
 #[test]
-fn a_controller_that_is_to_find_others_says_who_begins() {
-    let node = Node::new(DYNAMIC);
+fn only_dynamic_controllers_require_a_quorum_option() {
+    let node = Node::new(DYNAMIC_CONFIG);
     node.check(&format!("-t {ID}"), expect![[r#"
         Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers.
         exit 1"#]]);
-    // A broker need not say it: it learns.
-    let broker = DYNAMIC.replace("broker,controller", "broker");
+    // A broker-only node needs no quorum option, because it discovers the quorum.
+    let broker = DYNAMIC_CONFIG.replace("broker,controller", "broker");
     let node = Node::new(&broker);
     node.check(
         &format!("-t {ID}"),
@@ -177,11 +179,11 @@ fn a_controller_that_is_to_find_others_says_who_begins() {
         You can only use --standalone on a controller.
         exit 1"#]],
     );
-    Node::new(&broker).check(&format!("-t {ID} -I {LISTED}"), expect![[r#"
+    Node::new(&broker).check(&format!("-t {ID} -I {INITIAL_CONTROLLERS}"), expect![[r#"
         --initial-controllers 1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ: node 1 is this one, and its process.roles has no controller; add the role, or leave it out of the list
         exit 1"#]]);
     Node::new(&broker.replace("node.id=1", "node.id=3")).check(
-        &format!("-t {ID} -I {LISTED}"),
+        &format!("-t {ID} -I {INITIAL_CONTROLLERS}"),
         expect![[r#"
             Formatting dynamic metadata directory DIR/a.
             Formatting data directory DIR/b.
@@ -190,17 +192,20 @@ fn a_controller_that_is_to_find_others_says_who_begins() {
 }
 
 #[test]
-fn initial_controllers_are_written_with_the_directory_they_name() {
-    let node = Node::new(DYNAMIC);
+fn initial_controllers_set_the_metadata_directory_id() {
+    let node = Node::new(DYNAMIC_CONFIG);
     node.check(
-        &format!("-t {ID} --initial-controllers {LISTED}"),
+        &format!("-t {ID} --initial-controllers {INITIAL_CONTROLLERS}"),
         expect![[r#"
             Formatting dynamic metadata voter directory DIR/a.
             Formatting data directory DIR/b.
         "#]],
     );
     for directory in ["a", "b"] {
-        assert_eq!(voters(&node.meta(directory)).as_deref(), Some(LISTED));
+        assert_eq!(
+            voters(&node.meta(directory)).as_deref(),
+            Some(INITIAL_CONTROLLERS)
+        );
     }
     assert_eq!(node.meta("a").directory_id, "N5oIhbO8M9E8XquQBgqrAQ");
     assert_ne!(node.meta("b").directory_id, "N5oIhbO8M9E8XquQBgqrAQ");
@@ -212,28 +217,31 @@ fn initial_controllers_are_written_with_the_directory_they_name() {
         Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.initial.controllers=1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ, millrace.metadata.replica=DRAWN, node.id=1, version=1}
 
     "#]]);
-    // A controller that joins those who began.
-    let later = Node::new(&DYNAMIC.replace("node.id=1", "node.id=3"));
+    // A controller that is not in the list joins the initial voters later.
+    let later = Node::new(&DYNAMIC_CONFIG.replace("node.id=1", "node.id=3"));
     later.check(
-        &format!("-t {ID} -I {LISTED}"),
+        &format!("-t {ID} -I {INITIAL_CONTROLLERS}"),
         expect![[r#"
         Formatting dynamic metadata directory DIR/a.
         Formatting data directory DIR/b.
     "#]],
     );
-    assert_eq!(voters(&later.meta("a")).as_deref(), Some(LISTED));
+    assert_eq!(
+        voters(&later.meta("a")).as_deref(),
+        Some(INITIAL_CONTROLLERS)
+    );
 }
 
 #[test]
-fn the_metadata_s_directory_is_the_first_of_log_dirs() {
-    let node = Node::new(DYNAMIC);
+fn metadata_directory_is_the_first_of_log_dirs() {
+    let node = Node::new(DYNAMIC_CONFIG);
     let path = node.dir.path().join("server.properties");
     let settings = std::fs::read_to_string(&path).expect("read");
     let dir = node.dir.path().display();
-    let turned = settings.replace(&format!("{dir}/a,{dir}/b"), &format!("{dir}/b,{dir}/a"));
-    std::fs::write(path, turned).expect("written");
+    let reordered = settings.replace(&format!("{dir}/a,{dir}/b"), &format!("{dir}/b,{dir}/a"));
+    std::fs::write(path, reordered).expect("written");
     node.check(
-        &format!("-t {ID} -I {LISTED}"),
+        &format!("-t {ID} -I {INITIAL_CONTROLLERS}"),
         expect![[r#"
         Formatting data directory DIR/a.
         Formatting dynamic metadata voter directory DIR/b.
@@ -243,7 +251,7 @@ fn the_metadata_s_directory_is_the_first_of_log_dirs() {
 }
 
 #[test]
-fn a_controller_alone_names_itself() {
+fn standalone_controller_is_the_only_voter() {
     let check = |settings: &str, expected: Option<&str>| {
         let node = Node::new(settings);
         node.run(&format!("-t {ID} --standalone"))
@@ -252,20 +260,23 @@ fn a_controller_alone_names_itself() {
         let expected = expected.map(|address| format!("1@{address}:{}", meta.directory_id));
         assert_eq!(voters(&meta), expected);
     };
-    check(DYNAMIC, Some("127.0.0.1:9093"));
+    check(DYNAMIC_CONFIG, Some("127.0.0.1:9093"));
     let advertised = "advertised.listeners=PLAINTEXT://x:9092,controller://[::1]:19093\n";
-    check(&format!("{DYNAMIC}{advertised}"), Some("[::1]:19093"));
-    // Without a listener for other controllers nobody is to find it.
+    check(
+        &format!("{DYNAMIC_CONFIG}{advertised}"),
+        Some("[::1]:19093"),
+    );
+    // A node without a controller listener records no voters.
     check("node.id=1\n", None);
-    let unlisted = DYNAMIC.replace(",CONTROLLER://127.0.0.1:9093", "");
+    let unlisted = DYNAMIC_CONFIG.replace(",CONTROLLER://127.0.0.1:9093", "");
     Node::new(&unlisted).check(&format!("-t {ID} -s"), expect![[r#"
         controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role
         exit 1"#]]);
 }
 
 #[test]
-fn a_controller_may_be_formatted_to_be_let_in_later() {
-    let node = Node::new(DYNAMIC);
+fn controller_can_be_formatted_to_join_later() {
+    let node = Node::new(DYNAMIC_CONFIG);
     node.check(
         &format!("-t {ID} --no-initial-controllers"),
         expect![[r#"
@@ -277,12 +288,12 @@ fn a_controller_may_be_formatted_to_be_let_in_later() {
 }
 
 #[test]
-fn voters_of_the_settings_exclude_others() {
-    let node = Node::new(&format!("{DYNAMIC}{VOTERS}"));
+fn static_voters_exclude_dynamic_quorum_options() {
+    let node = Node::new(&format!("{DYNAMIC_CONFIG}{STATIC_VOTERS}"));
     node.check(&format!("-t {ID} --standalone"), expect![[r#"
         You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.
         exit 1"#]]);
-    node.check(&format!("-t {ID} -I {LISTED}"), expect![[r#"
+    node.check(&format!("-t {ID} -I {INITIAL_CONTROLLERS}"), expect![[r#"
         You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.
         exit 1"#]]);
     node.check(
@@ -293,7 +304,7 @@ fn voters_of_the_settings_exclude_others() {
     "#]],
     );
     assert_eq!(node.meta("a").initial_controllers, None);
-    let node = Node::new(&format!("{DYNAMIC}{VOTERS}"));
+    let node = Node::new(&format!("{DYNAMIC_CONFIG}{STATIC_VOTERS}"));
     node.check(
         &format!("-t {ID} -N"),
         expect![[r#"
@@ -305,8 +316,8 @@ fn voters_of_the_settings_exclude_others() {
 }
 
 #[test]
-fn one_of_the_ways_to_begin_is_chosen() {
-    let node = Node::new(DYNAMIC);
+fn quorum_options_are_mutually_exclusive() {
+    let node = Node::new(DYNAMIC_CONFIG);
     node.check(&format!("-t {ID} --standalone -N"), expect![[r#"
         usage: kafka-storage format [-h] --config CONFIG --cluster-id CLUSTER_ID
                              [--ignore-formatted]
@@ -317,7 +328,7 @@ fn one_of_the_ways_to_begin_is_chosen() {
         kafka-storage: error: argument --no-initial-controllers/-N: not allowed with argument --standalone/-s
         exit 1"#]]);
     node.check(
-        &format!("-t {ID} -I {LISTED} --standalone"),
+        &format!("-t {ID} -I {INITIAL_CONTROLLERS} --standalone"),
         expect![[r#"
             usage: kafka-storage format [-h] --config CONFIG --cluster-id CLUSTER_ID
                                  [--ignore-formatted]

@@ -1,6 +1,6 @@
-//! `kafka-topics --describe`: a line for each topic and one for each of its partitions.
+//! `kafka-topics --describe`: prints one line for each topic and one for each of its partitions.
 
-use super::{Trouble, matching, must_exist};
+use super::{TopicCommandError, matching_topics, require_match};
 use crate::Output;
 use crate::args::Args;
 use millrace_client::admin::{ConfigEntry, ConfigResource, ConfigSource, Reassignment};
@@ -8,12 +8,12 @@ use millrace_client::{Client, Error, Partition, Topic, TopicPartition, uuid};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Kafka's own default for one answer of the broker.
-const PARTITIONS_PER_ANSWER: i32 = 2000;
+/// Kafka's default limit on the partitions in one DescribeTopicPartitions response.
+const DEFAULT_PARTITIONS_PER_RESPONSE: i32 = 2000;
 
-/// Which of the lines are wanted.
+/// Selects which topic and partition lines are printed.
 #[derive(Clone, Copy, Debug, Default)]
-struct Report {
+struct DescribeFilter {
     only_overridden: bool,
     only_under_replicated: bool,
     only_unavailable: bool,
@@ -21,9 +21,9 @@ struct Report {
     only_at_min_isr: bool,
 }
 
-impl Report {
-    fn of(args: &Args) -> Report {
-        Report {
+impl DescribeFilter {
+    fn from_args(args: &Args) -> DescribeFilter {
+        DescribeFilter {
             only_overridden: args.has("topics-with-overrides"),
             only_under_replicated: args.has("under-replicated-partitions"),
             only_unavailable: args.has("unavailable-partitions"),
@@ -44,26 +44,26 @@ impl Report {
     }
 }
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
-    let report = Report::of(args);
+pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
+    let filter = DescribeFilter::from_args(args);
     let topics = match args.value("topic-id")?.filter(|id| !id.is_empty()) {
-        Some(id) => by_id(client, id, args.has("if-exists")).await?,
+        Some(id) => describe_by_id(client, id, args.has("if-exists")).await?,
         None => {
-            let wanted = args.value("topic")?;
-            let names = matching(client, args, wanted).await?;
-            if let Some(wanted) = wanted {
-                must_exist(&names, wanted, args.has("if-exists"))?;
+            let pattern = args.value("topic")?;
+            let names = matching_topics(client, args, pattern).await?;
+            if let Some(pattern) = pattern {
+                require_match(&names, pattern, args.has("if-exists"))?;
             }
             let limit = args.number("partition-size-limit-per-response")?;
             let topics = match names.is_empty() {
                 true => Vec::new(),
                 false => {
                     client
-                        .describe_topics(&names, limit.unwrap_or(PARTITIONS_PER_ANSWER))
+                        .describe_topics(&names, limit.unwrap_or(DEFAULT_PARTITIONS_PER_RESPONSE))
                         .await?
                 }
             };
-            // A topic may have gone since it was listed.
+            // A topic may have been deleted since it was listed.
             topics
                 .into_iter()
                 .filter(|topic| topic.error.is_none())
@@ -79,51 +79,58 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), T
             .describe_configs(&ConfigResource::topic(&topic.name))
             .await?;
         let alive = &client.metadata().brokers;
-        let has_leader = |id: i32| alive.is_empty() || alive.contains_key(&id);
-        out.write_all(shown(&topic, &configs, &moving, report, &has_leader).as_bytes())?;
+        let is_broker_alive = |id: i32| alive.is_empty() || alive.contains_key(&id);
+        out.write_all(
+            format_topic(&topic, &configs, &moving, filter, &is_broker_alive).as_bytes(),
+        )?;
     }
     Ok(())
 }
 
-async fn by_id(client: &Client, id: &str, may_be_missing: bool) -> Result<Vec<Topic>, Trouble> {
-    let parsed = uuid::parse(id).map_err(|error| Trouble::Own(error.to_string()))?;
+async fn describe_by_id(
+    client: &Client,
+    id: &str,
+    if_exists: bool,
+) -> Result<Vec<Topic>, TopicCommandError> {
+    let parsed =
+        uuid::parse(id).map_err(|error| TopicCommandError::InvalidArgument(error.to_string()))?;
     match client.describe_topic_id(parsed).await {
         Ok(topic) => {
             let names = [topic.name.clone()];
             Ok(client
-                .describe_topics(&names, PARTITIONS_PER_ANSWER)
+                .describe_topics(&names, DEFAULT_PARTITIONS_PER_RESPONSE)
                 .await?)
         }
-        Err(Error::Kafka { .. }) if may_be_missing => Ok(Vec::new()),
-        Err(Error::Kafka { .. }) => Err(Trouble::Own(format!(
+        Err(Error::Kafka { .. }) if if_exists => Ok(Vec::new()),
+        Err(Error::Kafka { .. }) => Err(TopicCommandError::InvalidArgument(format!(
             "TopicId '{id}' does not exist as expected"
         ))),
         Err(error) => Err(error.into()),
     }
 }
 
-fn shown(
+fn format_topic(
     topic: &Topic,
     configs: &[ConfigEntry],
     moving: &BTreeMap<TopicPartition, Reassignment>,
-    report: Report,
-    has_leader: &dyn Fn(i32) -> bool,
+    filter: DescribeFilter,
+    is_broker_alive: &dyn Fn(i32) -> bool,
 ) -> String {
     let mut text = String::new();
-    let set = configs
+    let non_default = configs
         .iter()
         .filter(|config| config.source != ConfigSource::Default);
-    let set: Vec<&ConfigEntry> = set.collect();
+    let non_default: Vec<&ConfigEntry> = non_default.collect();
     let reassignment =
         |partition: &Partition| moving.get(&TopicPartition::new(topic.name.as_str(), partition.id));
-    if report.describes_topics() && (!report.only_overridden || !set.is_empty()) {
+    if filter.describes_topics() && (!filter.only_overridden || !non_default.is_empty()) {
         let first = topic.partitions.first();
         let factor = first.map_or(0, |first| {
-            // While replicas are added there are more than the factor.
+            // Replicas that a reassignment is adding do not count toward the replication factor.
             let adding = reassignment(first).map_or(0, |moving| moving.adding.len());
             first.replicas.len().saturating_sub(adding)
         });
-        let overrides = set.iter().map(|config| {
+        let overrides = non_default.iter().map(|config| {
             format!(
                 "{}={}",
                 config.name,
@@ -140,7 +147,7 @@ fn shown(
         );
         text.push('\n');
     }
-    if !report.describes_partitions() {
+    if !filter.describes_partitions() {
         return text;
     }
     let min_isr = configs
@@ -150,39 +157,44 @@ fn shown(
         .and_then(|config| config.value.as_ref()?.parse().ok())
         .unwrap_or(1);
     for partition in &topic.partitions {
-        if is_wanted(
+        if is_selected(
             partition,
             reassignment(partition),
             min_isr,
-            report,
-            has_leader,
+            filter,
+            is_broker_alive,
         ) {
-            line(&mut text, &topic.name, partition, reassignment(partition));
+            write_partition(&mut text, &topic.name, partition, reassignment(partition));
         }
     }
     text
 }
 
-fn is_wanted(
+fn is_selected(
     partition: &Partition,
     moving: Option<&Reassignment>,
     min_isr: usize,
-    report: Report,
-    has_leader: &dyn Fn(i32) -> bool,
+    filter: DescribeFilter,
+    is_broker_alive: &dyn Fn(i32) -> bool,
 ) -> bool {
     let replicas = match moving {
         Some(moving) => moving.replicas.len().saturating_sub(moving.adding.len()),
         None => partition.replicas.len(),
     };
     let in_sync = partition.in_sync.len();
-    let is_led = partition.leader.is_some_and(has_leader);
-    (!report.only_under_replicated || in_sync < replicas)
-        && (!report.only_unavailable || !is_led)
-        && (!report.only_under_min_isr || in_sync < min_isr)
-        && (!report.only_at_min_isr || in_sync == min_isr)
+    let is_available = partition.leader.is_some_and(is_broker_alive);
+    (!filter.only_under_replicated || in_sync < replicas)
+        && (!filter.only_unavailable || !is_available)
+        && (!filter.only_under_min_isr || in_sync < min_isr)
+        && (!filter.only_at_min_isr || in_sync == min_isr)
 }
 
-fn line(text: &mut String, topic: &str, partition: &Partition, moving: Option<&Reassignment>) {
+fn write_partition(
+    text: &mut String,
+    topic: &str,
+    partition: &Partition,
+    moving: Option<&Reassignment>,
+) {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let eligible = |ids: &Option<Vec<i32>>| ids.as_deref().map_or("N/A".to_owned(), list);
     let leader = partition
@@ -229,7 +241,7 @@ mod tests {
         }
     }
 
-    fn check(report: Report, expected: Expect) {
+    fn check(filter: DescribeFilter, expected: Expect) {
         let topic = Topic {
             name: "t".to_owned(),
             id: Uuid::from_bytes(*b"0123456789abcdef"),
@@ -256,15 +268,15 @@ mod tests {
             removing: vec![],
         };
         let moving = BTreeMap::from([(TopicPartition::new("t", 1), moving)]);
-        let shown = shown(&topic, &configs, &moving, report, &|_| true);
-        // A tab at the start of a line would be taken for indentation.
-        expected.assert_eq(&shown.replace('\t', "|"));
+        let output = format_topic(&topic, &configs, &moving, filter, &|_| true);
+        // Replace tabs, because the snapshot would treat a leading tab as indentation.
+        expected.assert_eq(&output.replace('\t', "|"));
     }
 
     #[test]
-    fn topics_and_partitions_have_kafkas_columns() {
+    fn columns_match_kafka() {
         check(
-            Report::default(),
+            DescribeFilter::default(),
             expect![[r#"
                 Topic: t|TopicId: MDEyMzQ1Njc4OWFiY2RlZg|PartitionCount: 2|ReplicationFactor: 2|Configs: min.insync.replicas=2,retention.ms=1000
                 |Topic: t|Partition: 0|Leader: 1|Replicas: 1,2|Isr: 1,2|Elr: |LastKnownElr: 
@@ -274,10 +286,10 @@ mod tests {
     }
 
     #[test]
-    fn reports_show_only_what_they_are_about() {
-        let unavailable = Report {
+    fn filters_select_matching_lines() {
+        let unavailable = DescribeFilter {
             only_unavailable: true,
-            ..Report::default()
+            ..DescribeFilter::default()
         };
         check(
             unavailable,
@@ -285,9 +297,9 @@ mod tests {
                 |Topic: t|Partition: 1|Leader: none|Replicas: 1,2|Isr: 2|Elr: |LastKnownElr: |Adding Replicas: 2|Removing Replicas: 
             "#]],
         );
-        let overridden = Report {
+        let overridden = DescribeFilter {
             only_overridden: true,
-            ..Report::default()
+            ..DescribeFilter::default()
         };
         check(
             overridden,
@@ -295,9 +307,9 @@ mod tests {
                 Topic: t|TopicId: MDEyMzQ1Njc4OWFiY2RlZg|PartitionCount: 2|ReplicationFactor: 2|Configs: min.insync.replicas=2,retention.ms=1000
             "#]],
         );
-        let at_min = Report {
+        let at_min = DescribeFilter {
             only_at_min_isr: true,
-            ..Report::default()
+            ..DescribeFilter::default()
         };
         check(
             at_min,

@@ -1,4 +1,4 @@
-//! `kafka-topics`: create, delete, list, describe and grow topics.
+//! `kafka-topics`: creates, deletes, lists and describes topics, and adds partitions.
 
 mod describe;
 mod options;
@@ -6,79 +6,87 @@ mod options;
 use crate::Output;
 use crate::args::Args;
 use crate::failure::{self, Failure};
-use crate::pattern::Included;
+use crate::pattern::TopicPattern;
 use crate::{connect, log};
 use millrace_client::admin::{NewPartitions, NewTopic, TopicRef};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 use std::collections::BTreeSet;
 
-const SOURCE: &str = "org.apache.kafka.tools.TopicCommand";
+const LOGGER_NAME: &str = "org.apache.kafka.tools.TopicCommand";
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = options::SPEC.parse(args)?;
-    options::check(&args)?;
+    options::validate(&args)?;
     let client = connect(&args)?;
-    match act(&client, &args, out).await {
+    match run_action(&client, &args, out).await {
         Ok(()) => Ok(()),
         Err(error) => {
-            let (shown, logged) = match &error {
-                Trouble::Client(error) => (error.to_string(), failure::describe(error)),
-                Trouble::Own(message) => (
+            let (summary, logged) = match &error {
+                TopicCommandError::Client(error) => {
+                    (error.to_string(), failure::describe_error(error))
+                }
+                TopicCommandError::InvalidArgument(message) => (
                     message.clone(),
                     format!("java.lang.IllegalArgumentException: {message}"),
                 ),
-                Trouble::Failure(failure) if failure.stderr.is_empty() => {
+                TopicCommandError::Failure(failure) if failure.stderr.is_empty() => {
                     return Err(failure.clone());
                 }
-                Trouble::Failure(failure) => (failure.stderr.clone(), failure.stderr.clone()),
+                TopicCommandError::Failure(failure) => {
+                    (failure.stderr.clone(), failure.stderr.clone())
+                }
             };
-            writeln!(out, "Error while executing topic command : {shown}")?;
+            writeln!(out, "Error while executing topic command : {summary}")?;
             out.flush()?;
-            log::caught(SOURCE, &logged);
+            log::fatal(LOGGER_NAME, &logged);
             Err(Failure::silent(1))
         }
     }
 }
 
-enum Trouble {
+enum TopicCommandError {
     Client(Error),
-    Own(String),
+    InvalidArgument(String),
     Failure(Failure),
 }
 
-impl From<Error> for Trouble {
-    fn from(error: Error) -> Trouble {
-        Trouble::Client(error)
+impl From<Error> for TopicCommandError {
+    fn from(error: Error) -> TopicCommandError {
+        TopicCommandError::Client(error)
     }
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Failure(failure)
+impl From<Failure> for TopicCommandError {
+    fn from(failure: Failure) -> TopicCommandError {
+        TopicCommandError::Failure(failure)
     }
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Failure(error.into())
+impl From<std::io::Error> for TopicCommandError {
+    fn from(error: std::io::Error) -> TopicCommandError {
+        TopicCommandError::Failure(error.into())
     }
 }
 
 fn connect(args: &Args) -> Result<Client, Failure> {
-    let properties = connect::file(args, "command-config")?;
+    let properties = connect::properties_file(args, "command-config")?;
     let bootstrap = match args.value("bootstrap-server")? {
         Some(bootstrap) => bootstrap,
         None => {
-            let today = format!("--bootstrap-server {}", connect::TODAY);
-            connect::advise("--zookeeper", &today);
-            connect::TODAY
+            let replacement = format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP);
+            connect::warn_obsolete("--zookeeper", &replacement);
+            connect::DEFAULT_BOOTSTRAP
         }
     };
     connect::client(Some(bootstrap), &properties, "adminclient-1")
 }
 
-async fn act(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+async fn run_action(
+    client: &Client,
+    args: &Args,
+    out: &mut Output,
+) -> Result<(), TopicCommandError> {
     match options::action(args) {
         "create" => create(client, args, out).await,
         "alter" => alter(client, args).await,
@@ -88,12 +96,12 @@ async fn act(client: &Client, args: &Args, out: &mut Output) -> Result<(), Troub
     }
 }
 
-async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
+async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
     let name = args.value("topic")?.unwrap_or_default();
     if name.contains(['.', '_']) {
         writeln!(
             out,
-            "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. To avoid issues it is best to use either, but not both."
+            "WARNING: '.' and '_' count as the same character when topic names are checked for collisions; use only one of them in your topic names."
         )?;
     }
     let topic = NewTopic {
@@ -101,19 +109,21 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), Tr
         partitions: args.number("partitions")?,
         replication_factor: args.number("replication-factor")?,
         assignment: match args.value("replica-assignment")? {
-            Some(text) => options::assignment(text).map_err(Trouble::Own)?,
+            Some(text) => {
+                options::parse_assignment(text).map_err(TopicCommandError::InvalidArgument)?
+            }
             None => Vec::new(),
         },
-        configs: options::configs(args).map_err(Trouble::Own)?,
+        configs: options::parse_configs(args).map_err(TopicCommandError::InvalidArgument)?,
     };
     if topic.replication_factor.is_some_and(|factor| factor < 1) {
-        return Err(Trouble::Own(
-            "The replication factor must be between 1 and 32767 inclusive".to_owned(),
+        return Err(TopicCommandError::InvalidArgument(
+            "--replication-factor must be at least 1".to_owned(),
         ));
     }
     if topic.partitions.is_some_and(|partitions| partitions < 1) {
-        return Err(Trouble::Own(
-            "The partitions must be greater than 0".to_owned(),
+        return Err(TopicCommandError::InvalidArgument(
+            "--partitions must be at least 1".to_owned(),
         ));
     }
     let mut results = client.create_topics(&[topic], false).await?;
@@ -128,19 +138,21 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), Tr
     }
 }
 
-async fn alter(client: &Client, args: &Args) -> Result<(), Trouble> {
-    let wanted = args.value("topic")?.unwrap_or_default();
-    let names = matching(client, args, Some(wanted)).await?;
-    must_exist(&names, wanted, args.has("if-exists"))?;
+async fn alter(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
+    let pattern = args.value("topic")?.unwrap_or_default();
+    let names = matching_topics(client, args, Some(pattern)).await?;
+    require_match(&names, pattern, args.has("if-exists"))?;
     let total: i32 = args.number("partitions")?.unwrap_or_default();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let assignment = match args.value("replica-assignment")? {
-        Some(text) => Some(options::assignment(text).map_err(Trouble::Own)?),
+        Some(text) => {
+            Some(options::parse_assignment(text).map_err(TopicCommandError::InvalidArgument)?)
+        }
         None => None,
     };
     let mut changes = Vec::new();
     for topic in client
-        .topics(millrace_client::Topics::Named(&names))
+        .topics(millrace_client::TopicSelection::Named(&names))
         .await?
     {
         topic.check()?;
@@ -148,8 +160,8 @@ async fn alter(client: &Client, args: &Args) -> Result<(), Trouble> {
         if let Some(assignment) = &assignment
             && assignment.len() < existing
         {
-            return Err(Trouble::Own(
-                "Assignment has fewer partitions than the topic".to_owned(),
+            return Err(TopicCommandError::InvalidArgument(
+                "--replica-assignment must list the topic's existing partitions as well as the new ones".to_owned(),
             ));
         }
         changes.push(NewPartitions {
@@ -166,17 +178,17 @@ async fn alter(client: &Client, args: &Args) -> Result<(), Trouble> {
     Ok(())
 }
 
-async fn list(client: &Client, args: &Args, out: &mut Output) -> Result<(), Trouble> {
-    for name in matching(client, args, args.value("topic")?).await? {
+async fn list(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
+    for name in matching_topics(client, args, args.value("topic")?).await? {
         writeln!(out, "{name}")?;
     }
     Ok(())
 }
 
-async fn delete(client: &Client, args: &Args) -> Result<(), Trouble> {
-    let wanted = args.value("topic")?.unwrap_or_default();
-    let names = matching(client, args, Some(wanted)).await?;
-    must_exist(&names, wanted, args.has("if-exists"))?;
+async fn delete(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
+    let pattern = args.value("topic")?.unwrap_or_default();
+    let names = matching_topics(client, args, Some(pattern)).await?;
+    require_match(&names, pattern, args.has("if-exists"))?;
     let topics: Vec<TopicRef> = names.into_iter().map(TopicRef::Name).collect();
     for result in client.delete_topics(&topics).await? {
         result?;
@@ -184,29 +196,33 @@ async fn delete(client: &Client, args: &Args) -> Result<(), Trouble> {
     Ok(())
 }
 
-/// Names of existing topics, all or those that the pattern matches, in order.
-async fn matching(
+/// Returns the sorted names of the existing topics that match the pattern, or of all topics.
+async fn matching_topics(
     client: &Client,
     args: &Args,
     pattern: Option<&str>,
-) -> Result<Vec<String>, Trouble> {
-    let included = pattern.map(Included::parse).transpose()?;
-    let excludes = args.has("exclude-internal");
+) -> Result<Vec<String>, TopicCommandError> {
+    let filter = pattern.map(TopicPattern::parse).transpose()?;
+    let exclude_internal = args.has("exclude-internal");
     let topics = client.list_topics().await?;
-    let shown = topics.into_iter().filter(|topic| {
-        let is_included = included
+    let selected = topics.into_iter().filter(|topic| {
+        let is_included = filter
             .as_ref()
-            .is_none_or(|included| included.matches(&topic.name));
-        is_included && !(excludes && topic.is_internal)
+            .is_none_or(|filter| filter.matches(&topic.name));
+        is_included && !(exclude_internal && topic.is_internal)
     });
-    let names: BTreeSet<String> = shown.map(|topic| topic.name).collect();
+    let names: BTreeSet<String> = selected.map(|topic| topic.name).collect();
     Ok(names.into_iter().collect())
 }
 
-fn must_exist(found: &[String], wanted: &str, may_be_missing: bool) -> Result<(), Trouble> {
-    if found.is_empty() && !may_be_missing {
-        return Err(Trouble::Own(format!(
-            "Topic '{wanted}' does not exist as expected"
+fn require_match(
+    found: &[String],
+    pattern: &str,
+    if_exists: bool,
+) -> Result<(), TopicCommandError> {
+    if found.is_empty() && !if_exists {
+        return Err(TopicCommandError::InvalidArgument(format!(
+            "Topic '{pattern}' does not exist as expected"
         )));
     }
     Ok(())

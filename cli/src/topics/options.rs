@@ -1,110 +1,120 @@
-//! The options of `kafka-topics`, and which may stand together.
+//! The options of `kafka-topics` and their valid combinations.
 
-use crate::args::{Args, Spec, flag, value};
+use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::Failure;
 
 const ACTIONS: [&str; 5] = ["create", "alter", "list", "describe", "delete"];
 
-const REPORTS: [&str; 4] = [
+const PARTITION_FILTERS: [&str; 4] = [
     "under-replicated-partitions",
     "under-min-isr-partitions",
     "at-min-isr-partitions",
     "unavailable-partitions",
 ];
 
-pub const SPEC: Spec = Spec {
-    about: "This tool helps to create, delete, describe, or change a topic.",
+pub const SPEC: ToolSpec = ToolSpec {
+    about: "Manage topics and inspect their partitions.",
     options: &[
         value(
             "bootstrap-server",
-            "String: server to connect to",
-            "REQUIRED: The Kafka server to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
         value(
             "zookeeper",
-            "String: urls",
-            "Gone from Kafka: write --bootstrap-server instead.",
+            "host:port,...",
+            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
         ),
         value(
             "command-config",
-            "String: command config property file",
-            "Property file containing configs to be passed to Admin Client.",
+            "file",
+            "Read client settings from this properties file.",
         ),
-        flag("list", "List all available topics."),
-        flag("create", "Create a new topic."),
-        flag("delete", "Delete a topic."),
+        flag("list", "Print topic names, one on each line."),
+        flag("create", "Add the topic named by --topic."),
+        flag(
+            "delete",
+            "Remove the topics that match --topic, with all their records.",
+        ),
         flag(
             "alter",
-            "Alter the number of partitions and replica assignment. (To alter topic configurations, the kafka-configs tool can be used.)",
+            "Raise a topic's partition count to --partitions. Use kafka-configs to change its configs.",
         ),
-        flag("describe", "List details for the given topics."),
+        flag(
+            "describe",
+            "Show each topic's configs and each partition's leader, replicas and ISR.",
+        ),
         value(
             "topic",
-            "String: topic",
-            "The topic to create, alter, describe or delete. It also accepts a regular expression, except for --create option.",
+            "name",
+            "The topic to act on. Every action but --create treats it as a regular expression.",
         ),
-        value("topic-id", "String: topic-id", "The topic-id to describe."),
+        value(
+            "topic-id",
+            "uuid",
+            "With --describe: select the topic by ID instead of by name.",
+        ),
         value(
             "config",
-            "String: name=value",
-            "A topic configuration override for the topic being created. It is supported only in combination with --create. (To alter topic configurations, the kafka-configs tool can be used.)",
+            "key=value",
+            "With --create: set a topic config. Can be repeated.",
         ),
         value(
             "delete-config",
-            "String: name",
-            "This option is no longer supported and has been deprecated since 4.0",
+            "key",
+            "Ignored; use kafka-configs --alter --delete-config.",
         ),
         value(
             "partitions",
-            "Integer: # of partitions",
-            "The number of partitions for the topic being created or altered. If not supplied with --create, the topic uses the cluster default. (WARNING: If partitions are increased for a topic that has a key, the partition logic or ordering of the messages will be affected).",
+            "count",
+            "With --create: the partition count (default: num.partitions). With --alter: the new total. Adding partitions changes which partition a key maps to, so records with the same key may be read out of order.",
         ),
         value(
             "replication-factor",
-            "Integer: replication factor",
-            "The replication factor for each partition in the topic being created. If not supplied, the topic uses the cluster default.",
+            "count",
+            "With --create: replicas of each partition. (default: default.replication.factor)",
         ),
         value(
             "replica-assignment",
-            "String: broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , broker_id_for_part2_replica1 : broker_id_for_part2_replica2 , ...",
-            "A list of manual partition-to-broker assignments for the topic being created or altered.",
+            "id:id,...",
+            "With --create or --alter: place replicas by hand. Commas separate partitions and colons separate brokers, as in 1:2,2:3.",
         ),
         flag(
             "under-replicated-partitions",
-            "If set when describing topics, only show under-replicated partitions.",
+            "With --describe: only partitions with a replica that is out of sync.",
         ),
         flag(
             "unavailable-partitions",
-            "If set when describing topics, only show partitions whose leader is not available.",
+            "With --describe: only partitions without a live leader.",
         ),
         flag(
             "under-min-isr-partitions",
-            "If set when describing topics, only show partitions whose isr count is less than the configured minimum.",
+            "With --describe: only partitions whose ISR is smaller than min.insync.replicas.",
         ),
         flag(
             "at-min-isr-partitions",
-            "If set when describing topics, only show partitions whose isr count is equal to the configured minimum.",
+            "With --describe: only partitions whose ISR is exactly min.insync.replicas.",
         ),
         flag(
             "topics-with-overrides",
-            "If set when describing topics, only show topics that have overridden configs.",
+            "With --describe: only topics with non-default configs, without their partitions.",
         ),
         flag(
             "if-exists",
-            "If set when altering or deleting or describing topics, the action will only execute if the topic exists.",
+            "With --alter, --delete or --describe: succeed even if no topic matches.",
         ),
         flag(
             "if-not-exists",
-            "If set when creating topics, the create request will not fail if the topic already exists, but the request will still be sent.",
+            "With --create: succeed even if the name is already taken.",
         ),
         flag(
             "exclude-internal",
-            "Exclude internal topics when listing or describing topics. By default, the internal topics are included.",
+            "With --list or --describe: skip internal topics such as __consumer_offsets.",
         ),
         value(
             "partition-size-limit-per-response",
-            "Integer: maximum number of partitions per response",
-            "The maximum partition size to be included in one DescribeTopicPartitions response.",
+            "count",
+            "With --describe: how many partitions to request at a time. (default: 2000)",
         ),
     ],
 };
@@ -114,17 +124,21 @@ pub fn action(args: &Args) -> &'static str {
     given.unwrap_or_default()
 }
 
-pub fn check(args: &Args) -> Result<(), Failure> {
+pub fn validate(args: &Args) -> Result<(), Failure> {
     if ACTIONS
         .into_iter()
         .filter(|action| args.has(action))
         .count()
         != 1
     {
-        return Err(args.usage("Command must include exactly one action: --list, --describe, --create, --alter or --delete"));
+        return Err(
+            args.usage("expected exactly one of --list, --describe, --create, --alter or --delete")
+        );
     }
     if !args.has("bootstrap-server") && !args.has("zookeeper") {
-        return Err(Failure::plain("--bootstrap-server must be specified"));
+        return Err(Failure::on_stderr(
+            "missing required option --bootstrap-server",
+        ));
     }
     if args.has("describe") && args.has("if-exists") && !args.has("topic-id") {
         args.require(&["topic"])?;
@@ -139,40 +153,41 @@ pub fn check(args: &Args) -> Result<(), Failure> {
         args.forbid("config", &["alter"])?;
         args.require(&["partitions"])?;
     }
-    let only = |option: &str, allowed: &[&str]| {
+    let only_with = |option: &str, allowed: &[&str]| {
         let forbidden: Vec<&str> = ACTIONS
             .into_iter()
             .filter(|action| !allowed.contains(action))
             .collect();
         args.forbid(option, &forbidden)
     };
-    only("config", &["create"])?;
-    only("partitions", &["create", "alter"])?;
-    only("replication-factor", &["create"])?;
-    only("replica-assignment", &["create", "alter"])?;
-    only("topic-id", &["describe"])?;
-    only("if-exists", &["alter", "delete", "describe"])?;
-    only("if-not-exists", &["create"])?;
-    only("exclude-internal", &["list", "describe"])?;
-    only("topics-with-overrides", &["describe"])?;
-    for report in REPORTS {
-        only(report, &["describe"])?;
-        let others: Vec<&str> = REPORTS
+    only_with("config", &["create"])?;
+    only_with("partitions", &["create", "alter"])?;
+    only_with("replication-factor", &["create"])?;
+    only_with("replica-assignment", &["create", "alter"])?;
+    only_with("topic-id", &["describe"])?;
+    only_with("if-exists", &["alter", "delete", "describe"])?;
+    only_with("if-not-exists", &["create"])?;
+    only_with("exclude-internal", &["list", "describe"])?;
+    only_with("topics-with-overrides", &["describe"])?;
+    for filter in PARTITION_FILTERS {
+        only_with(filter, &["describe"])?;
+        let others: Vec<&str> = PARTITION_FILTERS
             .into_iter()
-            .filter(|other| *other != report)
+            .filter(|other| *other != filter)
             .collect();
-        args.forbid(report, &others)?;
-        args.forbid(report, &["topics-with-overrides"])?;
+        args.forbid(filter, &others)?;
+        args.forbid(filter, &["topics-with-overrides"])?;
     }
     Ok(())
 }
 
-/// `name=value` of every `--config`, the name without blanks around it.
-pub fn configs(args: &Args) -> Result<Vec<(String, Option<String>)>, String> {
+/// Parses each `--config name=value`, trimming whitespace. If a name is repeated, the last value
+/// wins.
+pub fn parse_configs(args: &Args) -> Result<Vec<(String, Option<String>)>, String> {
     let mut configs: Vec<(String, Option<String>)> = Vec::new();
     for config in args.values("config") {
         let Some((name, value)) = config.split_once('=') else {
-            return Err("requirement failed: Invalid topic config: all configs to be added must be in the format \"key=val\".".to_owned());
+            return Err("invalid value for --config: expected key=value".to_owned());
         };
         let name = name.trim();
         configs.retain(|(known, _)| known != name);
@@ -181,19 +196,22 @@ pub fn configs(args: &Args) -> Result<Vec<(String, Option<String>)>, String> {
     Ok(configs)
 }
 
-/// `1:2,2:3`: each partition's brokers, all partitions with equally many.
-pub fn assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
+/// Parses `1:2,2:3` into the brokers of each partition. All partitions must have the same number of
+/// replicas.
+pub fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
     let mut assignment: Vec<Vec<i32>> = Vec::new();
     for partition in text.split(',') {
         let mut brokers: Vec<i32> = Vec::new();
         for broker in partition.split(':') {
-            let id = broker
-                .trim()
-                .parse()
-                .map_err(|_| format!("For input string: \"{}\"", broker.trim()))?;
+            let id = broker.trim().parse().map_err(|_| {
+                format!(
+                    "invalid broker ID '{}' in --replica-assignment",
+                    broker.trim()
+                )
+            })?;
             if brokers.contains(&id) {
                 return Err(format!(
-                    "Partition replica lists may not contain duplicate entries: {id}"
+                    "--replica-assignment names broker {id} twice for one partition"
                 ));
             }
             brokers.push(id);
@@ -203,7 +221,7 @@ pub fn assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
             .is_some_and(|first| first.len() != brokers.len())
         {
             return Err(format!(
-                "Partition {} has different replication factor: {brokers:?}",
+                "--replica-assignment: partition {} has replicas {brokers:?}, but needs as many as partition 0",
                 assignment.len()
             ));
         }
@@ -216,48 +234,57 @@ pub fn assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
 mod tests {
     use super::*;
 
-    fn refused(line: &str) -> String {
+    fn usage_error(line: &str) -> String {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let refused = SPEC
+        let failure = SPEC
             .parse(&args)
-            .and_then(|args| check(&args))
-            .expect_err("refused");
-        refused.stderr.lines().next().unwrap_or_default().to_owned()
+            .and_then(|args| validate(&args))
+            .expect_err("invalid options");
+        failure.stderr.lines().next().unwrap_or_default().to_owned()
     }
 
     #[test]
-    fn options_that_do_not_go_together_are_refused_in_kafkas_words() {
+    fn invalid_option_combinations_are_rejected() {
         assert_eq!(
-            refused("--bootstrap-server h:1 --list --describe"),
-            "Command must include exactly one action: --list, --describe, --create, --alter or --delete"
-        );
-        assert_eq!(refused("--list"), "--bootstrap-server must be specified");
-        assert_eq!(
-            refused("--bootstrap-server h:1 --create"),
-            "Missing required argument \"[topic]\""
+            usage_error("--bootstrap-server h:1 --list --describe"),
+            "expected exactly one of --list, --describe, --create, --alter or --delete"
         );
         assert_eq!(
-            refused("--bootstrap-server h:1 --list --partitions 2"),
-            "Option \"[partitions]\" can't be used with option \"[list]\""
+            usage_error("--list"),
+            "missing required option --bootstrap-server"
         );
         assert_eq!(
-            refused("--bootstrap-server h:1 --alter --topic t"),
-            "Missing required argument \"[partitions]\""
+            usage_error("--bootstrap-server h:1 --create"),
+            "missing required option --topic"
         );
-        assert_eq!(refused("--foo"), "foo is not a recognized option");
+        assert_eq!(
+            usage_error("--bootstrap-server h:1 --list --partitions 2"),
+            "--partitions cannot be combined with --list"
+        );
+        assert_eq!(
+            usage_error("--bootstrap-server h:1 --alter --topic t"),
+            "missing required option --partitions"
+        );
+        assert_eq!(usage_error("--foo"), "unknown option --foo; see --help");
     }
 
     #[test]
-    fn a_replica_assignment_lists_brokers_by_partition() {
-        assert_eq!(assignment("1:2,2:3"), Ok(vec![vec![1, 2], vec![2, 3]]));
+    fn replica_assignment_lists_brokers_by_partition() {
         assert_eq!(
-            assignment("1:1"),
-            Err("Partition replica lists may not contain duplicate entries: 1".to_owned())
+            parse_assignment("1:2,2:3"),
+            Ok(vec![vec![1, 2], vec![2, 3]])
         );
         assert_eq!(
-            assignment("1:2,3"),
-            Err("Partition 1 has different replication factor: [3]".to_owned())
+            parse_assignment("1:1"),
+            Err("--replica-assignment names broker 1 twice for one partition".to_owned())
         );
-        assert_eq!(assignment("x"), Err("For input string: \"x\"".to_owned()));
+        assert_eq!(
+            parse_assignment("1:2,3"),
+            Err("--replica-assignment: partition 1 has replicas [3], but needs as many as partition 0".to_owned())
+        );
+        assert_eq!(
+            parse_assignment("x"),
+            Err("invalid broker ID 'x' in --replica-assignment".to_owned())
+        );
     }
 }

@@ -1,154 +1,148 @@
-//! `kafka-verifiable-consumer`: a member of a group that says what it is given, reads and commits.
+//! `kafka-verifiable-consumer`: a group member that reports its assignments, reads and commits.
 
-use super::{event, files, json, text};
-use crate::args::{Args, Spec, flag, value};
-use crate::console::TERMINATED;
-use crate::failure::{Failure, describe};
+use super::{bytes_to_json, json, load_properties, print_event};
+use crate::args::{Args, ToolSpec, flag, value};
+use crate::console::EXIT_SIGTERM;
+use crate::failure::{Failure, describe_error};
 use crate::{Output, connect};
 use millrace_client::TopicPartition;
 use millrace_client::consumer::{
-    ConsumerConfig, ConsumerRecord, Following, GroupConfig, GroupConsumer,
+    ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, TopicSubscription,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How long one poll waits.
-const WAIT: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-const SPEC: Spec = Spec {
-    about: "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received messages, and offsets committed) as JSON objects to STDOUT.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Consume a topic in a group, and print a line of JSON for each assignment, batch of records and commit.",
     options: &[
         value(
             "bootstrap-server",
-            "HOST1:PORT1[,HOST2:PORT2[...]]",
-            "REQUIRED: The server(s) to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
-        value(
-            "topic",
-            "TOPIC",
-            "REQUIRED: Consumes messages from this topic.",
-        ),
+        value("topic", "name", "Read this topic. Required."),
         value(
             "group-protocol",
-            "GROUP-PROTOCOL",
-            "Group protocol: classic. (default: classic)",
+            "protocol",
+            "Only classic, the default, is supported.",
         ),
         value(
             "group-remote-assignor",
-            "GROUP-REMOTE-ASSIGNOR",
-            "Only with the group protocol consumer, which this tool does not speak yet.",
+            "name",
+            "Ignored: it applies to the consumer group protocol, which this tool does not support yet.",
         ),
-        value(
-            "group-id",
-            "GROUP_ID",
-            "REQUIRED: The group id of the consumer group",
-        ),
+        value("group-id", "id", "Join this consumer group. Required."),
         value(
             "group-instance-id",
-            "GROUP_INSTANCE_ID",
-            "A unique identifier of the consumer instance",
+            "id",
+            "Join as a static member with this ID.",
         ),
         value(
             "max-messages",
-            "MAX-MESSAGES",
-            "Consume this many messages. If -1 (the default), the consumer will consume until the process is killed externally (default: -1)",
+            "count",
+            "Exit after this many records. (default: -1, no limit)",
         ),
         value(
             "session-timeout",
-            "TIMEOUT_MS",
-            "Set the consumer's session timeout (default: 30000)",
+            "ms",
+            "How long the group waits for a heartbeat before removing this member. (default: 30000)",
         ),
-        flag("verbose", "Enable to log individual consumed records"),
-        flag("enable-autocommit", "Enable offset auto-commit on consumer"),
+        flag("verbose", "Also print an event for every record."),
+        flag(
+            "enable-autocommit",
+            "Commit in the background instead of after each poll.",
+        ),
         value(
             "reset-policy",
-            "RESETPOLICY",
-            "Set reset policy (must be either 'earliest', 'latest', or 'none') (default: earliest)",
+            "policy",
+            "What to do without a committed offset: start at the earliest or latest record, or fail (none). (default: earliest)",
         ),
         value(
             "assignment-strategy",
-            "ASSIGNMENTSTRATEGY",
-            "The class of an assignor; this tool has org.apache.kafka.clients.consumer.RangeAssignor, the default.",
+            "class",
+            "Only org.apache.kafka.clients.consumer.RangeAssignor, the default, is supported.",
         ),
         value(
             "consumer.config",
-            "CONFIG_FILE",
-            "(DEPRECATED) Use --command-config instead.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "CONFIG_FILE",
-            "Config properties file (config options shared with command line parameters will be overridden).",
+            "file",
+            "Read client settings from this properties file. Other options override it.",
         ),
     ],
 };
 
-const RANGE: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
+const RANGE_ASSIGNOR: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 
-struct Reader {
+struct VerifiableConsumer {
     member: GroupConsumer,
     assigned: BTreeSet<TopicPartition>,
     is_verbose: bool,
-    commits: bool,
-    /// `None` is without end.
-    left: Option<u64>,
+    commit_manually: bool,
+    /// Records left to consume, or `None` for no limit.
+    remaining: Option<u64>,
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["topic", "group-id", "bootstrap-server"])?;
-    let mut reader = reader(&args)?;
+    let mut reader = build_consumer(&args)?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    event(out, "startup_complete", &[])?;
-    let mut was_ended = false;
-    while reader.left != Some(0) {
+    print_event(out, "startup_complete", &[])?;
+    let mut was_signaled = false;
+    while reader.remaining != Some(0) {
         let polled = tokio::select! {
-            polled = reader.member.poll(WAIT) => polled,
-            _ = interrupt.recv() => { was_ended = true; break }
-            _ = terminate.recv() => { was_ended = true; break }
+            polled = reader.member.poll(POLL_TIMEOUT) => polled,
+            _ = interrupt.recv() => { was_signaled = true; break }
+            _ = terminate.recv() => { was_signaled = true; break }
         };
-        reader.show_assignment(out)?;
-        let records = polled.map_err(|error| Failure::plain(describe(&error)))?;
+        reader.report_assignment(out)?;
+        let records = polled.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
         if !records.is_empty() {
-            reader.take(&records, out).await?;
+            reader.process(&records, out).await?;
         }
     }
-    if was_ended {
-        event(out, "shutdown_requested", &[])?;
+    if was_signaled {
+        print_event(out, "shutdown_requested", &[])?;
     }
     let assigned = std::mem::take(&mut reader.assigned);
     let closed = reader.member.close().await;
-    event(
+    print_event(
         out,
         "partitions_revoked",
-        &[("partitions", partitions(&assigned))],
+        &[("partitions", partitions_json(&assigned))],
     )?;
-    event(out, "shutdown_complete", &[])?;
-    closed.map_err(|error| Failure::plain(describe(&error)))?;
-    match was_ended {
-        true => Err(Failure::silent(TERMINATED)),
+    print_event(out, "shutdown_complete", &[])?;
+    closed.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
+    match was_signaled {
+        true => Err(Failure::silent(EXIT_SIGTERM)),
         false => Ok(()),
     }
 }
 
-fn reader(args: &Args) -> Result<Reader, Failure> {
-    let mut properties = files(args, "consumer.config")?;
+fn build_consumer(args: &Args) -> Result<VerifiableConsumer, Failure> {
+    let mut properties = load_properties(args, "consumer.config")?;
     let protocol = args.value("group-protocol")?;
     if let Some(protocol) = protocol.or(properties.get("group.protocol")) {
         properties.set("group.protocol", protocol.to_ascii_lowercase());
     }
     if let Some(strategy) = args.value("assignment-strategy")?
-        && strategy != RANGE
+        && strategy != RANGE_ASSIGNOR
     {
-        return Err(Failure::plain(format!(
-            "--assignment-strategy {strategy}: this tool has {RANGE} only"
+        return Err(Failure::on_stderr(format!(
+            "unsupported --assignment-strategy {strategy}: only {RANGE_ASSIGNOR} is available"
         )));
     }
-    let autocommits = args.has("enable-autocommit");
-    properties.set("enable.auto.commit", autocommits.to_string());
+    let auto_commit = args.has("enable-autocommit");
+    properties.set("enable.auto.commit", auto_commit.to_string());
     properties.set(
         "session.timeout.ms",
         args.value("session-timeout")?.unwrap_or("30000"),
@@ -167,82 +161,90 @@ fn reader(args: &Args) -> Result<Reader, Failure> {
     let client = connect::client(args.value("bootstrap-server")?, &properties, "consumer-1")?;
     let topic = args.value("topic")?.unwrap_or_default().to_owned();
     let max: Option<i64> = args.number("max-messages")?;
-    Ok(Reader {
-        member: GroupConsumer::new(client, config, group, Following::Named(vec![topic])),
+    Ok(VerifiableConsumer {
+        member: GroupConsumer::new(client, config, group, TopicSubscription::Named(vec![topic])),
         assigned: BTreeSet::new(),
         is_verbose: args.has("verbose"),
-        commits: !autocommits,
-        left: max.and_then(|max| u64::try_from(max).ok()),
+        commit_manually: !auto_commit,
+        remaining: max.and_then(|max| u64::try_from(max).ok()),
     })
 }
 
-impl Reader {
-    fn show_assignment(&mut self, out: &mut Output) -> Result<(), Failure> {
+impl VerifiableConsumer {
+    fn report_assignment(&mut self, out: &mut Output) -> Result<(), Failure> {
         let now: BTreeSet<TopicPartition> = self.member.assignment().cloned().collect();
         if now == self.assigned {
             return Ok(());
         }
-        // This member gives up everything before it takes anything.
+        // Rebalances are eager: the member revokes all partitions before it receives new ones.
         let before = std::mem::replace(&mut self.assigned, now);
         if !before.is_empty() {
-            event(
+            print_event(
                 out,
                 "partitions_revoked",
-                &[("partitions", partitions(&before))],
+                &[("partitions", partitions_json(&before))],
             )?;
         }
         if !self.assigned.is_empty() {
-            let assigned = partitions(&self.assigned);
-            event(out, "partitions_assigned", &[("partitions", assigned)])?;
+            let assigned = partitions_json(&self.assigned);
+            print_event(out, "partitions_assigned", &[("partitions", assigned)])?;
         }
         Ok(())
     }
 
-    async fn take(&mut self, records: &[ConsumerRecord], out: &mut Output) -> Result<(), Failure> {
-        let wanted = self.left.map_or(records.len(), |left| {
+    async fn process(
+        &mut self,
+        records: &[ConsumerRecord],
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let limit = self.remaining.map_or(records.len(), |remaining| {
             records
                 .len()
-                .min(usize::try_from(left).unwrap_or(usize::MAX))
+                .min(usize::try_from(remaining).unwrap_or(usize::MAX))
         });
-        let (records, unread) = records.split_at(wanted);
-        if let Some(left) = &mut self.left {
-            *left -= records.len() as u64;
+        let (records, unread) = records.split_at(limit);
+        if let Some(remaining) = &mut self.remaining {
+            *remaining -= records.len() as u64;
         }
-        // Only what was said to be read is committed.
-        let mut first = BTreeMap::new();
+        // Seek back to the unreported records, so that only reported ones are committed.
+        let mut first_offsets = BTreeMap::new();
         for record in unread {
-            first.entry(at(record)).or_insert(record.offset);
+            first_offsets
+                .entry(partition_of(record))
+                .or_insert(record.offset);
         }
-        for (partition, offset) in first {
+        for (partition, offset) in first_offsets {
             self.member.seek(&partition, offset);
         }
         let mut read: BTreeMap<TopicPartition, (u64, i64, i64)> = BTreeMap::new();
         for record in records {
             if self.is_verbose {
-                event(out, "record_data", &record_fields(record))?;
+                print_event(out, "record_data", &record_fields(record))?;
             }
-            let (count, _, max) = read.entry(at(record)).or_insert((0, record.offset, 0));
+            let (count, _, max) = read
+                .entry(partition_of(record))
+                .or_insert((0, record.offset, 0));
             *count += 1;
             *max = record.offset;
         }
         let summaries: Vec<String> = read
             .iter()
-            .map(|(at, (count, min, max))| {
+            .map(|(tp, (count, min, max))| {
                 format!(
                     "{{{},\"count\":{count},\"minOffset\":{min},\"maxOffset\":{max}}}",
-                    named(at)
+                    partition_fields(tp)
                 )
             })
             .collect();
-        event(
+        print_event(
             out,
             "records_consumed",
             &[
                 ("count", json(records.len())),
-                ("partitions", raw(&summaries)),
+                ("partitions", json_array(&summaries)),
             ],
         )?;
-        match self.commits {
+        match self.commit_manually {
             true => self.commit(&read, out).await,
             false => Ok(()),
         }
@@ -253,50 +255,53 @@ impl Reader {
         read: &BTreeMap<TopicPartition, (u64, i64, i64)>,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let done = self.member.commit().await;
+        let result = self.member.commit().await;
         let offsets: Vec<String> = read
             .iter()
-            .map(|(at, (_, _, max))| format!("{{{},\"offset\":{}}}", named(at), max + 1))
+            .map(|(tp, (_, _, max))| format!("{{{},\"offset\":{}}}", partition_fields(tp), max + 1))
             .collect();
-        let mut fields = vec![("offsets", raw(&offsets)), ("success", json(done.is_ok()))];
-        if let Err(error) = &done {
-            fields.push(("error", json(describe(error))));
+        let mut fields = vec![
+            ("offsets", json_array(&offsets)),
+            ("success", json(result.is_ok())),
+        ];
+        if let Err(error) = &result {
+            fields.push(("error", json(describe_error(error))));
         }
-        event(out, "offsets_committed", &fields)
+        print_event(out, "offsets_committed", &fields)
     }
 }
 
-fn at(record: &ConsumerRecord) -> TopicPartition {
+fn partition_of(record: &ConsumerRecord) -> TopicPartition {
     TopicPartition::new(Arc::clone(&record.topic), record.partition)
 }
 
 fn record_fields(record: &ConsumerRecord) -> [(&'static str, String); 5] {
     [
-        ("key", text(record.key.as_ref())),
-        ("value", text(record.value.as_ref())),
+        ("key", bytes_to_json(record.key.as_ref())),
+        ("value", bytes_to_json(record.value.as_ref())),
         ("topic", json(&*record.topic)),
         ("partition", json(record.partition)),
         ("offset", json(record.offset)),
     ]
 }
 
-fn named(at: &TopicPartition) -> String {
+fn partition_fields(tp: &TopicPartition) -> String {
     format!(
         "\"topic\":{},\"partition\":{}",
-        json(&*at.topic),
-        at.partition
+        json(&*tp.topic),
+        tp.partition
     )
 }
 
-fn partitions(partitions: &BTreeSet<TopicPartition>) -> String {
-    let names: Vec<String> = partitions
+fn partitions_json(partitions_json: &BTreeSet<TopicPartition>) -> String {
+    let names: Vec<String> = partitions_json
         .iter()
-        .map(|at| format!("{{{}}}", named(at)))
+        .map(|tp| format!("{{{}}}", partition_fields(tp)))
         .collect();
-    raw(&names)
+    json_array(&names)
 }
 
-/// A list of what is JSON already.
-fn raw(objects: &[String]) -> String {
+/// Joins JSON values into an array.
+fn json_array(objects: &[String]) -> String {
     format!("[{}]", objects.join(","))
 }

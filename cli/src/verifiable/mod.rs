@@ -1,5 +1,5 @@
-//! `kafka-verifiable-producer` and `kafka-verifiable-consumer`: what was acknowledged, read and committed, as a line of JSON for each
-//! event, for programs that check it.
+//! `kafka-verifiable-producer` and `kafka-verifiable-consumer`: clients that print one line of JSON
+//! for each acknowledgment, read and commit, so that a test can check the history.
 
 pub mod consumer;
 pub mod producer;
@@ -13,8 +13,9 @@ use bytes::Bytes;
 use millrace_client::properties::Properties;
 use serde_json::Value;
 
-/// With its time first and its fields, which are JSON already, in the order given, as Kafka writes them.
-fn event(out: &mut Output, name: &str, fields: &[(&str, String)]) -> Result<(), Failure> {
+/// Prints one event in Kafka's field order: the timestamp, the name, then `fields`. The field
+/// values must already be JSON.
+fn print_event(out: &mut Output, name: &str, fields: &[(&str, String)]) -> Result<(), Failure> {
     let mut line = format!("{{\"timestamp\":{},\"name\":{}", now_ms(), json(name));
     for (field, value) in fields {
         line.push_str(&format!(",{}:{value}", json(*field)));
@@ -23,7 +24,7 @@ fn event(out: &mut Output, name: &str, fields: &[(&str, String)]) -> Result<(), 
     Ok(out.flush()?)
 }
 
-fn text(bytes: Option<&Bytes>) -> String {
+fn bytes_to_json(bytes: Option<&Bytes>) -> String {
     match bytes {
         Some(bytes) => json(&*String::from_utf8_lossy(bytes)),
         None => "null".to_owned(),
@@ -34,9 +35,9 @@ fn json(value: impl Into<Value>) -> String {
     value.into().to_string()
 }
 
-fn files(args: &Args, old: &str) -> Result<Properties, Failure> {
-    connect::deprecated(args, old, "command-config");
-    let mut properties = connect::file(args, old)?;
-    properties.extend(connect::file(args, "command-config")?);
+fn load_properties(args: &Args, deprecated_option: &str) -> Result<Properties, Failure> {
+    connect::warn_if_deprecated(args, deprecated_option, "command-config");
+    let mut properties = connect::properties_file(args, deprecated_option)?;
+    properties.extend(connect::properties_file(args, "command-config")?);
     Ok(properties)
 }

@@ -1,10 +1,10 @@
-//! `kafka-verifiable-producer`: numbers, each with what became of it.
+//! `kafka-verifiable-producer`: sends increasing numbers and reports the result of each send.
 
-use super::{event, files, json};
-use crate::args::{Args, Spec, value};
+use super::{json, load_properties, print_event};
+use crate::args::{Args, ToolSpec, value};
 use crate::clock::now_ms;
-use crate::console::TERMINATED;
-use crate::failure::{Failure, class, message};
+use crate::console::EXIT_SIGTERM;
+use crate::failure::{Failure, exception_class, message};
 use crate::{Output, connect};
 use bytes::Bytes;
 use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
@@ -13,66 +13,62 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// Records whose fate is not printed yet; sending waits for the printing.
-const UNPRINTED: usize = 10_000;
+/// Maximum number of records whose result has not been printed yet. Sending pauses at this limit.
+const MAX_PENDING_DELIVERIES: usize = 10_000;
 
-const SPEC: Spec = Spec {
-    about: "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \"send\" request, making externally visible which messages have been acked and which have not.",
+const SPEC: ToolSpec = ToolSpec {
+    about: "Send the numbers 0, 1, 2 and so on, and print a line of JSON for each success or failure.",
     options: &[
         value(
             "bootstrap-server",
-            "HOST1:PORT1[,HOST2:PORT2[...]]",
-            "REQUIRED: The server(s) to connect to.",
+            "host:port,...",
+            "Brokers to contact first, separated by commas. Required.",
         ),
-        value(
-            "topic",
-            "TOPIC",
-            "REQUIRED: Produce messages to this topic.",
-        ),
+        value("topic", "name", "Write to this topic. Required."),
         value(
             "max-messages",
-            "MAX-MESSAGES",
-            "Produce this many messages. If -1, produce messages until the process is killed externally. (default: -1)",
+            "count",
+            "Exit after this many records. (default: -1, no limit)",
         ),
         value(
             "throughput",
-            "THROUGHPUT",
-            "If set >= 0, throttle maximum message throughput to *approximately* THROUGHPUT messages/sec. (default: -1)",
+            "rate",
+            "Target records per second. (default: -1, as fast as possible)",
         ),
         value(
             "acks",
-            "ACKS",
-            "Acks required on each produced message: 0, 1 or -1. (default: -1)",
+            "acks",
+            "Acknowledgments to wait for: 0, 1, or -1 for all. (default: -1)",
         ),
         value(
             "producer.config",
-            "CONFIG-FILE",
-            "(DEPRECATED) Use --command-config instead.",
+            "file",
+            "Deprecated alias of --command-config.",
         ),
         value(
             "command-config",
-            "CONFIG-FILE",
-            "Config properties file (config options shared with command line parameters will be overridden).",
+            "file",
+            "Read client settings from this properties file. Other options override it.",
         ),
         value(
             "message-create-time",
-            "CREATE-TIME",
-            "Send messages with creation time starting at the arguments value, in milliseconds since epoch (default: -1)",
+            "ms",
+            "Timestamp records as if the run began at this Unix time. (default: -1, the current time)",
         ),
         value(
             "value-prefix",
-            "VALUE-PREFIX",
-            "If specified, each produced value will have this prefix with a dot separator",
+            "number",
+            "Send values of the form <number>.0, <number>.1 and so on.",
         ),
         value(
             "repeating-keys",
-            "REPEATING-KEYS",
-            "If specified, each produced record will have a key starting at 0 increment by 1 up to the number specified (exclusive), then the key is set to 0 again",
+            "count",
+            "Give records keys that cycle from 0 to count - 1. (default: no keys)",
         ),
     ],
 };
 
-struct Load {
+struct Workload {
     topic: String,
     max_messages: Option<u64>,
     per_second: Option<u64>,
@@ -81,21 +77,21 @@ struct Load {
     keys: Option<u64>,
 }
 
-impl Load {
-    fn of(args: &Args) -> Result<Load, Failure> {
+impl Workload {
+    fn from_args(args: &Args) -> Result<Workload, Failure> {
         args.require(&["topic", "bootstrap-server"])?;
-        let at_least_0 = |name| -> Result<Option<u64>, Failure> {
+        let non_negative = |name| -> Result<Option<u64>, Failure> {
             let number: Option<i64> = args.number(name)?;
             Ok(number.and_then(|number| u64::try_from(number).ok()))
         };
-        let keys = at_least_0("repeating-keys")?;
+        let keys = non_negative("repeating-keys")?;
         if keys == Some(0) {
-            return Err(Failure::plain("--repeating-keys must be at least 1"));
+            return Err(Failure::on_stderr("--repeating-keys must be at least 1"));
         }
-        Ok(Load {
+        Ok(Workload {
             topic: args.value("topic")?.unwrap_or_default().to_owned(),
-            max_messages: at_least_0("max-messages")?,
-            per_second: at_least_0("throughput")?,
+            max_messages: non_negative("max-messages")?,
+            per_second: non_negative("throughput")?,
             created_ms: args
                 .number("message-create-time")?
                 .filter(|&ms: &i64| ms >= 0),
@@ -115,10 +111,10 @@ impl Load {
         self.keys.map(|keys| (n % keys).to_string())
     }
 
-    /// When the next record is due, `n` having been sent since `start`.
+    /// Returns when the next record is due, given that `n` records have been sent since `start`.
     fn due(&self, start: Instant, n: u64) -> Option<Instant> {
         match self.per_second {
-            // Kafka waits for ever.
+            // With a throughput of 0, Kafka's tool waits forever.
             Some(0) => Some(start + Duration::from_secs(u32::MAX.into())),
             Some(rate) => Some(start + Duration::from_secs_f64(n as f64 / rate as f64)),
             None => None,
@@ -126,80 +122,90 @@ impl Load {
     }
 }
 
-struct Sent {
+struct SentRecord {
     key: Option<String>,
     value: String,
-    fate: Result<Delivery, millrace_client::Error>,
+    send_result: Result<Delivery, millrace_client::Error>,
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
-    let load = Load::of(&args)?;
-    let mut properties = files(&args, "producer.config")?;
+    let workload = Workload::from_args(&args)?;
+    let mut properties = load_properties(&args, "producer.config")?;
     properties.set("acks", args.value("acks")?.unwrap_or("-1"));
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
     let client = connect::client(args.value("bootstrap-server")?, &properties, "producer-1")?;
     let producer = Producer::new(client, config)?;
-    event(out, "startup_complete", &[])?;
+    print_event(out, "startup_complete", &[])?;
     let start = Instant::now();
-    let (sender, unprinted) = mpsc::channel(UNPRINTED);
+    let (sender, pending) = mpsc::channel(MAX_PENDING_DELIVERIES);
     let (produced, printed) = tokio::join!(
-        produce(&load, &producer, sender),
-        print(&load.topic, unprinted, out)
+        produce(&workload, &producer, sender),
+        print_results(&workload.topic, pending, out)
     );
-    let (sent, was_ended) = produced?;
+    let (sent, was_signaled) = produced?;
     let acked = printed?;
     producer.close().await;
-    event(out, "shutdown_complete", &[])?;
+    print_event(out, "shutdown_complete", &[])?;
     let seconds = start.elapsed().as_secs_f64();
-    event(
+    print_event(
         out,
         "tool_data",
         &[
             ("sent", json(sent)),
             ("acked", json(acked)),
-            ("target_throughput", load.per_second.map_or(json(-1), json)),
+            (
+                "target_throughput",
+                workload.per_second.map_or(json(-1), json),
+            ),
             ("avg_throughput", json(acked as f64 / seconds)),
         ],
     )?;
-    match was_ended {
-        true => Err(Failure::silent(TERMINATED)),
+    match was_signaled {
+        true => Err(Failure::silent(EXIT_SIGTERM)),
         false => Ok(()),
     }
 }
 
-/// How many records were sent, and whether a signal ended it.
+/// Returns the number of records sent, and whether a signal stopped the run.
 async fn produce(
-    load: &Load,
+    workload: &Workload,
     producer: &Producer,
-    unprinted: mpsc::Sender<Sent>,
+    pending: mpsc::Sender<SentRecord>,
 ) -> Result<(u64, bool), Failure> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let start = Instant::now();
     let mut sent = 0;
-    while load.max_messages.is_none_or(|max| sent < max) {
-        let value = load.value(sent);
-        let key = load.key(sent);
-        let mut record = ProducerRecord::new(load.topic.as_str(), Bytes::from(value.clone()));
+    while workload.max_messages.is_none_or(|max| sent < max) {
+        let value = workload.value(sent);
+        let key = workload.key(sent);
+        let mut record = ProducerRecord::new(workload.topic.as_str(), Bytes::from(value.clone()));
         record.key = key.clone().map(Bytes::from);
         let elapsed_ms = i64::try_from(start.elapsed().as_millis()).unwrap_or(i64::MAX);
         record.timestamp_ms = Some(
-            load.created_ms
+            workload
+                .created_ms
                 .map_or_else(now_ms, |first| first + elapsed_ms),
         );
-        let one = async {
-            let fate = producer.send(record).await;
-            // The printer stays until this end is dropped.
-            let _ = unprinted.send(Sent { key, value, fate }).await;
+        let send_next = async {
+            let send_result = producer.send(record).await;
+            // This send cannot fail: the printer runs until the sender is dropped.
+            let _ = pending
+                .send(SentRecord {
+                    key,
+                    value,
+                    send_result,
+                })
+                .await;
             sent += 1;
-            if let Some(due) = load.due(start, sent) {
+            if let Some(due) = workload.due(start, sent) {
                 sleep_until(due).await;
             }
         };
         tokio::select! {
-            () = one => {}
+            () = send_next => {}
             _ = interrupt.recv() => return Ok((sent, true)),
             _ = terminate.recv() => return Ok((sent, true)),
         }
@@ -207,37 +213,42 @@ async fn produce(
     Ok((sent, false))
 }
 
-/// How many were acknowledged.
-async fn print(
+/// Prints the result of each send. Returns the number of acknowledged records.
+async fn print_results(
     topic: &str,
-    mut unprinted: mpsc::Receiver<Sent>,
+    mut pending: mpsc::Receiver<SentRecord>,
     out: &mut Output,
 ) -> Result<u64, Failure> {
     let mut acked = 0;
-    while let Some(Sent { key, value, fate }) = unprinted.recv().await {
-        let result = match fate {
+    while let Some(SentRecord {
+        key,
+        value,
+        send_result,
+    }) = pending.recv().await
+    {
+        let result = match send_result {
             Ok(delivery) => delivery.wait().await,
             Err(error) => Err(error),
         };
         let key = key.map_or("null".to_owned(), json);
         match result {
-            Ok(at) => {
+            Ok(position) => {
                 acked += 1;
-                event(
+                print_event(
                     out,
                     "producer_send_success",
                     &[
                         ("key", key),
                         ("value", json(value)),
-                        ("offset", json(at.offset)),
+                        ("offset", json(position.offset)),
                         ("topic", json(topic)),
-                        ("partition", json(at.partition.partition)),
+                        ("partition", json(position.partition.partition)),
                     ],
                 )?;
             }
             Err(error) => {
-                let class = class(&error).unwrap_or_default();
-                event(
+                let class = exception_class(&error).unwrap_or_default();
+                print_event(
                     out,
                     "producer_send_error",
                     &[
@@ -259,13 +270,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_rise_and_keys_repeat() {
+    fn values_increase_and_keys_cycle() {
         let line = "--topic t --bootstrap-server h:1 --repeating-keys 2 --value-prefix 7 --max-messages -1";
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let load = Load::of(&SPEC.parse(&args).expect("options")).expect("a load");
-        assert_eq!(load.max_messages, None);
-        let sent: Vec<_> = (0..3).map(|n| (load.key(n), load.value(n))).collect();
-        let one = |key: &str, value: &str| (Some(key.to_owned()), value.to_owned());
-        assert_eq!(sent, [one("0", "7.0"), one("1", "7.1"), one("0", "7.2")]);
+        let workload = Workload::from_args(&SPEC.parse(&args).expect("options")).expect("a load");
+        assert_eq!(workload.max_messages, None);
+        let sent: Vec<_> = (0..3)
+            .map(|n| (workload.key(n), workload.value(n)))
+            .collect();
+        let pair = |key: &str, value: &str| (Some(key.to_owned()), value.to_owned());
+        assert_eq!(sent, [pair("0", "7.0"), pair("1", "7.1"), pair("0", "7.2")]);
     }
 }

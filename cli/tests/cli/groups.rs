@@ -12,7 +12,7 @@ fn spawn(args: &[&str]) -> Child {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the program")
+        .expect("spawn the tool")
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -24,7 +24,7 @@ struct Shell {
 }
 
 impl Shell {
-    /// Standard output and error of a tool that ends well.
+    /// Runs a tool that must succeed, and returns its standard output and standard error.
     fn run(&self, line: &str, input: &str) -> (String, String) {
         let mut args: Vec<&str> = line.split_whitespace().collect();
         args.extend(["--bootstrap-server", &self.server]);
@@ -32,7 +32,7 @@ impl Shell {
         let mut stdin = child.stdin.take().expect("a pipe");
         let _ = stdin.write_all(input.as_bytes());
         drop(stdin);
-        let output = child.wait_with_output().expect("its end");
+        let output = child.wait_with_output().expect("wait for the tool");
         let (out, err) = (text(&output.stdout), text(&output.stderr));
         assert_eq!(output.status.code(), Some(0), "{line}: {out}{err}");
         (out, err)
@@ -42,49 +42,52 @@ impl Shell {
         self.run(&format!("kafka-consumer-groups {line}"), "").0
     }
 
-    fn wait_for(&self, line: &str, what: &str, is_there: impl Fn(&str) -> bool) -> String {
-        let give_up = Instant::now() + Duration::from_secs(60);
+    fn wait_for(&self, line: &str, what: &str, is_ready: impl Fn(&str) -> bool) -> String {
+        let deadline = Instant::now() + Duration::from_secs(60);
         loop {
-            let shown = self.groups(line);
-            if is_there(&shown) {
-                return shown;
+            let output = self.groups(line);
+            if is_ready(&output) {
+                return output;
             }
-            assert!(Instant::now() < give_up, "{what} is not there: {shown}");
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for {what}: {output}"
+            );
         }
     }
 }
 
 fn unique(prefix: &str) -> String {
     let output = spawn(&["kafka-storage", "random-uuid"]).wait_with_output();
-    let id = text(&output.expect("its end").stdout);
+    let id = text(&output.expect("wait for the tool").stdout);
     format!("{prefix}{}", id.trim().replace('_', "-"))
 }
 
 #[test]
-fn a_group_s_settings_are_set_shown_and_deleted() {
+fn group_config_is_set_described_and_deleted() {
     let broker = BackgroundBroker::start();
     let server = broker.bootstrap.clone();
     let shell = Shell { server };
     let group = unique("g");
     let configs = |line: &str| shell.run(&format!("kafka-configs {line}"), "").0;
-    let of_group = format!("--describe --entity-type groups --entity-name {group}");
+    let describe_args = format!("--describe --entity-type groups --entity-name {group}");
     let unknown = format!("The group '{group}' doesn't exist and doesn't have dynamic config.\n");
-    assert_eq!(configs(&of_group), unknown);
+    assert_eq!(configs(&describe_args), unknown);
     let set = "--add-config consumer.session.timeout.ms=50000";
     assert_eq!(
         configs(&format!("--alter --group {group} {set}")),
         format!("Completed updating config for group {group}.\n")
     );
-    let shown = format!(
+    let expected = format!(
         "Dynamic configs for group {group} are:\n  consumer.session.timeout.ms=50000 sensitive=false \
          synonyms={{DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=50000, DEFAULT_CONFIG:group.consumer.session.timeout.ms=45000}}\n"
     );
-    // A broker may learn of it a moment after the controller has answered.
-    let give_up = Instant::now() + Duration::from_secs(60);
-    while configs(&of_group) != shown {
-        assert!(Instant::now() < give_up, "{}", configs(&of_group));
+    // The broker may apply the change shortly after the controller has responded.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while configs(&describe_args) != expected {
+        assert!(Instant::now() < deadline, "{}", configs(&describe_args));
     }
-    let all = configs(&format!("{of_group} --all"));
+    let all = configs(&format!("{describe_args} --all"));
     assert!(
         all.starts_with(&format!("All configs for group {group} are:\n")),
         "{all}"
@@ -93,23 +96,23 @@ fn a_group_s_settings_are_set_shown_and_deleted() {
         all.contains("\n  consumer.heartbeat.interval.ms=5000 "),
         "{all}"
     );
-    assert!(configs("--describe --entity-type groups").contains(&shown));
+    assert!(configs("--describe --entity-type groups").contains(&expected));
     configs(&format!(
         "--alter --group {group} --delete-config consumer.session.timeout.ms"
     ));
-    while configs(&of_group) != unknown {
-        assert!(Instant::now() < give_up, "{}", configs(&of_group));
+    while configs(&describe_args) != unknown {
+        assert!(Instant::now() < deadline, "{}", configs(&describe_args));
     }
 }
 
-/// Without blanks at the ends of lines.
+/// Removes trailing whitespace from each line.
 fn trimmed(table: &str) -> String {
     let lines: Vec<&str> = table.lines().map(str::trim_end).collect();
     lines.join("\n")
 }
 
 #[test]
-fn a_group_commits_is_described_reset_and_deleted() {
+fn group_is_described_reset_and_deleted() {
     let broker = BackgroundBroker::start();
     let server = broker.bootstrap.clone();
     let shell = Shell { server };
@@ -124,15 +127,15 @@ fn a_group_commits_is_described_reset_and_deleted() {
         "kafka-console-consumer --topic {topic} --group {group} --from-beginning --timeout-ms 20000 --max-messages"
     );
     assert_eq!(shell.run(&format!("{consume} 3"), "").0, "a\nb\nc\n");
-    let offset_and_lag = |shown: &str| {
-        let row = shown.lines().nth(2).unwrap_or_default();
+    let offset_and_lag = |output: &str| {
+        let row = output.lines().nth(2).unwrap_or_default();
         let cells: Vec<String> = row.split_whitespace().map(str::to_owned).collect();
         cells
             .get(3..6)
             .map(|cells| cells.join(" "))
             .unwrap_or_default()
     };
-    // Only what was shown is committed, although more was fetched.
+    // Only the printed records are committed, although more were fetched.
     let describe = format!("--describe --group {group}");
     assert_eq!(offset_and_lag(&shell.groups(&describe)), "3 4 1");
     assert_eq!(shell.run(&format!("{consume} 1"), "").0, "d\n");
@@ -164,47 +167,49 @@ fn a_group_commits_is_described_reset_and_deleted() {
     ]);
     let members = format!("--describe --group {group} --members --verbose");
     let assignment = format!("{topic}:0");
-    let shown = shell.wait_for(&members, "the member", |shown| shown.contains(&assignment));
-    assert!(shown.contains("console-consumer-"), "{shown}");
+    let output = shell.wait_for(&members, "the member", |output| {
+        output.contains(&assignment)
+    });
+    assert!(output.contains("console-consumer-"), "{output}");
     let state = shell.groups(&format!("--describe --group {group} --state"));
     assert!(
         state.contains(" range ") && state.contains(" Stable "),
         "{state}"
     );
-    let refused = shell.groups(&format!("{reset} --to-latest --execute"));
+    let rejected = shell.groups(&format!("{reset} --to-latest --execute"));
     assert!(
-        refused.starts_with(&format!(
+        rejected.starts_with(&format!(
             "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is Stable.\n"
         )),
-        "{refused}"
+        "{rejected}"
     );
-    let kept = shell.groups(&format!("--delete --group {group}"));
+    let not_deleted = shell.groups(&format!("--delete --group {group}"));
     assert!(
-        kept.contains("GroupNotEmptyException: The group is not empty."),
-        "{kept}"
+        not_deleted.contains("GroupNotEmptyException: The group still has members."),
+        "{not_deleted}"
     );
     let subscribed = shell.groups(&format!("--delete-offsets --group {group} --topic {topic}"));
     assert!(
-        subscribed.contains("Error: Encountered some partition-level error"),
+        subscribed.contains("Error: The offsets of some partitions could not be deleted"),
         "{subscribed}"
     );
     let interrupted = Command::new("kill")
         .args(["-INT", &member.id().to_string()])
         .status();
     assert!(interrupted.expect("kill").success());
-    let read = member.wait_with_output().expect("its end");
+    let read = member.wait_with_output().expect("wait for the tool");
     assert_eq!(text(&read.stdout), "a\nb\nc\nd\n", "{}", text(&read.stderr));
 
-    // It has committed and left: nobody waits for its session's end.
+    // The member committed and left the group, so there is no session timeout to wait for.
     assert_eq!(offset_and_lag(&shell.groups(&describe)), "4 4 0");
     assert_eq!(
         shell.groups(&format!("--delete --group {group}")),
         format!("Deletion of requested consumer groups ('{group}') was successful.\n")
     );
-    let gone = shell.groups(&describe);
+    let after_delete = shell.groups(&describe);
     assert!(
-        gone.starts_with("\nError: Executing consumer group command failed due to org.apache.kafka.common.errors.GroupIdNotFoundException"),
-        "{gone}"
+        after_delete.starts_with("\nError: Executing consumer group command failed due to org.apache.kafka.common.errors.GroupIdNotFoundException"),
+        "{after_delete}"
     );
     shell.run(&format!("kafka-topics --delete --topic {topic}"), "");
 }

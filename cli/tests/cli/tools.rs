@@ -6,30 +6,30 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-fn tools(args: &[&str], input: &str) -> Output {
+fn run_tool(args: &[&str], input: &str) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_millrace-tools"))
         .args(args)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the program");
+        .expect("spawn the tool");
     let mut stdin = child.stdin.take().expect("a pipe");
-    // A tool that is refused does not read.
+    // A tool that rejects its options exits without reading its input.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
-    child.wait_with_output().expect("its end")
+    child.wait_with_output().expect("wait for the tool")
 }
 
 fn check(args: &[&str], exit_code: i32, stdout: Expect) {
-    let output = tools(args, "");
+    let output = run_tool(args, "");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(exit_code), "{args:?}: {stderr}");
     stdout.assert_eq(&String::from_utf8_lossy(&output.stdout));
 }
 
 fn first_line_of_stderr(args: &[&str]) -> String {
-    let output = tools(args, "");
+    let output = run_tool(args, "");
     assert_eq!(output.status.code(), Some(1), "{args:?}");
     String::from_utf8_lossy(&output.stderr)
         .lines()
@@ -39,19 +39,19 @@ fn first_line_of_stderr(args: &[&str]) -> String {
 }
 
 #[test]
-fn mistakes_end_with_exit_code_1_and_a_line_that_names_them() {
+fn usage_errors_exit_with_code_1_and_a_message() {
     let check = |line: &str, expected: &str| {
         let args: Vec<&str> = line.split_whitespace().collect();
         assert_eq!(first_line_of_stderr(&args), expected, "{line}");
     };
     check(
         "kafka-nothing",
-        "\"kafka-nothing\" is none of the tools. They are:",
+        "unknown tool \"kafka-nothing\". Available tools:",
     );
-    check("kafka-topics --foo", "foo is not a recognized option");
+    check("kafka-topics --foo", "unknown option --foo; see --help");
     check(
         "kafka-topics --bootstrap-server h:1 --create",
-        "Missing required argument \"[topic]\"",
+        "missing required option --topic",
     );
     check(
         "kafka-topics --bootstrap-server nowhere --list",
@@ -59,60 +59,60 @@ fn mistakes_end_with_exit_code_1_and_a_line_that_names_them() {
     );
     check(
         "kafka-console-producer --bootstrap-server h:1",
-        "Missing required argument \"[topic]\"",
+        "missing required option --topic",
     );
     check(
         "kafka-console-consumer --bootstrap-server h:1",
-        "Exactly one of the following arguments is required: [topic], [include]",
+        "expected exactly one of --topic or --include",
     );
     check(
         "kafka-configs --bootstrap-server h:1 --describe",
-        "At least one entity type must be specified",
+        "no entity selected: use --entity-type, or a shorthand such as --topic",
     );
     check(
         "kafka-configs --bootstrap-server h:1 --describe --entity-type groups --entity-default",
-        "--entity-default must not be specified with --describe of groups",
+        "groups have no default entity to describe; remove --entity-default",
     );
     check(
         "kafka-delete-records --bootstrap-server h:1",
-        "Missing required argument \"[offset-json-file]\"",
+        "missing required option --offset-json-file",
     );
     check(
         "kafka-log-dirs --bootstrap-server h:1",
-        "Missing required argument \"[describe]\"",
+        "missing required option --describe",
     );
     check(
         "kafka-server-start",
-        "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*",
+        "usage: kafka-server-start.sh [-daemon] <properties file> [--override key=value]...",
     );
     check(
         "zookeeper-server-start",
-        "USAGE: zookeeper-server-start.sh [-daemon] zookeeper.properties",
+        "usage: zookeeper-server-start.sh [-daemon] <properties file>",
     );
 }
 
 #[test]
-fn a_random_uuid_is_one_line_that_no_shell_takes_for_an_option() {
-    let output = tools(&["kafka-storage", "random-uuid"], "");
+fn random_uuid_is_one_line_without_a_leading_dash() {
+    let output = run_tool(&["kafka-storage", "random-uuid"], "");
     let text = String::from_utf8(output.stdout).expect("text");
     assert_eq!(text.len(), 23);
     assert!(text.ends_with('\n') && !text.starts_with('-'));
 }
 
 #[test]
-fn a_link_chooses_the_tool() {
+fn symlink_name_selects_the_tool() {
     let dir = tempfile::tempdir().expect("a directory");
     let link = dir.path().join("kafka-storage.sh");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_millrace-tools"), &link).expect("a link");
     let output = Command::new(link)
         .arg("random-uuid")
         .output()
-        .expect("the program");
+        .expect("spawn the tool");
     assert_eq!(output.stdout.len(), 23);
 }
 
 #[test]
-fn a_version_is_said() {
+fn version_is_printed() {
     check(
         &["kafka-topics", "--version"],
         0,
@@ -123,7 +123,7 @@ fn a_version_is_said() {
 }
 
 fn topic() -> String {
-    let output = tools(&["kafka-storage", "random-uuid"], "");
+    let output = run_tool(&["kafka-storage", "random-uuid"], "");
     format!(
         "t{}",
         String::from_utf8_lossy(&output.stdout)
@@ -133,13 +133,13 @@ fn topic() -> String {
 }
 
 #[test]
-fn a_topic_lives_as_the_quickstart_has_it() {
+fn quickstart_topic_lifecycle() {
     let broker = BackgroundBroker::start();
     let server = broker.bootstrap.clone();
     let topic = topic();
     let run = |args: &[&str], input: &str| {
         let args = [args, &["--bootstrap-server", &server]].concat();
-        let output = tools(&args, input);
+        let output = run_tool(&args, input);
         let code = output.status.code().unwrap_or(-1);
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).replace(&topic, "TOPIC");
         (code, text(output.stdout), text(output.stderr))
@@ -242,20 +242,20 @@ fn a_topic_lives_as_the_quickstart_has_it() {
         "",
     );
     assert_eq!(altered.1, "Completed updating config for topic TOPIC.\n");
-    // A broker may learn of it a moment after the controller has answered.
-    let give_up = Instant::now() + Duration::from_secs(60);
+    // The broker may apply the change shortly after the controller has responded.
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let configs = run(&["kafka-configs", "--describe", "--topic", &topic], "").1;
         if configs.contains("\n  retention.ms=1000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1000") {
             break;
         }
-        assert!(Instant::now() < give_up, "{configs}");
+        assert!(Instant::now() < deadline, "{configs}");
     }
     let deleted = run(&["kafka-topics", "--delete", "--topic", &topic], "");
     assert_eq!((deleted.0, deleted.1.as_str()), (0, ""), "{}", deleted.2);
-    let gone = run(&["kafka-topics", "--describe", "--topic", &topic], "");
+    let after_delete = run(&["kafka-topics", "--describe", "--topic", &topic], "");
     assert_eq!(
-        gone.1,
+        after_delete.1,
         "Error while executing topic command : Topic 'TOPIC' does not exist as expected\n"
     );
 }

@@ -1,20 +1,24 @@
-"""load.py BOOTSTRAP JOURNAL TOPIC PARTITIONS MB_A_SECOND: records of 1 KiB, to all partitions, with acks=all."""
+"""Usage: load.py BOOTSTRAP JOURNAL TOPIC PARTITIONS MB_PER_SECOND
+
+Generates background load: writes 1 KB records to all partitions with acks=all.
+"""
 
 import random
 import sys
 import time
 
 from confluent_kafka import Producer
-from role import begin, leaving
+from worker import stopping, watch_stdin
 
 BOOTSTRAP, _, TOPIC = sys.argv[1:4]
 PARTITIONS, RATE = int(sys.argv[4]), float(sys.argv[5]) * 1000
 VALUE = random.Random(42).randbytes(1000)
-# What an outage has held up is not made up for.
+# Records are sent in ticks. After a stall, at most one second of missed ticks is made up.
 TICK_S = 0.02
 
-begin()
-# Not idempotent: then it would have five requests on their way at most, and spin as long as it waits to send the next.
+watch_stdin()
+# Idempotence is off. With it, librdkafka allows only five requests in flight and busy-waits until
+# it can send the next.
 producer = Producer(
     {
         "bootstrap.servers": BOOTSTRAP,
@@ -25,7 +29,7 @@ producer = Producer(
     }
 )
 partition, due = 0, time.monotonic()
-while not leaving.is_set():
+while not stopping.is_set():
     for _ in range(int(RATE * TICK_S)):
         try:
             producer.produce(TOPIC, VALUE, partition=partition)

@@ -1,6 +1,8 @@
-"""member.py BOOTSTRAP JOURNAL NAME TOPICS GROUP ASSIGNOR: a member of a group; ASSIGNOR is range, cooperative-sticky, or consumer (that protocol).
+"""Usage: member.py BOOTSTRAP JOURNAL NAME TOPICS GROUP ASSIGNOR
 
-It asks itself what is committed, and says from where it reads. What it has read is in its journal before it is committed.
+A consumer group member. ASSIGNOR is range, cooperative-sticky, or consumer (the KIP-848 protocol).
+The member fetches the committed offsets itself, so that it can journal where it starts reading. It
+flushes its reads to the journal before it commits them.
 """
 
 import os
@@ -8,15 +10,15 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from role import REQUEST_S, Journal, begin, decode, leaving, now, partitions_of
+from worker import REQUEST_TIMEOUT_S, Journal, decode, now, partitions_of, stopping, watch_stdin
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, GROUP, ASSIGNOR = sys.argv[1:7]
-NEWER = ASSIGNOR == "consumer"
+CONSUMER_PROTOCOL = ASSIGNOR == "consumer"
 INCREMENTAL = ASSIGNOR != "range"
-COMMIT_S = 0.5
+COMMIT_INTERVAL_S = 0.5
 
 
-class Owned:
+class OwnedPartition:
     def __init__(self, session, start):
         self.session, self.next, self.committed = session, start, start
 
@@ -25,17 +27,17 @@ def name_of(p):
     return f"{p.topic}-{p.partition}"
 
 
-def committed(partitions):
-    """As of now; asked until somebody answers."""
+def fetch_committed(partitions):
+    """Fetches and journals the committed offsets. Retries until it succeeds or the client stops."""
     while True:
         began = now()
         try:
-            found = consumer.committed(partitions, timeout=REQUEST_S)
+            found = consumer.committed(partitions, timeout=REQUEST_TIMEOUT_S)
             if not any(p.error for p in found):
                 break
-        except KafkaException as refusal:
-            print(f"{NAME}: {refusal}", file=sys.stderr, flush=True)
-        if leaving.is_set():
+        except KafkaException as error:
+            print(f"{NAME}: {error}", file=sys.stderr, flush=True)
+        if stopping.is_set():
             return None
         time.sleep(0.2)
     for p in found:
@@ -43,9 +45,9 @@ def committed(partitions):
     return found
 
 
-def assigned(_, partitions):
+def on_assign(_, partitions):
     global sessions
-    found = committed(partitions) if partitions else []
+    found = fetch_committed(partitions) if partitions else []
     if found is None:
         return
     for p in found:
@@ -54,7 +56,7 @@ def assigned(_, partitions):
         session = f"{NAME}.{sessions}"
         journal.write("o", session, f"group:{GROUP}")
         journal.write("p", session, name_of(p), start)
-        owned[name_of(p)] = Owned(session, start)
+        owned[name_of(p)] = OwnedPartition(session, start)
         p.offset = start
     consumer.incremental_assign(found) if INCREMENTAL else consumer.assign(found)
 
@@ -70,15 +72,15 @@ def commit():
     journal.flush()
     began = now()
     try:
-        done = consumer.commit(offsets=due, asynchronous=False)
-    except KafkaException as refusal:
-        print(f"{NAME}: not committed: {refusal}", file=sys.stderr, flush=True)
+        results = consumer.commit(offsets=due, asynchronous=False)
+    except KafkaException as error:
+        print(f"{NAME}: commit failed: {error}", file=sys.stderr, flush=True)
         for p in due:
             journal.write("d", GROUP, name_of(p), p.offset, began, now(), NAME)
         journal.flush()
         return
     ended = now()
-    for p in done:
+    for p in results:
         if p.error is None:
             journal.write("c", GROUP, name_of(p), p.offset, began, ended, NAME)
             if name_of(p) in owned:
@@ -86,22 +88,22 @@ def commit():
     journal.flush()
 
 
-def forget(partitions):
+def unassign(partitions):
     for p in partitions:
         owned.pop(name_of(p), None)
     consumer.incremental_unassign(partitions) if INCREMENTAL else consumer.unassign()
 
 
-def revoked(_, partitions):
+def on_revoke(_, partitions):
     commit()
-    forget(partitions)
+    unassign(partitions)
 
 
-def lost(_, partitions):
-    forget(partitions)
+def on_lost(_, partitions):
+    unassign(partitions)
 
 
-begin()
+watch_stdin()
 journal, partitions, owned, sessions = Journal(JOURNAL), partitions_of(TOPICS), {}, 0
 settings = {
     "bootstrap.servers": BOOTSTRAP,
@@ -111,13 +113,13 @@ settings = {
     "auto.offset.reset": "error",
     "check.crcs": True,
     "fetch.wait.max.ms": 200,
-    "socket.timeout.ms": REQUEST_S * 1000,
+    "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
     "topic.metadata.refresh.interval.ms": 5000,
     "log_level": 3,
 }
 settings |= (
     {"group.protocol": "consumer"}
-    if NEWER
+    if CONSUMER_PROTOCOL
     else {
         "partition.assignment.strategy": ASSIGNOR,
         "session.timeout.ms": 6000,
@@ -129,38 +131,39 @@ if debug := os.environ.get("MEMBERS_DEBUG"):
 consumer = Consumer(settings)
 consumer.subscribe(
     sorted({topic for topic, _ in partitions.values()}),
-    on_assign=assigned,
-    on_revoke=revoked,
-    on_lost=lost,
+    on_assign=on_assign,
+    on_revoke=on_revoke,
+    on_lost=on_lost,
 )
 commit_at = 0.0
-while not leaving.is_set():
-    # One at a time: what comes after a rebalance does not come with what came before it.
+while not stopping.is_set():
+    # Poll one message at a time, so that no batch spans a rebalance.
     message = consumer.poll(0.2)
     if message is not None:
         if error := message.error():
             if error.code() == error._AUTO_OFFSET_RESET:
                 name = f"{message.topic()}-{message.partition()}"
-                # librdkafka does not say which offset it had come to.
+                # librdkafka's error does not include the offset that was out of range.
                 journal.write(
                     "x", NAME, name, owned[name].next if name in owned else -1, now(), error.str()
                 )
             print(f"{NAME}: {error}", file=sys.stderr, flush=True)
             if error.fatal():
-                sys.exit(f"{NAME} cannot go on: {error}")
+                sys.exit(f"{NAME} had a fatal error: {error}")
         else:
             name = f"{message.topic()}-{message.partition()}"
             owner, record = owned.get(name), decode(name, message.value())
             if record is None:
-                journal.broken(
-                    f"{NAME} read bytes that nobody wrote at {message.offset()} of {name}: {message.value()[:60]}"
+                journal.violation(
+                    f"{NAME} read a corrupt record at offset {message.offset()} of {name}: "
+                    f"{message.value()[:60]}"
                 )
             elif owner is not None:
                 journal.write("r", owner.session, name, message.offset(), *record)
                 owner.next = message.offset() + 1
     if time.monotonic() > commit_at:
         commit()
-        commit_at = time.monotonic() + COMMIT_S
+        commit_at = time.monotonic() + COMMIT_INTERVAL_S
 commit()
 consumer.close()
 journal.flush()

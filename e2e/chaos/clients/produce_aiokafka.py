@@ -1,4 +1,7 @@
-"""produce_aiokafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE: an idempotent producer of aiokafka's, another one every so often."""
+"""Usage: produce_aiokafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE
+
+Runs an idempotent aiokafka producer, and periodically replaces it with a new instance.
+"""
 
 import asyncio
 import random
@@ -6,34 +9,34 @@ import sys
 import time
 
 from aiokafka import AIOKafkaProducer
-from role import (
+from worker import (
+    LIFETIME_S,
     PENDING_LIMIT,
-    REOPEN_S,
-    REQUEST_S,
+    REQUEST_TIMEOUT_S,
     Journal,
-    Numbered,
-    Pace,
-    begin,
-    leaving,
+    RecordTracker,
+    Throttle,
     partitions_of,
+    stopping,
+    watch_stdin,
 )
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
-# It gives up a record after as long as it waits for an answer; and stopping waits for everything that is sent.
-PATIENCE_S = 30
+# aiokafka expires a record after the request timeout, and stop() waits for all pending records.
+STOP_TIMEOUT_S = 30
 
 
-class Life:
+class ProducerSession:
     def __init__(self, number):
-        self.records = Numbered(journal, f"{NAME}.{number}", partitions)
-        self.until = time.monotonic() + random.uniform(*REOPEN_S)
+        self.records = RecordTracker(journal, f"{NAME}.{number}", partitions)
+        self.until = time.monotonic() + random.uniform(*LIFETIME_S)
         self.producer = AIOKafkaProducer(
             bootstrap_servers=BOOTSTRAP.split(","),
             enable_idempotence=True,
             acks="all",
             linger_ms=5,
-            request_timeout_ms=REQUEST_S * 1000,
+            request_timeout_ms=REQUEST_TIMEOUT_S * 1000,
             metadata_max_age_ms=5000,
         )
 
@@ -44,60 +47,62 @@ class Life:
             future = await self.producer.send(
                 topic, value, key=self.records.name.encode(), partition=number
             )
-        except Exception as refusal:
-            self.records.never_sent(partition, sequence, type(refusal).__name__)
+        except Exception as error:
+            self.records.not_sent(partition, sequence, type(error).__name__)
             return
 
-        def told(done):
+        def on_done(done):
             if done.cancelled():
                 self.records.unknown(partition, sequence, "cancelled")
-            elif why := done.exception():
-                self.records.unknown(partition, sequence, type(why).__name__)
+            elif reason := done.exception():
+                self.records.unknown(partition, sequence, type(reason).__name__)
             else:
                 self.records.acknowledged(partition, sequence, done.result().offset)
 
-        future.add_done_callback(told)
+        future.add_done_callback(on_done)
 
-    async def end(self):
+    async def stop(self):
         try:
-            await asyncio.wait_for(self.producer.stop(), PATIENCE_S + REQUEST_S)
-        except Exception as refusal:
-            print(f"{self.records.name} was stopped: {refusal!r}", file=sys.stderr, flush=True)
+            await asyncio.wait_for(self.producer.stop(), STOP_TIMEOUT_S + REQUEST_TIMEOUT_S)
+        except Exception as error:
+            print(
+                f"{self.records.name} did not stop cleanly: {error!r}", file=sys.stderr, flush=True
+            )
 
 
-async def opened(number):
-    while not leaving.is_set():
-        life = Life(number)
+async def start_session(number):
+    while not stopping.is_set():
+        session = ProducerSession(number)
         try:
-            await life.producer.start()
-            return life
-        except Exception as refusal:
-            print(f"{life.records.name}: {refusal!r}", file=sys.stderr, flush=True)
-            await life.end()
+            await session.producer.start()
+            return session
+        except Exception as error:
+            print(f"{session.records.name}: {error!r}", file=sys.stderr, flush=True)
+            await session.stop()
             await asyncio.sleep(1)
     return None
 
 
 async def main():
-    count, current = 0, await opened(0)
-    while not leaving.is_set():
+    count, current = 0, await start_session(0)
+    while not stopping.is_set():
         if time.monotonic() > current.until:
-            await current.end()
+            await current.stop()
             count += 1
-            current = await opened(count)
+            current = await start_session(count)
             continue
-        left = pace.next - time.monotonic()
-        if current.records.pending < PENDING_LIMIT and left <= 0:
+        remaining = throttle.next - time.monotonic()
+        if current.records.pending < PENDING_LIMIT and remaining <= 0:
             await current.send()
-            pace.took()
+            throttle.record_sent()
         else:
-            await asyncio.sleep(min(max(left, 0.01), 0.1))
+            await asyncio.sleep(min(max(remaining, 0.01), 0.1))
         journal.flush()
     if current is not None:
-        await current.end()
+        await current.stop()
     journal.flush()
 
 
-begin()
-journal, partitions, pace = Journal(JOURNAL), partitions_of(TOPICS), Pace(RATE)
+watch_stdin()
+journal, partitions, throttle = Journal(JOURNAL), partitions_of(TOPICS), Throttle(RATE)
 asyncio.run(main())

@@ -1,34 +1,37 @@
-"""produce_librdkafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE: an idempotent producer of librdkafka's, another one every so often."""
+"""Usage: produce_librdkafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE
+
+Runs an idempotent librdkafka producer, and periodically replaces it with a new instance.
+"""
 
 import random
 import sys
 import time
 
 from confluent_kafka import KafkaException, Producer
-from role import (
-    DELIVERY_S,
+from worker import (
+    DELIVERY_TIMEOUT_S,
+    LIFETIME_S,
     PENDING_LIMIT,
-    REOPEN_S,
-    REQUEST_S,
+    REQUEST_TIMEOUT_S,
     Journal,
-    Numbered,
-    Pace,
-    begin,
-    leaving,
+    RecordTracker,
+    Throttle,
     partitions_of,
+    stopping,
+    watch_stdin,
 )
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
 
 
-class Life:
-    """One producer, from its opening until everything it has sent has a fate."""
+class ProducerSession:
+    """One producer instance, which lives until the outcome of all its records is known."""
 
     def __init__(self, number):
-        self.records = Numbered(journal, f"{NAME}.{number}", partitions)
-        self.until, self.dead, self.gave_up = (
-            time.monotonic() + random.uniform(*REOPEN_S),
+        self.records = RecordTracker(journal, f"{NAME}.{number}", partitions)
+        self.until, self.dead, self.had_delivery_failure = (
+            time.monotonic() + random.uniform(*LIFETIME_S),
             False,
             False,
         )
@@ -39,73 +42,76 @@ class Life:
                 "acks": "all",
                 "linger.ms": 5,
                 "log_level": 3,
-                "delivery.timeout.ms": random.choice(DELIVERY_S) * 1000,
-                "request.timeout.ms": REQUEST_S * 1000,
-                "socket.timeout.ms": REQUEST_S * 1000,
+                "delivery.timeout.ms": random.choice(DELIVERY_TIMEOUT_S) * 1000,
+                "request.timeout.ms": REQUEST_TIMEOUT_S * 1000,
+                "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
                 "topic.metadata.refresh.interval.ms": 5000,
-                "error_cb": self.told,
+                "error_cb": self.on_error,
             }
         )
 
-    def told(self, error):
-        """A fatal error: it cannot go on, what it has sent is of unknown fate, and another one takes over. For one that has not given up a record
-        before, it means that the broker has forgotten some."""
+    def on_error(self, error):
+        """After a fatal error, abandons the pending records so that a new producer takes over.
+
+        Without an earlier delivery failure, a fatal error means that the broker lost records or
+        producer state, which is a violation.
+        """
         if not error.fatal() or self.dead:
             return
         self.dead = True
-        if not self.gave_up:
-            journal.broken(f"{self.records.name} cannot go on: {error}")
+        if not self.had_delivery_failure:
+            journal.violation(f"{self.records.name} had a fatal error: {error}")
         self.producer.purge()
 
     def poll(self, seconds):
         try:
             self.producer.poll(seconds)
-        except KafkaException as refusal:
-            self.told(refusal.args[0])
+        except KafkaException as error:
+            self.on_error(error.args[0])
 
     def send(self):
         partition, sequence, value = self.records.new()
         topic, number = partitions[partition]
 
-        def delivered(error, message):
+        def on_delivery(error, message):
             if error is None:
                 self.records.acknowledged(partition, sequence, message.offset())
             else:
-                self.told(error)
-                self.gave_up = True
+                self.on_error(error)
+                self.had_delivery_failure = True
                 self.records.unknown(partition, sequence, error.name())
 
         try:
             self.producer.produce(
-                topic, value, key=self.records.name, partition=number, on_delivery=delivered
+                topic, value, key=self.records.name, partition=number, on_delivery=on_delivery
             )
         except BufferError:
-            self.records.never_sent(partition, sequence, "its queue is full")
-        except Exception as refusal:
-            self.records.never_sent(partition, sequence, refusal)
+            self.records.not_sent(partition, sequence, "the producer queue is full")
+        except Exception as error:
+            self.records.not_sent(partition, sequence, error)
             self.dead = True
 
 
-begin()
-journal, partitions, pace = Journal(JOURNAL), partitions_of(TOPICS), Pace(RATE)
-lives, count = [Life(0)], 0
-while not leaving.is_set():
-    current = lives[-1]
+watch_stdin()
+journal, partitions, throttle = Journal(JOURNAL), partitions_of(TOPICS), Throttle(RATE)
+sessions, count = [ProducerSession(0)], 0
+while not stopping.is_set():
+    current = sessions[-1]
     if current.dead or time.monotonic() > current.until:
         count += 1
-        lives.append(Life(count))
+        sessions.append(ProducerSession(count))
         continue
-    if current.records.pending < PENDING_LIMIT and pace.wait():
+    if current.records.pending < PENDING_LIMIT and throttle.wait():
         current.send()
-        pace.took()
-    for life in lives:
-        life.poll(0 if current.records.pending < PENDING_LIMIT else 0.1)
-    lives = [life for life in lives if life is current or life.records.pending]
+        throttle.record_sent()
+    for session in sessions:
+        session.poll(0 if current.records.pending < PENDING_LIMIT else 0.1)
+    sessions = [session for session in sessions if session is current or session.records.pending]
     journal.flush()
-deadline = time.monotonic() + max(DELIVERY_S) + REQUEST_S
-while any(life.records.pending for life in lives) and time.monotonic() < deadline:
-    for life in lives:
-        life.poll(0.1)
+deadline = time.monotonic() + max(DELIVERY_TIMEOUT_S) + REQUEST_TIMEOUT_S
+while any(session.records.pending for session in sessions) and time.monotonic() < deadline:
+    for session in sessions:
+        session.poll(0.1)
 journal.flush()
-if left := sum(life.records.pending for life in lives):
-    sys.exit(f"{left} records have no fate")
+if pending := sum(session.records.pending for session in sessions):
+    sys.exit(f"{pending} records are still pending")

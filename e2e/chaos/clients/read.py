@@ -1,18 +1,31 @@
-"""read.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION RACK: reads all partitions as fast as they grow, from the beginning; every so often it opens
-anew and begins at the beginning, or somewhere in what it has read before. RACK (-: none) is where it says it stands."""
+"""Usage: read.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION RACK
+
+Tails all partitions. The consumer is periodically replaced with a new one, which starts at the
+beginning or at an offset that was already read. RACK is the client.rack setting, or "-" for none.
+"""
 
 import random
 import sys
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from role import REOPEN_S, REQUEST_S, Journal, begin, decode, leaving, now, partitions_of
+from worker import (
+    LIFETIME_S,
+    REQUEST_TIMEOUT_S,
+    Journal,
+    decode,
+    now,
+    partitions_of,
+    stopping,
+    watch_stdin,
+)
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION, RACK = sys.argv[1:7]
-# How often it reads everything again, while a partition has no more than so many records; the more there are, the less often.
-FROM_BEGINNING, SMALL = 0.4, 2000
-# Otherwise it begins so many records before where it was, or fewer.
-BACK = 1000
+# The probability that a session starts at offset 0. It decreases once the average partition has
+# more than SMALL_PARTITION_RECORDS records.
+FULL_READ_PROBABILITY, SMALL_PARTITION_RECORDS = 0.4, 2000
+# Other sessions start up to this many records before the highest offset read so far.
+MAX_REWIND = 1000
 
 
 def settings():
@@ -22,40 +35,44 @@ def settings():
         "group.id": NAME,
         "enable.auto.commit": False,
         "isolation.level": "read_" + ISOLATION,
-        # Nothing is ever cut, so a reader that is told so has read what was not committed, or is told wrongly.
+        # Retention is off, so an out-of-range position means a dirty read or a wrong response.
         "auto.offset.reset": "error",
         "check.crcs": True,
         "fetch.wait.max.ms": 200,
-        "socket.timeout.ms": REQUEST_S * 1000,
+        "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
         "topic.metadata.refresh.interval.ms": 5000,
         "log_level": 3,
     }
 
 
-def begins(count):
-    """By partition, where a session reads from."""
-    share = FROM_BEGINNING * min(1, SMALL * len(partitions) / max(1, sum(ends.values())))
-    if not count or random.random() < share:
+def start_offsets(count):
+    """Returns the start offset in each partition for session number `count`."""
+    probability = FULL_READ_PROBABILITY * min(
+        1, SMALL_PARTITION_RECORDS * len(partitions) / max(1, sum(ends.values()))
+    )
+    if not count or random.random() < probability:
         return dict.fromkeys(partitions, 0)
     return {
-        partition: random.randint(max(0, ends.get(partition, 0) - BACK), ends.get(partition, 0))
+        partition: random.randint(
+            max(0, ends.get(partition, 0) - MAX_REWIND), ends.get(partition, 0)
+        )
         for partition in partitions
     }
 
 
-def session(count):
+def run_session(count):
     name = f"{NAME}.{count}"
     journal.write("o", name, ISOLATION)
-    starts = begins(count)
+    starts = start_offsets(count)
     for partition, offset in starts.items():
         journal.write("p", name, partition, offset)
     consumer = Consumer(settings())
     consumer.assign(
         [TopicPartition(*partitions[partition], offset) for partition, offset in starts.items()]
     )
-    # librdkafka does not say which offset it had come to when there is none such.
-    until, reached = time.monotonic() + random.uniform(*REOPEN_S), dict(starts)
-    while not leaving.is_set() and time.monotonic() < until:
+    # Track the position, because librdkafka's out-of-range error does not include the offset.
+    until, reached = time.monotonic() + random.uniform(*LIFETIME_S), dict(starts)
+    while not stopping.is_set() and time.monotonic() < until:
         for message in consumer.consume(500, 0.3):
             partition = f"{message.topic()}-{message.partition()}"
             if error := message.error():
@@ -67,8 +84,9 @@ def session(count):
                 continue
             record = decode(partition, message.value())
             if record is None:
-                journal.broken(
-                    f"{name} read bytes that nobody wrote at {message.offset()} of {partition}: {message.value()[:60]}"
+                journal.violation(
+                    f"{name} read a corrupt record at offset {message.offset()} of {partition}: "
+                    f"{message.value()[:60]}"
                 )
                 continue
             journal.write("r", name, partition, message.offset(), *record)
@@ -79,12 +97,12 @@ def session(count):
     journal.flush()
 
 
-begin()
+watch_stdin()
 journal, partitions, ends, sessions = Journal(JOURNAL), partitions_of(TOPICS), {}, 0
-while not leaving.is_set():
+while not stopping.is_set():
     try:
-        session(sessions)
-    except KafkaException as refusal:
-        print(f"{NAME}: {refusal}", file=sys.stderr, flush=True)
-        leaving.wait(1)
+        run_session(sessions)
+    except KafkaException as error:
+        print(f"{NAME}: {error}", file=sys.stderr, flush=True)
+        stopping.wait(1)
     sessions += 1

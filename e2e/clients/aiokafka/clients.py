@@ -1,43 +1,46 @@
-"""clients.py BOOTSTRAP PEER: what aiokafka expects of Kafka."""
+"""Compatibility checks for aiokafka.
+
+Usage: clients.py BOOTSTRAP PEER
+"""
 
 import asyncio
 import time
 
-import groups  # after peer, who knows where statements are
+import groups  # Imports peer, which puts the statements module on sys.path.
 from aiokafka import AIOKafkaProducer, TopicPartition, errors
 from aiokafka.admin import NewPartitions, RecordsToDelete
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from peer import (
     BOOTSTRAP,
-    KEPT,
+    RETAIN_FOREVER,
     admin,
     consumer,
     create,
+    create_topic,
     eventually,
+    expect_error,
     loop,
-    numbered,
+    numbered_records,
     poll,
     read,
-    refused,
     send,
     states,
-    topic,
 )
-from statements import COMPRESSIONS, PATIENCE_S, end, expect, name, noise
+from statements import COMPRESSIONS, TIMEOUT_S, end, expect, name, noise
 
 for compression in COMPRESSIONS:
-    kind = None if compression == "none" else compression
+    codec = None if compression == "none" else compression
 
-    @states(f"{compression}: keys, values, headers, timestamps and order come back as sent")
+    @states(f"{compression}: keys, values, headers, timestamps and order are preserved")
     async def contents():
-        of = await topic(compression, **KEPT)
+        topic = await create_topic(compression, **RETAIN_FOREVER)
         sent = []
         for i in range(200):
-            # The same name several times, and an order that is not the alphabet's.
+            # Use duplicate header keys, in non-alphabetical order.
             headers = [("z" if h % 2 == 0 else "a", f"h{i}{h}".encode()) for h in range(i % 4)]
             sent.append(
                 {
-                    "topic": of,
+                    "topic": topic,
                     "partition": 0,
                     "timestamp_ms": 1_600_000_000_000 + i * 37 % 101,
                     "headers": headers,
@@ -49,53 +52,55 @@ for compression in COMPRESSIONS:
                     else noise(i * 10) + bytes(i * 10),
                 }
             )
-        await send(sent, compression_type=kind, linger_ms=50)
-        for i, (theirs, ours) in enumerate(zip(sent, await read(of, 200))):
-            expect("offset", i, ours.offset)
-            expect(f"key of {i}", theirs["key"], ours.key)
-            expect(f"value of {i}", theirs["value"], ours.value)
-            expect(f"headers of {i}", theirs["headers"], list(ours.headers))
+        await send(sent, compression_type=codec, linger_ms=50)
+        for i, (expected, actual) in enumerate(zip(sent, await read(topic, 200))):
+            expect("offset", i, actual.offset)
+            expect(f"key of {i}", expected["key"], actual.key)
+            expect(f"value of {i}", expected["value"], actual.value)
+            expect(f"headers of {i}", expected["headers"], list(actual.headers))
             expect(
                 f"timestamp of {i}",
-                (0, theirs["timestamp_ms"]),
-                (ours.timestamp_type, ours.timestamp),
+                (0, expected["timestamp_ms"]),
+                (actual.timestamp_type, actual.timestamp),
             )
 
-    @states(f"{compression}: a record of 1 MB comes back as sent")
+    @states(f"{compression}: a 1 MB record is read back unchanged")
     async def megabyte():
-        of = await topic(compression)
+        topic = await create_topic(compression)
         value = noise(1_000_000)
         await send(
-            [{"topic": of, "value": value}], compression_type=kind, max_request_size=2_000_000
+            [{"topic": topic, "value": value}], compression_type=codec, max_request_size=2_000_000
         )
-        expect("the value is the same", True, (await read(of, 1))[0].value == value)
+        expect("value is unchanged", True, (await read(topic, 1))[0].value == value)
 
 
 for settings in ({"acks": 1}, {"acks": "all"}, {"enable_idempotence": True}):
 
     @states(
         ", ".join(f"{k}={v}" for k, v in settings.items())
-        + ": offsets are told and consecutive, and records come in order"
+        + ": acknowledged offsets are consecutive and records are read in order"
     )
     async def acknowledged():
-        of = await topic("acks")
-        told = await send(numbered(of, 1_000), max_batch_size=500, **settings)
-        expect("told offsets", list(range(1_000)), [m.offset for m in told])
+        topic = await create_topic("acks")
+        acks = await send(numbered_records(topic, 1_000), max_batch_size=500, **settings)
+        expect("acknowledged offsets", list(range(1_000)), [m.offset for m in acks])
         expect(
-            "values", [b"v%d" % i for i in range(1_000)], [m.value for m in await read(of, 1_000)]
+            "values",
+            [b"v%d" % i for i in range(1_000)],
+            [m.value for m in await read(topic, 1_000)],
         )
 
 
 @states("acks=0: records are stored in order")
 async def unacknowledged():
-    of = await topic("acks")
-    await send(numbered(of, 100), acks=0)
-    expect("values", [b"v%d" % i for i in range(100)], [m.value for m in await read(of, 100)])
+    topic = await create_topic("acks")
+    await send(numbered_records(topic, 100), acks=0)
+    expect("values", [b"v%d" % i for i in range(100)], [m.value for m in await read(topic, 100)])
 
 
-@states("a batch the application built is stored as it is")
-async def built():
-    of = await topic("built")
+@states("a batch built by the application is stored unchanged")
+async def prebuilt_batch():
+    topic = await create_topic("built")
     producer = AIOKafkaProducer(bootstrap_servers=BOOTSTRAP)
     await producer.start()
     try:
@@ -103,97 +108,107 @@ async def built():
         for i in range(50):
             batch.append(key=b"k", value=b"v%d" % i, timestamp=None)
         batch.close()
-        told = await (await producer.send_batch(batch, of, partition=0))
-        expect("base offset", 0, told.offset)
+        ack = await (await producer.send_batch(batch, topic, partition=0))
+        expect("base offset", 0, ack.offset)
     finally:
         await producer.stop()
-    expect("values", [b"v%d" % i for i in range(50)], [m.value for m in await read(of, 50)])
+    expect("values", [b"v%d" % i for i in range(50)], [m.value for m in await read(topic, 50)])
 
 
-@states("records of one key go to one partition, as many keys to all")
+@states("each key maps to one partition, and many keys cover all partitions")
 async def partitioned():
-    of = await topic("keys", 4)
-    told = await send(
-        [{"topic": of, "key": b"key%d" % (i % 40), "value": b"v"} for i in range(400)]
+    topic = await create_topic("keys", 4)
+    acks = await send(
+        [{"topic": topic, "key": b"key%d" % (i % 40), "value": b"v"} for i in range(400)]
     )
-    homes = {}
-    for i, outcome in enumerate(told):
-        homes.setdefault(i % 40, set()).add(outcome.partition)
-    expect("partitions of each key", {1}, {len(p) for p in homes.values()})
-    expect("partitions", {0, 1, 2, 3}, {p for some in homes.values() for p in some})
+    partitions_by_key = {}
+    for i, ack in enumerate(acks):
+        partitions_by_key.setdefault(i % 40, set()).add(ack.partition)
+    expect("partitions of each key", {1}, {len(p) for p in partitions_by_key.values()})
+    expect(
+        "partitions",
+        {0, 1, 2, 3},
+        {p for partitions in partitions_by_key.values() for p in partitions},
+    )
 
 
-@states("a record above max.message.bytes is refused: MessageSizeTooLargeError")
+@states("a record above max.message.bytes is rejected with MessageSizeTooLargeError")
 async def too_large():
-    of = await topic("large")
-    await refused(
+    topic = await create_topic("large")
+    await expect_error(
         errors.MessageSizeTooLargeError,
-        send([{"topic": of, "value": noise(1_100_000)}], max_request_size=2_000_000),
+        send([{"topic": topic, "value": noise(1_100_000)}], max_request_size=2_000_000),
     )
-    expect("offset of the next", 0, (await send([{"topic": of, "value": b"small"}]))[0].offset)
+    expect(
+        "offset of the next record",
+        0,
+        (await send([{"topic": topic, "value": b"small"}]))[0].offset,
+    )
 
 
-@states("LogAppendTime: the broker's clock replaces the record's timestamp, and is told")
+@states("LogAppendTime: the broker sets the timestamp and returns it to the producer")
 async def append_time():
-    of = await topic("append-time", message_timestamp_type="LogAppendTime")
+    topic = await create_topic("append-time", message_timestamp_type="LogAppendTime")
     before = int(time.time() * 1000)
     for compression in COMPRESSIONS:
-        (told,) = await send(
-            [{"topic": of, "value": b"v", "timestamp_ms": 1_000}],
+        (ack,) = await send(
+            [{"topic": topic, "value": b"v", "timestamp_ms": 1_000}],
             compression_type=None if compression == "none" else compression,
         )
         expect(
-            "told type and time",
+            "acknowledged timestamp type, and whether the timestamp is current",
             (1, True),
-            (told.timestamp_type, before <= told.timestamp <= time.time() * 1000),
+            (ack.timestamp_type, before <= ack.timestamp <= time.time() * 1000),
         )
-    for message in await read(of, len(COMPRESSIONS)):
+    for message in await read(topic, len(COMPRESSIONS)):
         expect("type", 1, message.timestamp_type)
-        expect("timestamp is of now", True, before <= message.timestamp <= time.time() * 1000)
+        expect("timestamp is current", True, before <= message.timestamp <= time.time() * 1000)
 
 
-@states("a timestamp two hours ahead is refused by default: InvalidTimestampError")
-async def ahead():
-    of = await topic("ahead")
-    await refused(
+@states("by default, a timestamp two hours ahead is rejected with InvalidTimestampError")
+async def future_timestamp():
+    topic = await create_topic("ahead")
+    await expect_error(
         errors.InvalidTimestampError,
-        send([{"topic": of, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}]),
+        send(
+            [{"topic": topic, "value": b"v", "timestamp_ms": int(time.time() * 1000) + 7_200_000}]
+        ),
     )
 
 
-@states("50 partitions: each keeps its order, and nothing is lost or doubled")
-async def fifty():
-    of = await topic("fifty", 50)
+@states("50 partitions: each preserves order, and no record is lost or duplicated")
+async def many_partitions():
+    topic = await create_topic("fifty", 50)
     await send(
-        [{"topic": of, "partition": i % 50, "value": b"%d" % i} for i in range(3_000)],
+        [{"topic": topic, "partition": i % 50, "value": b"%d" % i} for i in range(3_000)],
         enable_idempotence=True,
         compression_type="lz4",
     )
     seen = [[] for _ in range(50)]
-    for message in await read(of, 3_000, partitions=50):
+    for message in await read(topic, 3_000, partitions=50):
         expect("offset", len(seen[message.partition]), message.offset)
         seen[message.partition].append(int(message.value))
     expect("values", [list(range(p, 3_000, 50)) for p in range(50)], seen)
 
 
 @states("producing to a topic that does not exist creates it")
-async def sprung():
-    of = name("aiokafka", "sprung")
-    expect("offset", 0, (await send([{"topic": of, "value": b"v"}]))[0].offset)
-    expect("value", b"v", (await read(of, 1))[0].value)
+async def auto_created():
+    topic = name("aiokafka", "auto-created")
+    expect("offset", 0, (await send([{"topic": topic, "value": b"v"}]))[0].offset)
+    expect("value", b"v", (await read(topic, 1))[0].value)
 
 
-@states("seek: reading goes on at exactly that offset, within a batch too, and positions follow")
+@states("seek: reading resumes at the exact offset, even mid-batch, and the position is updated")
 async def seek():
-    of = await topic("seek")
-    await send(numbered(of, 100), linger_ms=100, compression_type="gzip")
-    partition = TopicPartition(of, 0)
+    topic = await create_topic("seek")
+    await send(numbered_records(topic, 100), linger_ms=100, compression_type="gzip")
+    partition = TopicPartition(topic, 0)
     reader = await consumer(partition)
     try:
         for offset in (57, 3, 99, 0):
             reader.seek(partition, offset)
-            first = await asyncio.wait_for(reader.getone(), PATIENCE_S)
-            expect("first", (offset, b"v%d" % offset), (first.offset, first.value))
+            first = await asyncio.wait_for(reader.getone(), TIMEOUT_S)
+            expect("first record", (offset, b"v%d" % offset), (first.offset, first.value))
         await reader.seek_to_end(partition)
         expect("position at the end", 100, await reader.position(partition))
         await reader.seek_to_beginning(partition)
@@ -202,32 +217,30 @@ async def seek():
         await reader.stop()
 
 
-@states(
-    "latest: only what is written from then on is read; the high watermark is told with the records"
-)
+@states("auto_offset_reset=latest: only new records are read, and the high watermark is reported")
 async def latest():
-    of = await topic("latest")
-    await send(numbered(of, 10))
-    partition = TopicPartition(of, 0)
+    topic = await create_topic("latest")
+    await send(numbered_records(topic, 10))
+    partition = TopicPartition(topic, 0)
     reader = await consumer(partition, auto_offset_reset="latest")
     try:
-        expect("position", 10, await asyncio.wait_for(reader.position(partition), PATIENCE_S))
-        await send([{"topic": of, "value": b"new"}])
+        expect("position", 10, await asyncio.wait_for(reader.position(partition), TIMEOUT_S))
+        await send([{"topic": topic, "value": b"new"}])
         (message,) = await poll(reader, 1)
-        expect("first", (10, b"new"), (message.offset, message.value))
+        expect("first record", (10, b"new"), (message.offset, message.value))
         expect("high watermark", 11, reader.highwater(partition))
     finally:
         await reader.stop()
 
 
-@states("a paused partition gives nothing until it is resumed, and the others go on")
+@states("a paused partition returns no records until resumed, while other partitions continue")
 async def paused():
-    of = await topic("pause", 2)
-    one, two = TopicPartition(of, 0), TopicPartition(of, 1)
+    topic = await create_topic("pause", 2)
+    one, two = TopicPartition(topic, 0), TopicPartition(topic, 1)
     reader = await consumer(one, two)
     try:
         reader.pause(one)
-        await send(numbered(of, 5, 0) + numbered(of, 5, 1))
+        await send(numbered_records(topic, 5, 0) + numbered_records(topic, 5, 1))
         expect("partitions", {1}, {m.partition for m in await poll(reader, 5)})
         reader.resume(one)
         expect("partitions", {0}, {m.partition for m in await poll(reader, 5)})
@@ -235,17 +248,17 @@ async def paused():
         await reader.stop()
 
 
-@states("beginning, end, and offsets for times")
+@states("beginning offsets, end offsets and offsets by timestamp can be queried")
 async def offsets():
-    of = await topic("times", 2, **KEPT)
+    topic = await create_topic("times", 2, **RETAIN_FOREVER)
     await send(
         [
-            {"topic": of, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i}
+            {"topic": topic, "partition": 0, "value": b"v%d" % i, "timestamp_ms": 10_000 + 100 * i}
             for i in range(30)
         ],
         linger_ms=50,
     )
-    filled, empty = TopicPartition(of, 0), TopicPartition(of, 1)
+    filled, empty = TopicPartition(topic, 0), TopicPartition(topic, 1)
     reader = await consumer(filled, empty)
     try:
         expect("beginning", {filled: 0, empty: 0}, await reader.beginning_offsets([filled, empty]))
@@ -253,39 +266,50 @@ async def offsets():
         for timestamp, offset in ((0, 0), (10_000, 0), (10_001, 1), (10_700, 7), (12_900, 29)):
             found = (await reader.offsets_for_times({filled: timestamp}))[filled]
             expect(
-                f"for {timestamp}", (offset, 10_000 + 100 * offset), (found.offset, found.timestamp)
+                f"offset for {timestamp}",
+                (offset, 10_000 + 100 * offset),
+                (found.offset, found.timestamp),
             )
-        expect("after the last", None, (await reader.offsets_for_times({filled: 12_901}))[filled])
+        expect(
+            "offset for a time after the last record",
+            None,
+            (await reader.offsets_for_times({filled: 12_901}))[filled],
+        )
     finally:
         await reader.stop()
 
 
-@states("out of range: auto_offset_reset=none is told, earliest and latest go there")
+@states("offset out of range: auto_offset_reset=none raises an error, earliest resets to the start")
 async def out_of_range():
-    of = await topic("range")
-    await send(numbered(of, 10))
-    partition = TopicPartition(of, 0)
+    topic = await create_topic("range")
+    await send(numbered_records(topic, 10))
+    partition = TopicPartition(topic, 0)
     reader = await consumer(partition, auto_offset_reset="none")
     try:
         reader.seek(partition, 1_000)
-        await refused(errors.OffsetOutOfRangeError, asyncio.wait_for(reader.getone(), PATIENCE_S))
+        await expect_error(
+            errors.OffsetOutOfRangeError, asyncio.wait_for(reader.getone(), TIMEOUT_S)
+        )
     finally:
         await reader.stop()
     expect(
-        "first offset", 0, (await read(of, 1, offset=1_000, auto_offset_reset="earliest"))[0].offset
+        "first offset",
+        0,
+        (await read(topic, 1, offset=1_000, auto_offset_reset="earliest"))[0].offset,
     )
 
 
 @states(
-    "read_committed on plain records: the same records, and the last stable offset is their end"
+    "read_committed returns all non-transactional records, and the last stable offset is the log "
+    "end"
 )
-async def committed_only():
-    of = await topic("committed")
-    await send(numbered(of, 50))
-    partition = TopicPartition(of, 0)
+async def read_committed():
+    topic = await create_topic("committed")
+    await send(numbered_records(topic, 50))
+    partition = TopicPartition(topic, 0)
     reader = await consumer(partition, isolation_level="read_committed")
     try:
-        expect("last", 49, (await poll(reader, 50))[-1].offset)
+        expect("last offset", 49, (await poll(reader, 50))[-1].offset)
         expect("last stable offset", 50, reader.last_stable_offset(partition))
     finally:
         await reader.stop()
@@ -295,126 +319,138 @@ async def committed_only():
     "long polling: a record produced while a consumer waits arrives well before fetch_max_wait_ms"
 )
 async def long_poll():
-    of = await topic("long-poll")
-    reader = await consumer(TopicPartition(of, 0), fetch_max_wait_ms=20_000)
+    topic = await create_topic("long-poll")
+    reader = await consumer(TopicPartition(topic, 0), fetch_max_wait_ms=20_000)
     try:
-        expect("nothing yet", {}, await reader.getmany(timeout_ms=1_000))
+        expect("poll result before producing", {}, await reader.getmany(timeout_ms=1_000))
         for i in range(3):
-            await send([{"topic": of, "value": b"v%d" % i}])
+            await send([{"topic": topic, "value": b"v%d" % i}])
             start = time.monotonic()
             expect("value", b"v%d" % i, (await poll(reader, 1))[0].value)
-            expect("prompt", True, time.monotonic() - start < 5)
+            expect("delivered within 5 s", True, time.monotonic() - start < 5)
     finally:
         await reader.stop()
 
 
-@states("a batch larger than every fetch limit is delivered all the same")
-async def tight():
-    of = await topic("tight", 3)
+@states("a batch larger than every fetch limit is still delivered")
+async def small_fetch_limits():
+    topic = await create_topic("small-limits", 3)
     await send(
-        [{"topic": of, "partition": p, "value": noise(50_000)} for p in range(3)],
+        [{"topic": topic, "partition": p, "value": noise(50_000)} for p in range(3)],
         max_request_size=100_000,
     )
-    got = await read(of, 3, partitions=3, max_partition_fetch_bytes=1, fetch_max_bytes=1)
-    expect("partitions", {0, 1, 2}, {m.partition for m in got})
+    received = await read(topic, 3, partitions=3, max_partition_fetch_bytes=1, fetch_max_bytes=1)
+    expect("partitions", {0, 1, 2}, {m.partition for m in received})
 
 
 @states(
-    "deleted records are gone, -1 deletes all, and beyond the end is refused: OffsetOutOfRangeError"
+    "DeleteRecords advances the log start, -1 deletes all records, and an offset past the end is "
+    "rejected with OffsetOutOfRangeError"
 )
 async def delete_records():
-    of = await topic("delete")
-    await send(numbered(of, 20))
-    partition = TopicPartition(of, 0)
+    topic = await create_topic("delete")
+    await send(numbered_records(topic, 20))
+    partition = TopicPartition(topic, 0)
 
-    async def low(before):
+    async def delete_before(before):
         return (await admin.delete_records({partition: RecordsToDelete(before)}))[partition]
 
-    expect("low watermark", 6, await low(6))
-    expect("first that is left", 6, (await read(of, 1, offset=0))[0].offset)
-    await refused(errors.OffsetOutOfRangeError, low(21))
-    expect("low watermark", 20, await low(-1))
+    expect("low watermark", 6, await delete_before(6))
+    expect("first remaining offset", 6, (await read(topic, 1, offset=0))[0].offset)
+    await expect_error(errors.OffsetOutOfRangeError, delete_before(21))
+    expect("low watermark", 20, await delete_before(-1))
 
 
-@states("topics: created, described, grown, deleted")
+@states("a topic can be created, described, given more partitions and deleted")
 async def topics():
-    of = await topic("topics", 3)
+    topic = await create_topic("topics", 3)
 
     async def partitions():
-        (described,) = await admin.describe_topics([of])
+        (described,) = await admin.describe_topics([topic])
         return sorted(p["partition"] for p in described["partitions"])
 
     expect("partitions", [0, 1, 2], await partitions())
-    expect("listed", True, of in await admin.list_topics())
-    await admin.create_partitions({of: NewPartitions(5)})
+    expect("listed", True, topic in await admin.list_topics())
+    await admin.create_partitions({topic: NewPartitions(5)})
 
-    async def grown():
+    async def has_five_partitions():
         return await partitions() == [0, 1, 2, 3, 4]
 
-    await eventually("five partitions", grown)
-    await refused(errors.InvalidPartitionsError, admin.create_partitions({of: NewPartitions(4)}))
+    await eventually("the topic has five partitions", has_five_partitions)
+    await expect_error(
+        errors.InvalidPartitionsError, admin.create_partitions({topic: NewPartitions(4)})
+    )
     expect(
         "deleted",
         [0],
-        [code for _, code, *_ in (await admin.delete_topics([of])).topic_error_codes],
+        [code for _, code, *_ in (await admin.delete_topics([topic])).topic_error_codes],
     )
 
-    async def gone():
-        return of not in await admin.list_topics()
+    async def deleted():
+        return topic not in await admin.list_topics()
 
-    await eventually("it is gone", gone)
-    (again,) = [code for _, code, *_ in (await admin.delete_topics([of])).topic_error_codes]
-    expect("deleted again", errors.UnknownTopicOrPartitionError, errors.for_code(again))
+    await eventually("the topic is no longer listed", deleted)
+    (second_code,) = [
+        code for _, code, *_ in (await admin.delete_topics([topic])).topic_error_codes
+    ]
+    expect(
+        "error of a second deletion",
+        errors.UnknownTopicOrPartitionError,
+        errors.for_code(second_code),
+    )
 
 
 @states(
-    "bad topics are refused: existing, bad name, too many replicas, no partitions, bad setting; validate_only creates nothing"
+    "CreateTopics rejects a duplicate, an invalid name, too many replicas, zero partitions and an "
+    "invalid config; validate_only creates nothing"
 )
-async def bad_topics():
-    of = await topic("exists")
-    await refused(errors.TopicAlreadyExistsError, create(of))
-    await refused(errors.InvalidTopicError, create("bad name"))
-    await refused(errors.InvalidReplicationFactorError, create(of + "rf", replicas=4))
-    await refused(errors.InvalidPartitionsError, create(of + "p", partitions=0))
-    await refused(errors.InvalidConfigurationError, create(of + "c", retention_ms="soon"))
-    await create(of + "v", validate_only=True)
-    expect("listed", False, of + "v" in await admin.list_topics())
+async def invalid_topics():
+    topic = await create_topic("exists")
+    await expect_error(errors.TopicAlreadyExistsError, create(topic))
+    await expect_error(errors.InvalidTopicError, create("bad name"))
+    await expect_error(errors.InvalidReplicationFactorError, create(topic + "rf", replicas=4))
+    await expect_error(errors.InvalidPartitionsError, create(topic + "p", partitions=0))
+    await expect_error(errors.InvalidConfigurationError, create(topic + "c", retention_ms="soon"))
+    await create(topic + "v", validate_only=True)
+    expect("listed", False, topic + "v" in await admin.list_topics())
 
 
-@states("settings: described and replaced as a whole (AlterConfigs); a bad value is refused")
-async def settings_of_topics():
-    of = await topic("settings", retention_ms=4711)
+@states("topic configs can be described and replaced (AlterConfigs); invalid values are rejected")
+async def topic_configs():
+    topic = await create_topic("settings", retention_ms=4711)
 
     async def values():
-        (answer,) = await admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, of)])
-        (resource,) = answer.resources
+        (response,) = await admin.describe_configs(
+            [ConfigResource(ConfigResourceType.TOPIC, topic)]
+        )
+        (resource,) = response.resources
         return {entry[0]: entry[1] for entry in resource[4]}
 
     async def alter(**configs):
-        (answer,) = await admin.alter_configs(
+        (response,) = await admin.alter_configs(
             [
                 ConfigResource(
                     ConfigResourceType.TOPIC,
-                    of,
+                    topic,
                     {k.replace("_", "."): v for k, v in configs.items()},
                 )
             ]
         )
-        return errors.for_code(answer.resources[0][0])
+        return errors.for_code(response.resources[0][0])
 
     expect("retention.ms", "4711", (await values())["retention.ms"])
     expect("max.message.bytes", "1048588", (await values())["max.message.bytes"])
-    expect("the answer", errors.NoError, await alter(cleanup_policy="compact"))
+    expect("error", errors.NoError, await alter(cleanup_policy="compact"))
 
     async def replaced():
-        now = await values()
-        return (now["cleanup.policy"], now["retention.ms"]) == ("compact", "604800000")
+        configs = await values()
+        return (configs["cleanup.policy"], configs["retention.ms"]) == ("compact", "604800000")
 
-    await eventually("what is not named goes back to its default", replaced)
-    expect("the refusal", errors.InvalidConfigurationError, await alter(retention_ms="soon"))
+    await eventually("omitted configs revert to their defaults", replaced)
+    expect("error", errors.InvalidConfigurationError, await alter(retention_ms="soon"))
 
 
-@states("the cluster is described: its node, its controller, the topic's leader")
+@states("DescribeCluster returns the broker and the controller")
 async def cluster():
     described = await admin.describe_cluster()
     (node,) = described["brokers"]

@@ -30,14 +30,18 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.state.QueryableStoreTypes;
 
-/** WordCount BOOTSTRAP PEER FOLDER: what Kafka Streams, at least once, expects of Kafka. */
+/**
+ * Checks a Kafka Streams word count with at-least-once processing.
+ *
+ * <p>Usage: {@code WordCount BOOTSTRAP PEER FOLDER}.
+ */
 final class WordCount {
-    private static final int PATIENCE_S = 120;
+    private static final int TIMEOUT_S = 120;
     private static final int PARTITIONS = 3;
-    private static final String RUN = Long.toString(System.nanoTime(), 36);
-    private static final String APPLICATION = "streams-" + RUN;
-    private static final String LINES = APPLICATION + "-lines";
-    private static final String COUNTS = APPLICATION + "-counts";
+    private static final String RUN_ID = Long.toString(System.nanoTime(), 36);
+    private static final String APPLICATION = "streams-" + RUN_ID;
+    private static final String LINES_TOPIC = APPLICATION + "-lines";
+    private static final String COUNTS_TOPIC = APPLICATION + "-counts";
     private static String bootstrap;
     private static Path folder;
     private static Admin admin;
@@ -45,59 +49,96 @@ final class WordCount {
 
     private WordCount() {}
 
-    public static void main(String[] arguments) throws Exception {
-        bootstrap = arguments[0];
-        folder = Path.of(arguments[2]);
-        System.out.println("# Kafka Streams " + AppInfoParser.getVersion() + " against " + arguments[1]);
+    public static void main(String[] args) throws Exception {
+        bootstrap = args[0];
+        folder = Path.of(args[2]);
+        System.out.println("# Kafka Streams " + AppInfoParser.getVersion() + " against " + args[1]);
         admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
-        admin.createTopics(List.of(new NewTopic(LINES, PARTITIONS, (short) 1), new NewTopic(COUNTS, PARTITIONS, (short) 1))).all().get(PATIENCE_S, TimeUnit.SECONDS);
+        admin.createTopics(List.of(
+                        new NewTopic(LINES_TOPIC, PARTITIONS, (short) 1),
+                        new NewTopic(COUNTS_TOPIC, PARTITIONS, (short) 1)))
+                .all()
+                .get(TIMEOUT_S, TimeUnit.SECONDS);
 
-        Statements.states("words are counted over a repartition topic and a store, and the counts come out", () -> {
-            write(200);
-            try (KafkaStreams one = started("one")) {
+        Statements.check("words are counted through a repartition topic and a state store", () -> {
+            produceLines(200);
+            try (KafkaStreams one = startInstance("one")) {
                 awaitCounts();
             }
         });
-        Statements.states("the topics behind it are made as they must be: the changelog compacted, the repartition topic never cut by time", () -> {
-            Map<String, String> policies = new HashMap<>();
-            for (String topic : admin.listTopics().names().get(PATIENCE_S, TimeUnit.SECONDS)) {
-                if (topic.startsWith(APPLICATION + "-") && !topic.equals(LINES) && !topic.equals(COUNTS)) {
-                    var resource = new org.apache.kafka.common.config.ConfigResource(org.apache.kafka.common.config.ConfigResource.Type.TOPIC, topic);
-                    var config = admin.describeConfigs(List.of(resource)).all().get(PATIENCE_S, TimeUnit.SECONDS).get(resource);
-                    policies.put(topic.substring(topic.lastIndexOf('-') + 1), config.get("cleanup.policy").value() + " " + config.get("retention.ms").value());
-                }
-            }
-            Statements.expect("cleanup.policy and retention.ms", Map.of("changelog", "compact 604800000", "repartition", "delete -1"), policies);
-        });
-        Statements.states("started again on an empty disk, the counts are restored from the changelog, and go on", () -> {
-            write(100);
-            try (KafkaStreams two = started("two")) {
-                awaitCounts();
-                Statements.expect("the store", expected, stored(List.of(two)));
-            }
-        });
-        Statements.states("a second instance takes over tasks, both count on, and when one ends the other has all", () -> {
-            KafkaStreams one = started("three");
-            KafkaStreams two = started("four");
-            try {
-                eventually("both have tasks", () -> tasks(one) > 0 && tasks(two) > 0);
-                write(150);
-                awaitCounts();
-                eventually("the stores together", () -> expected.equals(stored(List.of(one, two))));
-                two.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.LEAVE_GROUP).withTimeout(Duration.ofSeconds(PATIENCE_S)));
-                write(50);
-                awaitCounts();
-                eventually("one store has all", () -> expected.equals(stored(List.of(one))));
-            } finally {
-                one.close(Duration.ofSeconds(PATIENCE_S));
-                two.close(Duration.ofSeconds(PATIENCE_S));
-            }
-        });
-        Statements.states("its commits are seen by an administrator, and what is behind the repartition topic's commits is deleted", () -> {
-            var committed = admin.listConsumerGroupOffsets(APPLICATION).partitionsToOffsetAndMetadata().get(PATIENCE_S, TimeUnit.SECONDS);
+        Statements.check(
+                "the changelog topic is compacted and the repartition topic has unlimited"
+                        + " retention",
+                () -> {
+                    Map<String, String> policies = new HashMap<>();
+                    for (String topic :
+                            admin.listTopics().names().get(TIMEOUT_S, TimeUnit.SECONDS)) {
+                        if (topic.startsWith(APPLICATION + "-")
+                                && !topic.equals(LINES_TOPIC)
+                                && !topic.equals(COUNTS_TOPIC)) {
+                            var resource = new org.apache.kafka.common.config.ConfigResource(
+                                    org.apache.kafka.common.config.ConfigResource.Type.TOPIC,
+                                    topic);
+                            var config = admin.describeConfigs(List.of(resource))
+                                    .all()
+                                    .get(TIMEOUT_S, TimeUnit.SECONDS)
+                                    .get(resource);
+                            policies.put(
+                                    topic.substring(topic.lastIndexOf('-') + 1),
+                                    config.get("cleanup.policy").value() + " "
+                                            + config.get("retention.ms").value());
+                        }
+                    }
+                    Statements.expect(
+                            "cleanup.policy and retention.ms",
+                            Map.of("changelog", "compact 604800000", "repartition", "delete -1"),
+                            policies);
+                });
+        Statements.check(
+                "an instance with an empty state directory restores the counts from the changelog",
+                () -> {
+                    produceLines(100);
+                    try (KafkaStreams two = startInstance("two")) {
+                        awaitCounts();
+                        Statements.expect(
+                                "counts in the state store", expected, storedCounts(List.of(two)));
+                    }
+                });
+        Statements.check(
+                "two instances share the tasks, and one takes over all of them when the other"
+                        + " leaves",
+                () -> {
+                    KafkaStreams one = startInstance("three");
+                    KafkaStreams two = startInstance("four");
+                    try {
+                        waitUntil(
+                                "both instances have tasks",
+                                () -> activeTaskCount(one) > 0 && activeTaskCount(two) > 0);
+                        produceLines(150);
+                        awaitCounts();
+                        waitUntil(
+                                "the two state stores together contain all counts",
+                                () -> expected.equals(storedCounts(List.of(one, two))));
+                        two.close(CloseOptions.groupMembershipOperation(
+                                        CloseOptions.GroupMembershipOperation.LEAVE_GROUP)
+                                .withTimeout(Duration.ofSeconds(TIMEOUT_S)));
+                        produceLines(50);
+                        awaitCounts();
+                        waitUntil(
+                                "the remaining state store contains all counts",
+                                () -> expected.equals(storedCounts(List.of(one))));
+                    } finally {
+                        one.close(Duration.ofSeconds(TIMEOUT_S));
+                        two.close(Duration.ofSeconds(TIMEOUT_S));
+                    }
+                });
+        Statements.check("the admin client sees committed offsets for all input lines", () -> {
+            var committed = admin.listConsumerGroupOffsets(APPLICATION)
+                    .partitionsToOffsetAndMetadata()
+                    .get(TIMEOUT_S, TimeUnit.SECONDS);
             long read = 0;
             for (int p = 0; p < PARTITIONS; p++) {
-                read += committed.get(new TopicPartition(LINES, p)).offset();
+                read += committed.get(new TopicPartition(LINES_TOPIC, p)).offset();
             }
             Statements.expect("lines read", 500L, read);
         });
@@ -106,19 +147,21 @@ final class WordCount {
         System.exit(code);
     }
 
-    private static KafkaStreams started(String instance) throws Exception {
+    private static KafkaStreams startInstance(String instance) throws Exception {
         StreamsBuilder builder = new StreamsBuilder();
-        builder.<String, String>stream(LINES)
-            .flatMapValues(line -> Arrays.asList(line.split(" ")))
-            .groupBy((key, word) -> word, Grouped.as("words"))
-            .count(Materialized.as("counts-store"))
-            .toStream()
-            .to(COUNTS, Produced.with(Serdes.String(), Serdes.Long()));
+        builder.<String, String>stream(LINES_TOPIC)
+                .flatMapValues(line -> Arrays.asList(line.split(" ")))
+                .groupBy((key, word) -> word, Grouped.as("words"))
+                .count(Materialized.as("counts-store"))
+                .toStream()
+                .to(COUNTS_TOPIC, Produced.with(Serdes.String(), Serdes.Long()));
         Properties settings = new Properties();
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, APPLICATION);
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
         settings.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.AT_LEAST_ONCE);
-        settings.put(StreamsConfig.STATE_DIR_CONFIG, folder.resolve("streams-" + instance).toString());
+        settings.put(
+                StreamsConfig.STATE_DIR_CONFIG,
+                folder.resolve("streams-" + instance).toString());
         settings.put(StreamsConfig.CLIENT_ID_CONFIG, instance);
         settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
@@ -129,7 +172,7 @@ final class WordCount {
         settings.put("heartbeat.interval.ms", 500);
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.start();
-        eventually(instance + " runs", () -> {
+        waitUntil(instance + " is running", () -> {
             if (streams.state() == KafkaStreams.State.ERROR) {
                 throw new AssertionError(instance + " is in state ERROR");
             }
@@ -138,28 +181,38 @@ final class WordCount {
         return streams;
     }
 
-    private static long tasks(KafkaStreams streams) {
-        return streams.metadataForLocalThreads().stream().mapToLong(thread -> thread.activeTasks().size()).sum();
+    private static long activeTaskCount(KafkaStreams streams) {
+        return streams.metadataForLocalThreads().stream()
+                .mapToLong(thread -> thread.activeTasks().size())
+                .sum();
     }
 
-    private static void write(int lines) throws Exception {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "key.serializer", StringSerializer.class, "value.serializer", StringSerializer.class);
+    private static void produceLines(int lines) throws Exception {
+        Map<String, Object> settings = Map.of(
+                "bootstrap.servers",
+                bootstrap,
+                "key.serializer",
+                StringSerializer.class,
+                "value.serializer",
+                StringSerializer.class);
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings)) {
             for (int i = 0; i < lines; i++) {
                 String line = "all w" + i % 7 + " w" + i % 11;
                 for (String word : line.split(" ")) {
                     expected.merge(word, 1L, Long::sum);
                 }
-                producer.send(new ProducerRecord<>(LINES, "k" + i, line)).get(PATIENCE_S, TimeUnit.SECONDS);
+                producer.send(new ProducerRecord<>(LINES_TOPIC, "k" + i, line))
+                        .get(TIMEOUT_S, TimeUnit.SECONDS);
             }
         }
     }
 
-    private static Map<String, Long> stored(List<KafkaStreams> instances) {
+    private static Map<String, Long> storedCounts(List<KafkaStreams> instances) {
         Map<String, Long> all = new HashMap<>();
         for (KafkaStreams streams : instances) {
             try {
-                var store = streams.store(StoreQueryParameters.fromNameAndType("counts-store", QueryableStoreTypes.<String, Long>keyValueStore()));
+                var store = streams.store(StoreQueryParameters.fromNameAndType(
+                        "counts-store", QueryableStoreTypes.<String, Long>keyValueStore()));
                 try (var entries = store.all()) {
                     entries.forEachRemaining(entry -> all.put(entry.key, entry.value));
                 }
@@ -170,19 +223,26 @@ final class WordCount {
         return all;
     }
 
-    /** The last count of each word in the topic of counts is what it must be. */
+    /** Waits until the latest count of every word in the output topic is the expected one. */
     private static void awaitCounts() throws Exception {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "key.deserializer", StringDeserializer.class, "value.deserializer", LongDeserializer.class,
-            "auto.offset.reset", "earliest");
+        Map<String, Object> settings = Map.of(
+                "bootstrap.servers",
+                bootstrap,
+                "key.deserializer",
+                StringDeserializer.class,
+                "value.deserializer",
+                LongDeserializer.class,
+                "auto.offset.reset",
+                "earliest");
         try (KafkaConsumer<String, Long> consumer = new KafkaConsumer<>(settings)) {
             List<TopicPartition> all = new ArrayList<>();
             for (int p = 0; p < PARTITIONS; p++) {
-                all.add(new TopicPartition(COUNTS, p));
+                all.add(new TopicPartition(COUNTS_TOPIC, p));
             }
             consumer.assign(all);
             consumer.seekToBeginning(all);
             Map<String, Long> last = new HashMap<>();
-            eventually("the counts are right", () -> {
+            waitUntil("the output topic has the expected counts", () -> {
                 for (ConsumerRecord<String, Long> record : consumer.poll(Duration.ofMillis(200))) {
                     last.put(record.key(), record.value());
                 }
@@ -191,11 +251,13 @@ final class WordCount {
         }
     }
 
-    private static void eventually(String what, BooleanSupplier condition) throws InterruptedException {
-        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+    private static void waitUntil(String what, BooleanSupplier condition)
+            throws InterruptedException {
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (!condition.getAsBoolean()) {
             if (System.nanoTime() > deadline) {
-                throw new AssertionError("not within " + PATIENCE_S + " s: " + what);
+                throw new AssertionError(
+                        "timed out after " + TIMEOUT_S + " s waiting until " + what);
             }
             Thread.sleep(50);
         }

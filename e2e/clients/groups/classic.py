@@ -1,297 +1,340 @@
-"""Groups of the classic protocol: members agree on an assignor, and one of them shares out."""
+"""Scenarios for the classic group protocol, in which the group leader computes the assignment."""
 
-from crew import Flow
-from stage import commits_go, drained, emptied, flowing, numbered, sound, step
+from member_pool import BackgroundProducer
+from scenario import (
+    check_invariants,
+    drain,
+    leave_all,
+    partitions_of,
+    step,
+    wait_for_offset_deletion,
+    wait_for_progress,
+)
 from statements import expect, name
 
 EAGER_ONLY = ("kafkajs",)
 
 
-def cooperative_families(stage):
-    return [f for f in stage.families if f not in EAGER_ONLY]
+def cooperative_libraries(harness):
+    return [f for f in harness.libraries if f not in EAGER_ONLY]
 
 
-def eager(stage):
-    orders, doomed = name("members", "orders"), name("members", "doomed")
-    stage.admin.create(orders, 6)
-    stage.admin.create(doomed, 2)
-    group, flow, all_of = (
-        stage.crew("range"),
-        Flow(stage.bootstrap),
-        numbered(orders, 6) | numbered(doomed, 2),
+def eager(harness):
+    orders, temporary = name("members", "orders"), name("members", "deleted")
+    harness.admin.create(orders, 6)
+    harness.admin.create(temporary, 2)
+    group, producer, all_partitions = (
+        harness.new_group("range"),
+        BackgroundProducer(harness.bootstrap),
+        partitions_of(orders, 6) | partitions_of(temporary, 2),
     )
-    flow.to(orders, range(6))
-    # A producer of its own: one that knows a topic makes it again.
-    ending = Flow(stage.bootstrap, per_second=10)
-    ending.to(doomed, range(2))
+    producer.add_partitions(orders, range(6))
+    # Use a separate producer for the topic that is deleted later, because a producer that still
+    # knows the topic would re-create it.
+    temporary_producer = BackgroundProducer(harness.bootstrap, per_second=10)
+    temporary_producer.add_partitions(temporary, range(2))
     try:
 
-        @step(group, "range: clients of all families share the partitions, whichever comes when")
+        @step(group, "range: all client libraries share the partitions as they join one by one")
         def _():
-            # The first leads, and only a leader looks for new partitions, KafkaJS not even then. A KafkaJS that subscribed to a topic
-            # that goes would end, and a franz-go that came to lead would go on sharing it out.
-            for family in stage.families:
+            # The first member becomes the leader. Only a leader watches for new partitions, and
+            # KafkaJS never does.
+            # KafkaJS exits when a subscribed topic is deleted, and a franz-go leader keeps
+            # assigning it, so neither subscribes to the temporary topic.
+            for library in harness.libraries:
                 group.join(
-                    family, [orders] if family in ("kafkajs", "franz-go") else [orders, doomed]
+                    library, [orders] if library in ("kafkajs", "franz-go") else [orders, temporary]
                 )
-                group.settled(all_of)
-            flowing(group, all_of)
-            sound(group)
+                group.wait_until_stable(all_partitions)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
-        @step(group, "range: partitions that are added are shared out too")
+        @step(group, "range: added partitions are assigned")
         def _():
-            stage.admin.grow(orders, 9)
-            all_of.update(numbered(orders, 9))
-            flow.to(orders, range(6, 9))
-            group.settled(all_of)
-            flowing(group, all_of)
-            sound(group)
-
-        @step(group, "range: a topic that is deleted leaves the group, and its commits go with it")
-        def _():
-            ending.stop()
-            group.deleted.add(doomed)
-            stage.admin.delete(doomed)
-            all_of.difference_update(numbered(doomed, 2))
-            group.settled(all_of)
-            commits_go(group, doomed)
-            flowing(group, all_of)
-            sound(group)
+            harness.admin.grow(orders, 9)
+            all_partitions.update(partitions_of(orders, 9))
+            producer.add_partitions(orders, range(6, 9))
+            group.wait_until_stable(all_partitions)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
         @step(
             group,
-            "range: a member that leaves hands over its partitions, and is gone from the group when it has ended",
+            "range: deleting a topic unassigns its partitions and deletes its committed offsets",
         )
         def _():
-            for family in ["librdkafka", "kafka-python"]:
-                group.members[f"{family}-0"].leave()
+            temporary_producer.stop()
+            group.deleted_topics.add(temporary)
+            harness.admin.delete(temporary)
+            all_partitions.difference_update(partitions_of(temporary, 2))
+            group.wait_until_stable(all_partitions)
+            wait_for_offset_deletion(group, temporary)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
+
+        @step(
+            group,
+            "range: a member that leaves is removed immediately and its partitions are reassigned",
+        )
+        def _():
+            for library in ["librdkafka", "kafka-python"]:
+                group.members[f"{library}-0"].leave()
                 expect(
-                    "listed still",
+                    "still listed",
                     [],
                     [
                         m.client_id
-                        for m in group.described().members
-                        if m.client_id == f"{family}-0"
+                        for m in group.describe().members
+                        if m.client_id == f"{library}-0"
                     ],
                 )
-                group.settled(all_of)
-                group.join(family, [orders])
-            group.settled(all_of)
-            flowing(group, all_of)
-            sound(group)
+                group.wait_until_stable(all_partitions)
+                group.join(library, [orders])
+            group.wait_until_stable(all_partitions)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
         @step(
             group,
-            "range: a member that is killed is missed after its session timeout, the leader too",
+            "range: a killed member is removed after its session timeout, even if it is the leader",
         )
         def _():
             killed = group.members["java-0"]
             killed.kill()
             expect(
-                "listed still",
+                "still listed",
                 [killed.id],
-                [m.member_id for m in group.described().members if m.member_id == killed.id],
+                [m.member_id for m in group.describe().members if m.member_id == killed.id],
             )
-            group.settled(all_of)
+            group.wait_until_stable(all_partitions)
             group.join("java", [orders])
-            group.settled(all_of)
-            flowing(group, all_of)
-            sound(group)
+            group.wait_until_stable(all_partitions)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
         @step(
             group,
-            "range: a member that is silent for its session timeout is removed, and comes back when it can speak",
+            "range: a paused member is removed after its session timeout, and rejoins when resumed",
         )
         def _():
-            for silent in [group.members["librdkafka-0"], group.members["java-0"]]:
-                silent.silence()
-                # No word of it for 10 seconds; the others have its partitions then.
-                del group.members[silent.name]
-                group.settled(all_of)
-                group.members[silent.name] = silent
-                silent.wake()
-                group.settled(all_of)
-            flowing(group, all_of)
-            sound(group)
+            for member in [group.members["librdkafka-0"], group.members["java-0"]]:
+                member.pause()
+                # Once its session expires, the other members take over its partitions.
+                del group.members[member.name]
+                group.wait_until_stable(all_partitions)
+                group.members[member.name] = member
+                member.resume()
+                group.wait_until_stable(all_partitions)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
-        for how, word in [("is restarted", "stop"), ("is killed", "kill")]:
-            if stage.broker is None:
-                print(f"# left out, for the broker is not ours to end: the broker {how}")
+        for description, command in [("is restarted", "stop"), ("is killed", "kill")]:
+            if harness.broker is None:
+                print(f"# not run against an external broker: the broker {description}")
                 continue
 
             @step(
                 group,
-                f"range: the broker {how}: the group goes on, no commit is lost, nothing is owned twice",
+                f"range: after the broker {description}, the group continues with no lost commit "
+                "and no partition owned twice",
             )
             def _():
-                stage.restart(word)
-                group.settled(all_of)
-                flowing(group, all_of)
-                sound(group)
+                harness.restart(command)
+                group.wait_until_stable(all_partitions)
+                wait_for_progress(group, all_partitions)
+                check_invariants(group)
 
         @step(
             group,
-            "range: in the end every record was read, every commit is kept, with its metadata, and the group is empty",
+            "range: finally, all records are read, all commits and their metadata are stored, and "
+            "the group is empty",
         )
         def _():
-            drained(group, flow)
-            sound(group)
-            emptied(group)
-            sound(group)
+            drain(group, producer)
+            check_invariants(group)
+            leave_all(group)
+            check_invariants(group)
     finally:
-        group.end()
+        group.close()
 
 
-def cooperative(stage):
-    topic, families = name("members", "cooperative"), cooperative_families(stage)
-    stage.admin.create(topic, 8)
-    group, flow, all_of = stage.crew("cooperative"), Flow(stage.bootstrap), numbered(topic, 8)
-    flow.to(topic, range(8))
+def cooperative(harness):
+    topic, libraries = name("members", "cooperative"), cooperative_libraries(harness)
+    harness.admin.create(topic, 8)
+    group, producer, all_partitions = (
+        harness.new_group("cooperative"),
+        BackgroundProducer(harness.bootstrap),
+        partitions_of(topic, 8),
+    )
+    producer.add_partitions(topic, range(8))
     try:
 
         @step(
             group,
-            "cooperative-sticky: a member that joins takes no partition from another that it does not get to keep",
+            "cooperative-sticky: when a member joins, only the partitions that move are revoked",
         )
         def _():
-            for family in families:
-                had = {m.name: (m, m.assigned, len(m.revoked)) for m in group.members.values()}
-                group.join(family, [topic], assignor="cooperative-sticky")
-                group.settled(all_of)
-                for member, owned, count in had.values():
-                    gone = set().union(*member.revoked[count:])
+            for library in libraries:
+                before = {m.name: (m, m.assigned, len(m.revoked)) for m in group.members.values()}
+                group.join(library, [topic], assignor="cooperative-sticky")
+                group.wait_until_stable(all_partitions)
+                for member, owned, count in before.values():
+                    revoked = set().union(*member.revoked[count:])
                     expect(
-                        f"{member.name} gave back, when {family} came, what it still has",
+                        f"partitions revoked from {member.name} and returned when {library} joined",
                         set(),
-                        gone & member.assigned,
+                        revoked & member.assigned,
                     )
-                    expect(f"{member.name} got, when {family} came", set(), member.assigned - owned)
-                    expect(f"{member.name} lost, when {family} came", [], member.lost)
-            flowing(group, all_of)
-            sound(group)
+                    expect(
+                        f"partitions {member.name} gained when {library} joined",
+                        set(),
+                        member.assigned - owned,
+                    )
+                    expect(f"partitions {member.name} lost when {library} joined", [], member.lost)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
         @step(
             group,
-            "cooperative-sticky: those who stay keep what they have when one leaves and one is killed",
+            "cooperative-sticky: the remaining members keep their partitions when a member leaves "
+            "or is killed",
         )
         def _():
-            for family, way in [(families[-1], "leave"), (families[0], "kill")]:
-                had = {m.name: m.assigned for m in group.members.values()}
-                getattr(group.members[f"{family}-0"], way)()
-                group.settled(all_of)
+            for library, action in [(libraries[-1], "leave"), (libraries[0], "kill")]:
+                before = {m.name: m.assigned for m in group.members.values()}
+                getattr(group.members[f"{library}-0"], action)()
+                group.wait_until_stable(all_partitions)
                 for member in group.members.values():
-                    expect(f"{member.name} gave back", set(), had[member.name] - member.assigned)
-            flowing(group, all_of)
-            sound(group)
+                    expect(
+                        f"partitions revoked from {member.name}",
+                        set(),
+                        before[member.name] - member.assigned,
+                    )
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
         @step(
             group,
-            "cooperative-sticky: in the end every record was read, every commit is kept, and the group is empty",
+            "cooperative-sticky: finally, all records are read, all commits are stored, and the "
+            "group is empty",
         )
         def _():
-            drained(group, flow)
-            sound(group)
-            emptied(group)
+            drain(group, producer)
+            check_invariants(group)
+            leave_all(group)
     finally:
-        group.end()
+        group.close()
 
 
-def static(stage):
+def static(harness):
     topic = name("members", "static")
-    stage.admin.create(topic, 6)
-    group, flow, all_of = stage.crew("static"), Flow(stage.bootstrap), numbered(topic, 6)
-    flow.to(topic, range(6))
-    families = cooperative_families(stage)
+    harness.admin.create(topic, 6)
+    group, producer, all_partitions = (
+        harness.new_group("static"),
+        BackgroundProducer(harness.bootstrap),
+        partitions_of(topic, 6),
+    )
+    producer.add_partitions(topic, range(6))
+    libraries = cooperative_libraries(harness)
 
-    def join(family, client=None):
+    def join(library, client=None):
         return group.join(
-            family, [topic], session_ms=120_000, instance=f"instance-{family}", name=client
+            library, [topic], session_ms=120_000, instance=f"instance-{library}", name=client
         )
 
     try:
 
-        @step(group, "static members: their group.instance.id is told by describe")
+        @step(group, "static members: describing the group returns each group.instance.id")
         def _():
-            for family in families:
-                join(family)
-                group.settled(all_of)
+            for library in libraries:
+                join(library)
+                group.wait_until_stable(all_partitions)
             expect(
                 "instances",
-                sorted(f"instance-{f}" for f in families),
-                sorted(m.instance for m in group.described().members),
+                sorted(f"instance-{f}" for f in libraries),
+                sorted(m.instance for m in group.describe().members),
             )
-            flowing(group, all_of)
+            wait_for_progress(group, all_partitions)
 
         @step(
             group,
-            "static members: one that is killed, or closed, and comes back in time has its partitions again, without a rebalance",
+            "static members: a killed or closed member that rejoins in time regains its "
+            "partitions without a rebalance",
         )
         def _():
-            for family in families:
+            for library in libraries:
                 others = {
-                    m.name: len(m.assignments) for m in group.members.values() if m.family != family
+                    m.name: len(m.assignments)
+                    for m in group.members.values()
+                    if m.library != library
                 }
-                generation, had = (
+                generation, before = (
                     max(m.generation for m in group.members.values()),
-                    group.members[f"{family}-0"].assigned,
+                    group.members[f"{library}-0"].assigned,
                 )
-                # franz-go's Close leaves the group, as a static member as well; all others stay in it.
-                group.members[f"{family}-0"].kill() if family in (
+                # franz-go's Close leaves the group even for a static member, so kill it instead.
+                # The other libraries stay in the group when closed.
+                group.members[f"{library}-0"].kill() if library in (
                     "java",
                     "franz-go",
-                ) else group.members[f"{family}-0"].leave()
-                expect("members that are listed", len(families), len(group.described().members))
-                again = join(family)
-                group.settled(all_of)
-                expect(f"{family}: generation", generation, again.generation)
-                expect(f"{family}: partitions", had, again.assigned)
+                ) else group.members[f"{library}-0"].leave()
+                expect("listed members", len(libraries), len(group.describe().members))
+                rejoined = join(library)
+                group.wait_until_stable(all_partitions)
+                expect(f"{library}: generation", generation, rejoined.generation)
+                expect(f"{library}: partitions", before, rejoined.assigned)
                 expect(
-                    f"{family}: assignments of the others",
+                    f"{library}: assignment counts of the other members",
                     others,
                     {n: len(group.members[n].assignments) for n in others},
                 )
-            flowing(group, all_of)
-            sound(group)
+            wait_for_progress(group, all_partitions)
+            check_invariants(group)
 
-        @step(group, "static members: a second one of the same group.instance.id fences the first")
+        @step(
+            group,
+            "static members: a second member with the same group.instance.id fences the first",
+        )
         def _():
-            for family in [f for f in families if f in ("java", "librdkafka")]:
-                first = group.members.pop(f"{family}-0")
-                join(family)
+            for library in [f for f in libraries if f in ("java", "librdkafka")]:
+                first = group.members.pop(f"{library}-0")
+                join(library)
                 try:
-                    first.ended()
+                    first.wait_for_exit()
                 finally:
                     first.kill()
                 expect(
-                    f"{family}: the first was told that it is fenced",
+                    f"{library}: the first member reported that it is fenced",
                     True,
                     first.fenced is not None,
                 )
-                group.settled(all_of)
-            sound(group)
+                group.wait_until_stable(all_partitions)
+            check_invariants(group)
 
-        if stage.broker is not None:
+        if harness.broker is not None:
 
             @step(
                 group,
-                "static members: the broker is killed and comes back within their session timeout: each is the member it was, with its partitions",
+                "static members: member ids and assignments survive a broker crash shorter than "
+                "the session timeout",
             )
             def _():
-                # Not the generation: a leader who saw a topic without leaders joins anew, and so does franz-go when its coordinator was away.
-                had = {m.name: (m.id, m.assigned) for m in group.members.values()}
-                stage.restart("kill")
-                group.settled(all_of)
-                flowing(group, all_of)
+                # The generation may change: a group leader rejoins if it saw leaderless partitions,
+                # and franz-go rejoins after losing its coordinator.
+                before = {m.name: (m.id, m.assigned) for m in group.members.values()}
+                harness.restart("kill")
+                group.wait_until_stable(all_partitions)
+                wait_for_progress(group, all_partitions)
                 expect(
                     "members and partitions",
-                    had,
+                    before,
                     {m.name: (m.id, m.assigned) for m in group.members.values()},
                 )
-                sound(group)
+                check_invariants(group)
 
-        @step(group, "static members: in the end every record was read and every commit is kept")
+        @step(group, "static members: finally, all records are read and all commits are stored")
         def _():
-            drained(group, flow)
-            sound(group)
+            drain(group, producer)
+            check_invariants(group)
     finally:
-        group.end()
+        group.close()

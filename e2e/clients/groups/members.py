@@ -1,8 +1,10 @@
-"""members.py PEER SCRATCH [BOOTSTRAP] -- administrator=COMMAND FAMILY=COMMAND...: what clients of several families expect of Kafka when
-they are in one group.
+"""Runs consumer groups whose members use different client libraries.
 
-The broker is its own, for it is ended and started again; with BOOTSTRAP it is not, and what needs that is left out.
-SCENARIOS names some of those below."""
+Usage: members.py PEER SCRATCH [BOOTSTRAP] -- administrator=COMMAND LIBRARY=COMMAND...
+
+The suite starts its own broker, because some steps restart it. With BOOTSTRAP, it uses that broker
+and omits those steps. SCENARIOS is a comma-separated list of scenarios to run (default: all).
+"""
 
 import os
 import shlex
@@ -14,41 +16,58 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 sys.path.insert(0, os.path.join(HERE, ".."))
 from classic import cooperative, eager, static
+from consumer_protocol import consumer_protocol, consumer_protocol_static
 from mixed import mixed, mixed_cooperative
-from newer import newer, newer_static
-from stage import Stage
+from scenario import Harness
 from statements import end
 
 SCENARIOS = {
     s.__name__: s
-    for s in (eager, cooperative, static, newer, newer_static, mixed, mixed_cooperative)
+    for s in (
+        eager,
+        cooperative,
+        static,
+        consumer_protocol,
+        consumer_protocol_static,
+        mixed,
+        mixed_cooperative,
+    )
 }
 
 
 def main():
-    before, after = sys.argv[1 : sys.argv.index("--")], sys.argv[sys.argv.index("--") + 1 :]
-    peer, scratch, bootstrap = before[0], before[1], before[2] if len(before) > 2 else None
+    arguments, member_arguments = (
+        sys.argv[1 : sys.argv.index("--")],
+        sys.argv[sys.argv.index("--") + 1 :],
+    )
+    peer, scratch, bootstrap = (
+        arguments[0],
+        arguments[1],
+        arguments[2] if len(arguments) > 2 else None,
+    )
     commands = {
-        family: shlex.split(command) for family, command in (text.split("=", 1) for text in after)
+        library: shlex.split(command)
+        for library, command in (text.split("=", 1) for text in member_arguments)
     }
     chosen = [name for name in os.environ.get("SCENARIOS", "").split(",") if name] or list(
         SCENARIOS
     )
     if unknown := [name for name in chosen if name not in SCENARIOS]:
-        sys.exit(f"unknown scenarios {', '.join(unknown)}: there are {', '.join(SCENARIOS)}")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # what is running is ended first
-    stage = Stage(peer, scratch, bootstrap, commands, commands.pop("administrator"))
+        sys.exit(f"unknown scenarios {', '.join(unknown)}: expected one of {', '.join(SCENARIOS)}")
+    # Exit through the finally blocks, which stop the child processes.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    harness = Harness(peer, scratch, bootstrap, commands, commands.pop("administrator"))
     print(
-        f"# clients of {len(commands)} families in one group ({', '.join(commands)}) against {peer}",
+        f"# {len(commands)} client libraries in one group ({', '.join(commands)}) against {peer}",
         flush=True,
     )
     try:
         for name in chosen:
-            began = time.monotonic()
-            SCENARIOS[name](stage)
-            print(f"# {name}: {time.monotonic() - began:.0f} s", flush=True)
+            started = time.monotonic()
+            SCENARIOS[name](harness)
+            print(f"# {name}: {time.monotonic() - started:.0f} s", flush=True)
     finally:
-        stage.end()
+        harness.close()
     end()
 
 

@@ -1,151 +1,179 @@
-"""Members of both protocols in one group: it becomes one of the newer protocol while it runs, and a classic one again."""
+"""Scenarios with both protocols in one group: online upgrade from classic, and downgrade back."""
 
-from classic import cooperative_families
-from crew import Flow
-from newer import UNIFORM, broker_goes, newer_families, silenced
-from stage import commits_go, drained, emptied, flowing, numbered, sound, step
+from classic import cooperative_libraries
+from consumer_protocol import (
+    UNIFORM,
+    broker_restart_steps,
+    consumer_protocol_libraries,
+    pause_and_resume,
+)
+from member_pool import BackgroundProducer
+from scenario import (
+    check_invariants,
+    drain,
+    leave_all,
+    partitions_of,
+    step,
+    wait_for_offset_deletion,
+    wait_for_progress,
+)
 from statements import expect, name
 
 
-def mixed(stage):
-    _mixed(stage, "range", list(stage.families))
+def mixed(harness):
+    _mixed(harness, "range", list(harness.libraries))
 
 
-def mixed_cooperative(stage):
-    # kafka-python says that it owns what it lost, gives nothing back then, and what is to move stays without an owner.
+def mixed_cooperative(harness):
+    # kafka-python is excluded. It keeps claiming partitions that it has lost and never releases
+    # them, so the partitions that should move stay unassigned.
     _mixed(
-        stage, "cooperative-sticky", [f for f in cooperative_families(stage) if f != "kafka-python"]
+        harness,
+        "cooperative-sticky",
+        [f for f in cooperative_libraries(harness) if f != "kafka-python"],
     )
 
 
-def _mixed(stage, assignor, families):
-    kind, newer = f"mixed with {assignor}", newer_families(stage)
-    orders, doomed = name("members", "mixed"), name("members", "mixed-doomed")
-    stage.admin.create(orders, 8)
-    stage.admin.create(doomed, 2)
-    group, flow, all_of = (
-        stage.crew("mixed"),
-        Flow(stage.bootstrap),
-        numbered(orders, 8) | numbered(doomed, 2),
+def _mixed(harness, assignor, libraries):
+    prefix, consumer_protocol = f"mixed with {assignor}", consumer_protocol_libraries(harness)
+    orders, temporary = name("members", "mixed"), name("members", "mixed-deleted")
+    harness.admin.create(orders, 8)
+    harness.admin.create(temporary, 2)
+    group, producer, all_partitions = (
+        harness.new_group("mixed"),
+        BackgroundProducer(harness.bootstrap),
+        partitions_of(orders, 8) | partitions_of(temporary, 2),
     )
-    flow.to(orders, range(8))
-    ending = Flow(stage.bootstrap, per_second=10)
-    ending.to(doomed, range(2))
+    producer.add_partitions(orders, range(8))
+    temporary_producer = BackgroundProducer(harness.bootstrap, per_second=10)
+    temporary_producer.add_partitions(temporary, range(2))
 
-    def topics(family):
-        # A KafkaJS that subscribed to a topic that goes would end, and a franz-go that came to lead would go on sharing it out.
+    def topics(library):
+        # KafkaJS exits when a subscribed topic is deleted, and a franz-go leader keeps assigning
+        # it, so neither subscribes to the temporary topic.
         return (
             [orders]
-            if family in ("kafkajs", "franz-go") or doomed in group.deleted
-            else [orders, doomed]
+            if library in ("kafkajs", "franz-go") or temporary in group.deleted_topics
+            else [orders, temporary]
         )
 
-    def settle_and_flow():
-        group.settled(all_of)
-        flowing(group, all_of)
-        sound(group)
+    def check_group_recovers():
+        group.wait_until_stable(all_partitions)
+        wait_for_progress(group, all_partitions)
+        check_invariants(group)
 
     try:
 
         @step(
             group,
-            f"{kind}: a classic group becomes one of the newer protocol when the first such member joins, and goes on",
+            f"{prefix}: a classic group upgrades online when the first consumer-protocol member "
+            "joins",
         )
         def _():
-            # The first leads. Where librdkafka led with cooperative-sticky, its assignments would have user data, and Kafka takes no such group.
-            for family in sorted(families, key=lambda family: family != "java"):
-                group.join(family, topics(family), assignor=assignor)
-                if family == "java":
-                    group.settled(all_of)
-            group.settled(all_of)
-            expect("type", "Classic", group.described().type)
-            for family in newer:
-                group.join(family, topics(family), assignor=UNIFORM)
-                group.settled(all_of)
-                expect("type", "Consumer", group.described().type)
-            settle_and_flow()
+            # Java joins first to become the leader. A librdkafka leader adds user data to
+            # cooperative-sticky assignments, and Kafka does not upgrade such a group.
+            for library in sorted(libraries, key=lambda library: library != "java"):
+                group.join(library, topics(library), assignor=assignor)
+                if library == "java":
+                    group.wait_until_stable(all_partitions)
+            group.wait_until_stable(all_partitions)
+            expect("type", "Classic", group.describe().type)
+            for library in consumer_protocol:
+                group.join(library, topics(library), assignor=UNIFORM)
+                group.wait_until_stable(all_partitions)
+                expect("type", "Consumer", group.describe().type)
+            check_group_recovers()
 
-        @step(group, f"{kind}: partitions that are added are shared out too")
+        @step(group, f"{prefix}: added partitions are assigned")
         def _():
-            stage.admin.grow(orders, 12)
-            all_of.update(numbered(orders, 12))
-            flow.to(orders, range(8, 12))
-            settle_and_flow()
-
-        @step(
-            group, f"{kind}: a topic that is deleted leaves the group, and its commits go with it"
-        )
-        def _():
-            ending.stop()
-            group.deleted.add(doomed)
-            stage.admin.delete(doomed)
-            all_of.difference_update(numbered(doomed, 2))
-            group.settled(all_of)
-            commits_go(group, doomed)
-            settle_and_flow()
-
-        @step(group, f"{kind}: members of both protocols leave, are killed and come back")
-        def _():
-            for way in ("leave", "kill"):
-                for family in newer:
-                    for member in (f"{family}-0", f"{family}-new-0"):
-                        was = group.members[member]
-                        getattr(was, way)()
-                        group.settled(all_of)
-                        group.join(
-                            family, topics(family), assignor=UNIFORM if was.is_newer else assignor
-                        )
-                        group.settled(all_of)
-            settle_and_flow()
+            harness.admin.grow(orders, 12)
+            all_partitions.update(partitions_of(orders, 12))
+            producer.add_partitions(orders, range(8, 12))
+            check_group_recovers()
 
         @step(
             group,
-            f"{kind}: members of both protocols that are silent for their session timeout are removed, and come back",
+            f"{prefix}: deleting a topic unassigns its partitions and deletes its committed "
+            "offsets",
         )
         def _():
-            for silent in (group.members["librdkafka-0"], group.members["java-new-0"]):
-                silenced(group, silent, all_of)
-            settle_and_flow()
+            temporary_producer.stop()
+            group.deleted_topics.add(temporary)
+            harness.admin.delete(temporary)
+            all_partitions.difference_update(partitions_of(temporary, 2))
+            group.wait_until_stable(all_partitions)
+            wait_for_offset_deletion(group, temporary)
+            check_group_recovers()
 
-        broker_goes(stage, group, kind, all_of)
-
-        @step(group, f"{kind}: the classic members are replaced one by one, until none is left")
+        @step(group, f"{prefix}: members of both protocols can leave or be killed, and then rejoin")
         def _():
-            for n, old in enumerate([m for m in group.members.values() if not m.is_newer]):
+            for action in ("leave", "kill"):
+                for library in consumer_protocol:
+                    for member in (f"{library}-0", f"{library}-new-0"):
+                        previous = group.members[member]
+                        getattr(previous, action)()
+                        group.wait_until_stable(all_partitions)
+                        group.join(
+                            library,
+                            topics(library),
+                            assignor=UNIFORM if previous.uses_consumer_protocol else assignor,
+                        )
+                        group.wait_until_stable(all_partitions)
+            check_group_recovers()
+
+        @step(
+            group,
+            f"{prefix}: paused members of both protocols are removed after their session timeout, "
+            "and rejoin when resumed",
+        )
+        def _():
+            for member in (group.members["librdkafka-0"], group.members["java-new-0"]):
+                pause_and_resume(group, member, all_partitions)
+            check_group_recovers()
+
+        broker_restart_steps(harness, group, prefix, all_partitions)
+
+        @step(group, f"{prefix}: all classic members can be replaced one by one")
+        def _():
+            for n, old in enumerate(
+                [m for m in group.members.values() if not m.uses_consumer_protocol]
+            ):
                 old.leave()
-                family = newer[n % len(newer)]
-                group.join(family, topics(family), assignor=UNIFORM)
-                group.settled(all_of)
+                library = consumer_protocol[n % len(consumer_protocol)]
+                group.join(library, topics(library), assignor=UNIFORM)
+                group.wait_until_stable(all_partitions)
             expect(
                 "classic members",
                 [],
-                [m.client_id for m in group.described().members if m.protocol != "consumer"],
+                [m.client_id for m in group.describe().members if m.protocol != "consumer"],
             )
-            settle_and_flow()
+            check_group_recovers()
 
         @step(
             group,
-            f"{kind}: back again, one by one: with the last member of the newer protocol the group is a classic one",
+            f"{prefix}: the group downgrades to classic when the last consumer-protocol member "
+            "leaves",
         )
         def _():
             for n, old in enumerate(list(group.members.values())):
-                family = families[n % len(families)]
-                group.join(family, topics(family), assignor=assignor)
-                group.settled(all_of)
-                expect("type", "Consumer", group.described().type)
+                library = libraries[n % len(libraries)]
+                group.join(library, topics(library), assignor=assignor)
+                group.wait_until_stable(all_partitions)
+                expect("type", "Consumer", group.describe().type)
                 old.leave()
-                group.settled(all_of)
-            expect("type", "Classic", group.described().type)
-            settle_and_flow()
+                group.wait_until_stable(all_partitions)
+            expect("type", "Classic", group.describe().type)
+            check_group_recovers()
 
         @step(
             group,
-            f"{kind}: in the end every record was read, every commit is kept, with its metadata, and the group is empty",
+            f"{prefix}: finally, all records are read, all commits and their metadata are stored, "
+            "and the group is empty",
         )
         def _():
-            drained(group, flow)
-            sound(group)
-            emptied(group)
-            sound(group)
+            drain(group, producer)
+            check_invariants(group)
+            leave_all(group)
+            check_invariants(group)
     finally:
-        group.end()
+        group.close()

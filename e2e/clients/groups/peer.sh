@@ -1,13 +1,19 @@
 #!/usr/bin/env bash
-# peer.sh PEER DIR: a broker that is ended and started again while its clients run. Prints the address when it answers; reads
-# `stop` (politely) or `kill` (SIGKILL) and `start`, a line each, and prints `done` after each. Ends the broker when its input ends.
+# Runs a broker that can be restarted while its clients keep running.
+#
+# Usage: peer.sh PEER DIR
+#
+# Prints the broker's address once it is ready. Then reads one command per line, `stop` (graceful),
+# `kill` (SIGKILL) or `start`, and prints `done` after each. Stops the broker at end of input.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../peers/peers.sh"
 peer=$1 dir=$2
-# A topic that is deleted stays so, whoever asks for it. A member of the newer protocol has no session timeout of its own: that of the
-# broker is as short as that of the others, and the heartbeats as frequent. And Kafka's controller notices late that a
-# broker was killed: that leads again at once, is fenced when its old session ends, and leads once more. When it still reads its groups at that
-# moment, Kafka 4.3.1 serves them from what it had read by then; it has more time than it needs.
+# Extra broker settings:
+# - Automatic topic creation is off, so that a client cannot re-create a deleted topic.
+# - Consumer-protocol members get the same session timeout and heartbeat interval as classic ones.
+# - The broker session is long. A killed Kafka broker leads its partitions as soon as it restarts,
+#   is fenced when its old session expires, and then leads again. If it is still loading groups at
+#   that point, Kafka 4.3.1 serves them from partially loaded state.
 eval "shared_$(declare -f settings)"
 settings() {
     shared_settings "$@"
@@ -24,11 +30,11 @@ trap stop_peer EXIT
 trap 'exit 130' INT TERM
 kafka_jars >&2
 start_peer "$peer" "$dir" >&2
-# Started again, it is the same program with the same arguments: the same folder, the same ports.
+# Save the command line, so that a restart uses the same directory and ports.
 mapfile -d '' -t command <"/proc/$PEER_PID/cmdline"
 echo "$PEER_ADDRESS"
-while read -r word; do
-    case $word in
+while read -r action; do
+    case $action in
     stop) stop_peer >&2 ;;
     kill)
         kill -9 "$PEER_PID"
@@ -40,7 +46,7 @@ while read -r word; do
         PEER_PID=$!
         await_peer "$peer" "$dir" >&2
         ;;
-    *) die "unknown word $word" ;;
+    *) die "unknown command $action: expected stop, kill or start" ;;
     esac
-    echo done
+    echo "done"
 done

@@ -15,68 +15,95 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 
-/** A member with group.protocol=consumer that notes what its listener is told. Several take turns in being polled by one thread. */
+/**
+ * A consumer with group.protocol=consumer (KIP-848) that records its rebalance callbacks. One
+ * thread polls several members in turn.
+ */
 final class NewerMember implements ConsumerRebalanceListener, AutoCloseable {
     final KafkaConsumer<byte[], byte[]> consumer;
-    final List<ConsumerRecord<byte[], byte[]>> read = new ArrayList<>();
+    final List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
     private final String name;
-    private final List<String> told;
-    /** What is done before partitions are given back. */
+    private final List<String> events;
+    /** Runs at the start of {@link #onPartitionsRevoked}. */
     Runnable beforeRevoked = () -> {};
 
-    /** `told` may be shared by several, whose lines then stand in the order in which they came. */
-    NewerMember(Peer peer, String group, String name, List<String> told, Object... more) {
+    /**
+     * Members may share one {@code events} list, which then records the order of callbacks across
+     * all of them.
+     */
+    NewerMember(
+            Peer peer, String group, String name, List<String> events, Object... extraSettings) {
         this.name = name;
-        this.told = told;
+        this.events = events;
         consumer = peer.consumer(Stream.concat(
-            Arrays.stream(new Object[] {"group.protocol", "consumer", "group.id", group, "client.id", name, "enable.auto.commit", false,
-                "metadata.max.age.ms", 1000, "allow.auto.create.topics", false}),
-            Arrays.stream(more)).toArray());
+                        Arrays.stream(new Object[] {
+                            "group.protocol",
+                            "consumer",
+                            "group.id",
+                            group,
+                            "client.id",
+                            name,
+                            "enable.auto.commit",
+                            false,
+                            "metadata.max.age.ms",
+                            1000,
+                            "allow.auto.create.topics",
+                            false
+                        }),
+                        Arrays.stream(extraSettings))
+                .toArray());
     }
 
-    static NewerMember of(Peer peer, String group, String name, Object... more) {
-        return new NewerMember(peer, group, name, new ArrayList<>(), more);
+    static NewerMember of(Peer peer, String group, String name, Object... extraSettings) {
+        return new NewerMember(peer, group, name, new ArrayList<>(), extraSettings);
     }
 
-    NewerMember subscribed(String... topics) {
+    NewerMember subscribe(String... topics) {
         consumer.subscribe(List.of(topics), this);
         return this;
     }
 
-    /** Polls them in turn until it holds. */
-    static void until(String what, Peer.Condition condition, NewerMember... members) throws Exception {
-        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(Peer.PATIENCE_S);
+    /** Polls the members in turn until the condition is met. */
+    static void pollUntil(String what, Peer.Condition condition, NewerMember... members)
+            throws Exception {
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(Peer.TIMEOUT_S);
         while (true) {
             for (NewerMember member : members) {
-                member.consumer.poll(Duration.ofMillis(50)).forEach(member.read::add);
+                member.consumer.poll(Duration.ofMillis(50)).forEach(member.records::add);
             }
-            if (condition.holds()) {
+            if (condition.isMet()) {
                 return;
             }
             if (System.nanoTime() > deadline) {
-                throw new AssertionError("not within " + Peer.PATIENCE_S + " s: " + what + ", but "
-                    + Arrays.stream(members).map(m -> m.name + " owns " + m.owned()).collect(Collectors.joining(", ")));
+                throw new AssertionError(
+                        "timed out after " + Peer.TIMEOUT_S + " s waiting until " + what + "; "
+                                + Arrays.stream(members)
+                                        .map(m -> m.name + " owns " + m.owned())
+                                        .collect(Collectors.joining(", ")));
             }
         }
     }
 
-    /** Polls them in turn until they share these partitions and no two have one. */
-    static void share(Set<String> all, NewerMember... members) throws Exception {
-        until("they share " + all, () -> {
-            List<String> owned = new ArrayList<>();
-            for (NewerMember member : members) {
-                owned.addAll(member.owned());
-            }
-            return owned.size() == all.size() && Set.copyOf(owned).equals(all);
-        }, members);
+    /** Polls the members in turn until each of the given partitions has exactly one owner. */
+    static void awaitShared(Set<String> all, NewerMember... members) throws Exception {
+        pollUntil(
+                "the members together own " + all,
+                () -> {
+                    List<String> owned = new ArrayList<>();
+                    for (NewerMember member : members) {
+                        owned.addAll(member.owned());
+                    }
+                    return owned.size() == all.size() && Set.copyOf(owned).equals(all);
+                },
+                members);
     }
 
-    NewerMember owning(String... topicsAndCounts) throws Exception {
-        share(partitions(topicsAndCounts), this);
+    NewerMember awaitOwned(String... topicsAndCounts) throws Exception {
+        awaitShared(partitions(topicsAndCounts), this);
         return this;
     }
 
-    /** `partitions("a", "2")` are a-0 and a-1. */
+    /** Expands topic and count pairs: {@code partitions("a", "2")} returns a-0 and a-1. */
     static Set<String> partitions(String... topicsAndCounts) {
         Set<String> all = new TreeSet<>();
         for (int i = 0; i < topicsAndCounts.length; i += 2) {
@@ -87,12 +114,14 @@ final class NewerMember implements ConsumerRebalanceListener, AutoCloseable {
         return all;
     }
 
-    static Set<String> text(Collection<TopicPartition> partitions) {
-        return partitions.stream().map(TopicPartition::toString).collect(Collectors.toCollection(TreeSet::new));
+    static Set<String> partitionNames(Collection<TopicPartition> partitions) {
+        return partitions.stream()
+                .map(TopicPartition::toString)
+                .collect(Collectors.toCollection(TreeSet::new));
     }
 
     Set<String> owned() {
-        return text(consumer.assignment());
+        return partitionNames(consumer.assignment());
     }
 
     int epoch() {
@@ -104,23 +133,25 @@ final class NewerMember implements ConsumerRebalanceListener, AutoCloseable {
     }
 
     void commit(String topic, int partition, long offset) {
-        consumer.commitSync(Map.of(new TopicPartition(topic, partition), new OffsetAndMetadata(offset)), Duration.ofSeconds(Peer.PATIENCE_S));
+        consumer.commitSync(
+                Map.of(new TopicPartition(topic, partition), new OffsetAndMetadata(offset)),
+                Duration.ofSeconds(Peer.TIMEOUT_S));
     }
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> added) {
-        told.add(name + " assigned " + text(added));
+        events.add(name + " assigned " + partitionNames(added));
     }
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
         beforeRevoked.run();
-        told.add(name + " revoked " + text(revoked));
+        events.add(name + " revoked " + partitionNames(revoked));
     }
 
     @Override
     public void onPartitionsLost(Collection<TopicPartition> lost) {
-        told.add(name + " lost " + text(lost));
+        events.add(name + " lost " + partitionNames(lost));
     }
 
     @Override

@@ -25,14 +25,17 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The broker under test, and how the statements reach it. Every wait ends after {@link #PATIENCE_S} seconds. */
+/**
+ * The broker under test, with helpers that create clients and topics. Every wait times out after
+ * {@link #TIMEOUT_S} seconds.
+ */
 final class Peer implements AutoCloseable {
-    static final int PATIENCE_S = 60;
+    static final int TIMEOUT_S = 60;
 
     final String bootstrap;
     final Admin admin;
-    private final String run = Long.toString(System.nanoTime(), 36);
-    private int topics = 0;
+    private final String runId = Long.toString(System.nanoTime(), 36);
+    private int nameCounter = 0;
 
     Peer(String bootstrap) {
         this.bootstrap = bootstrap;
@@ -41,35 +44,40 @@ final class Peer implements AutoCloseable {
 
     @Override
     public void close() {
-        admin.close(Duration.ofSeconds(PATIENCE_S));
+        admin.close(Duration.ofSeconds(TIMEOUT_S));
     }
 
     static <T> T get(Future<T> future) throws Exception {
-        return future.get(PATIENCE_S, TimeUnit.SECONDS);
+        return future.get(TIMEOUT_S, TimeUnit.SECONDS);
     }
 
-    /** What a broker there calls this machine. */
+    /** Returns this machine's address as the broker reports it in a group member's host field. */
     String host() throws Exception {
         String first = bootstrap.split(",")[0];
         int colon = first.lastIndexOf(':');
         try (DatagramSocket socket = new DatagramSocket()) {
-            socket.connect(new InetSocketAddress(first.substring(0, colon), Integer.parseInt(first.substring(colon + 1)))); // sends nothing
+            // Connecting a UDP socket selects the local address without sending a packet.
+            socket.connect(new InetSocketAddress(
+                    first.substring(0, colon), Integer.parseInt(first.substring(colon + 1))));
             return "/" + socket.getLocalAddress().getHostAddress();
         }
     }
 
-    /** A name no run used before. */
-    String name(String hint) {
-        return "java-" + run + "-" + hint + "-" + topics++;
+    /** Returns a topic or group name that is unique across test runs. */
+    String name(String label) {
+        return "java-" + runId + "-" + label + "-" + nameCounter++;
     }
 
-    /** A topic whose records have timestamps of long ago: by default Kafka would delete them, at a moment nobody knows. */
-    String keptTopic(String hint, int partitions) throws Exception {
-        return topic(hint, partitions, "retention.ms", "-1");
+    /**
+     * Creates a topic with unlimited retention, for records with old timestamps. With the default
+     * retention, Kafka could delete such records at any time.
+     */
+    String topicWithoutRetention(String label, int partitions) throws Exception {
+        return topic(label, partitions, "retention.ms", "-1");
     }
 
-    String topic(String hint, int partitions, String... config) throws Exception {
-        String name = name(hint);
+    String topic(String label, int partitions, String... config) throws Exception {
+        String name = name(label);
         Map<String, String> configs = new HashMap<>();
         for (int i = 0; i < config.length; i += 2) {
             configs.put(config[i], config[i + 1]);
@@ -79,42 +87,53 @@ final class Peer implements AutoCloseable {
     }
 
     /**
-     * Kafka's controller answers before the broker leads the partitions. Waits until it does: it refuses the first batch of a producer
-     * that is too early, may take its second, and then calls the first one out of order for ever.
+     * Creates the topic and waits until every partition has a leader.
+     *
+     * <p>Kafka's controller responds before the broker becomes the leader. If a producer starts too
+     * early, the broker may reject its first batch and accept its second. Every retry of the first
+     * batch then fails as out of order.
      */
     void create(NewTopic topic) throws Exception {
         get(admin.createTopics(List.of(topic)).all());
-        eventually("the topic is described and led", () -> {
+        waitUntil("every partition of the topic has a leader", () -> {
             try {
                 Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
-                get(admin.describeTopics(List.of(topic.name())).allTopicNames()).get(topic.name()).partitions()
-                    .forEach(p -> ends.put(new TopicPartition(topic.name(), p.partition()), OffsetSpec.latest()));
+                get(admin.describeTopics(List.of(topic.name())).allTopicNames())
+                        .get(topic.name())
+                        .partitions()
+                        .forEach(p -> ends.put(
+                                new TopicPartition(topic.name(), p.partition()),
+                                OffsetSpec.latest()));
                 get(admin.listOffsets(ends).all());
-                get(admin.describeConfigs(List.of(new ConfigResource(ConfigResource.Type.TOPIC, topic.name()))).all());
+                get(admin.describeConfigs(List.of(
+                                new ConfigResource(ConfigResource.Type.TOPIC, topic.name())))
+                        .all());
                 return true;
-            } catch (ExecutionException unknown) {
+            } catch (ExecutionException notReady) {
                 return false;
             }
         });
     }
 
     interface Condition {
-        boolean holds() throws Exception;
+        boolean isMet() throws Exception;
     }
 
-    static void eventually(String what, Condition condition) throws Exception {
-        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
-        while (!condition.holds()) {
+    static void waitUntil(String what, Condition condition) throws Exception {
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
+        while (!condition.isMet()) {
             if (System.nanoTime() > deadline) {
-                throw new AssertionError("not within " + PATIENCE_S + " s: " + what);
+                throw new AssertionError(
+                        "timed out after " + TIMEOUT_S + " s waiting until " + what);
             }
             Thread.sleep(50);
         }
     }
 
-    /** A producer that differs from the defaults in what is given and in nothing else. */
+    /** Creates a producer with the default config plus the given key-value pairs. */
     KafkaProducer<byte[], byte[]> producer(Object... settings) {
-        return new KafkaProducer<>(settings(settings), new ByteArraySerializer(), new ByteArraySerializer());
+        return new KafkaProducer<>(
+                settings(settings), new ByteArraySerializer(), new ByteArraySerializer());
     }
 
     KafkaConsumer<byte[], byte[]> consumer(Object... settings) {
@@ -131,8 +150,10 @@ final class Peer implements AutoCloseable {
         return all;
     }
 
-    /** Sends them and waits until each is acknowledged. */
-    List<RecordMetadata> send(Collection<ProducerRecord<byte[], byte[]>> records, Object... settings) throws Exception {
+    /** Sends the records and waits until all of them are acknowledged. */
+    List<RecordMetadata> send(
+            Collection<ProducerRecord<byte[], byte[]>> records, Object... settings)
+            throws Exception {
         try (KafkaProducer<byte[], byte[]> producer = producer(settings)) {
             List<Future<RecordMetadata>> sent = new ArrayList<>();
             for (ProducerRecord<byte[], byte[]> record : records) {
@@ -146,12 +167,13 @@ final class Peer implements AutoCloseable {
         }
     }
 
-    RecordMetadata send(ProducerRecord<byte[], byte[]> record, Object... settings) throws Exception {
+    RecordMetadata send(ProducerRecord<byte[], byte[]> record, Object... settings)
+            throws Exception {
         return send(List.of(record), settings).get(0);
     }
 
-    /** Numbered records in partition 0. */
-    static List<ProducerRecord<byte[], byte[]>> numbered(String topic, int count) {
+    /** Builds records for partition 0 with keys k0, k1, ... and values v0, v1, ... */
+    static List<ProducerRecord<byte[], byte[]>> numberedRecords(String topic, int count) {
         List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
         for (int i = 0; i < count; i++) {
             records.add(new ProducerRecord<>(topic, 0, bytes("k" + i), bytes("v" + i)));
@@ -159,8 +181,9 @@ final class Peer implements AutoCloseable {
         return records;
     }
 
-    /** All partitions of the topic from the beginning, until as many records have come. */
-    List<ConsumerRecord<byte[], byte[]>> read(String topic, int partitions, int count, Object... settings) {
+    /** Reads all partitions of the topic from the beginning until {@code count} records arrive. */
+    List<ConsumerRecord<byte[], byte[]>> read(
+            String topic, int partitions, int count, Object... settings) {
         KafkaConsumer<byte[], byte[]> consumer = consumer(settings);
         try {
             List<TopicPartition> all = new ArrayList<>();
@@ -171,21 +194,26 @@ final class Peer implements AutoCloseable {
             consumer.seekToBeginning(all);
             return poll(consumer, count);
         } finally {
-            leave(consumer);
+            closeNow(consumer);
         }
     }
 
-    /** Closes it without waiting for the answer to the fetch that is under way, which may take fetch.max.wait.ms. */
-    static void leave(KafkaConsumer<?, ?> consumer) {
+    /**
+     * Closes the consumer without waiting for its in-flight fetch, which can take up to
+     * fetch.max.wait.ms.
+     */
+    static void closeNow(KafkaConsumer<?, ?> consumer) {
         consumer.close(CloseOptions.timeout(Duration.ZERO));
     }
 
-    static List<ConsumerRecord<byte[], byte[]>> poll(KafkaConsumer<byte[], byte[]> consumer, int count) {
+    static List<ConsumerRecord<byte[], byte[]>> poll(
+            KafkaConsumer<byte[], byte[]> consumer, int count) {
         List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
-        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (records.size() < count) {
             if (System.nanoTime() > deadline) {
-                throw new AssertionError("only " + records.size() + " of " + count + " records came within " + PATIENCE_S + " s");
+                throw new AssertionError("only " + records.size() + " of " + count
+                        + " records arrived within " + TIMEOUT_S + " s");
             }
             consumer.poll(Duration.ofMillis(200)).forEach(records::add);
         }
@@ -200,11 +228,11 @@ final class Peer implements AutoCloseable {
         return bytes == null ? null : new String(bytes, java.nio.charset.StandardCharsets.UTF_8);
     }
 
-    /** Bytes no compressor makes smaller, the same in every run. */
-    static byte[] noise(int length) {
-        byte[] noise = new byte[length];
-        new java.util.Random(42).nextBytes(noise);
-        return noise;
+    /** Returns incompressible bytes. The seed is fixed, so every run uses the same bytes. */
+    static byte[] randomBytes(int length) {
+        byte[] data = new byte[length];
+        new java.util.Random(42).nextBytes(data);
+        return data;
     }
 
     static byte[] zeros(int length) {

@@ -1,9 +1,12 @@
 import java.util.Objects;
 import java.util.concurrent.ExecutionException;
 
-/** What is stated of Kafka, one line each: {@code ok <statement>} or {@code FAIL <statement>: why}. */
+/**
+ * Runs checks and prints one line for each: {@code ok <description>} or
+ * {@code FAIL <description>: <reason>}.
+ */
 final class Statements {
-    private static int held = 0;
+    private static int passed = 0;
     private static int failed = 0;
 
     interface Body {
@@ -12,14 +15,14 @@ final class Statements {
 
     private Statements() {}
 
-    static void states(String statement, Body body) {
+    static void check(String description, Body body) {
         try {
             body.run();
-            held++;
-            System.out.println("ok " + statement);
-        } catch (Throwable why) {
+            passed++;
+            System.out.println("ok " + description);
+        } catch (Throwable error) {
             failed++;
-            System.out.println("FAIL " + statement + ": " + text(why));
+            System.out.println("FAIL " + description + ": " + describe(error));
         }
     }
 
@@ -29,34 +32,43 @@ final class Statements {
         }
     }
 
-    static void expect(String what, boolean holds) {
-        if (!holds) {
+    static void expect(String what, boolean condition) {
+        if (!condition) {
             throw new AssertionError(what);
         }
     }
 
-    /** The refusal must be of exactly this class: clients decide by it what to do next. */
-    static Throwable refused(Class<? extends Throwable> kind, Body body) throws Throwable {
+    /**
+     * Runs the body and returns the exception it throws. The exception must be of exactly the given
+     * class, because clients use the class to decide whether to retry.
+     */
+    static Throwable expectError(Class<? extends Throwable> expectedClass, Body body)
+            throws Throwable {
         try {
             body.run();
         } catch (Throwable thrown) {
             Throwable cause = thrown instanceof ExecutionException ? thrown.getCause() : thrown;
-            if (cause.getClass() == kind) {
+            if (cause.getClass() == expectedClass) {
                 return cause;
             }
-            throw new AssertionError("expected " + kind.getSimpleName() + ", got " + text(cause));
+            throw new AssertionError(
+                    "expected " + expectedClass.getSimpleName() + ", got " + describe(cause));
         }
-        throw new AssertionError("expected " + kind.getSimpleName() + ", but it was accepted");
+        throw new AssertionError(
+                "expected " + expectedClass.getSimpleName() + ", but the call succeeded");
     }
 
+    /** Prints the totals and returns the exit code. */
     static int end() {
-        System.out.println(held + " statements hold, " + failed + " do not");
+        System.out.println(passed + " checks passed, " + failed + " failed");
         return failed == 0 ? 0 : 1;
     }
 
-    private static String text(Throwable why) {
-        Throwable cause = why instanceof ExecutionException ? why.getCause() : why;
+    private static String describe(Throwable error) {
+        Throwable cause = error instanceof ExecutionException ? error.getCause() : error;
         String message = String.valueOf(cause.getMessage()).replace('\n', ' ');
-        return cause instanceof AssertionError ? message : cause.getClass().getSimpleName() + ": " + message;
+        return cause instanceof AssertionError
+                ? message
+                : cause.getClass().getSimpleName() + ": " + message;
     }
 }

@@ -1,15 +1,16 @@
-"""Offsets that are committed in a group's name, and groups as an administrator sees them, by kafka-python."""
+"""kafka-python checks for offset commits and the group admin APIs."""
 
 from kafka import KafkaConsumer, TopicPartition, errors
 from kafka.admin import MemberToRemove
 from kafka.structs import OffsetAndMetadata
 from statements import eventually, expect, host, name, states
 
-# A poll that ends between SyncGroup and its answer loses the assignment for good (kafka-python 3.0.12): no poll here is as short as a rebalance.
+# kafka-python 3.0.12 permanently loses its assignment if a poll times out while a SyncGroup request
+# is in flight. Polls must therefore last longer than a rebalance.
 POLL_MS = 3_000
 
 
-def run(bootstrap, admin, topic, send, refused):
+def run(bootstrap, admin, create_topic, send, expect_error):
     def consumer(group, **settings):
         return KafkaConsumer(
             bootstrap_servers=bootstrap,
@@ -19,16 +20,19 @@ def run(bootstrap, admin, topic, send, refused):
             **settings,
         )
 
-    def member(group, of, **settings):
-        """A member that owns all the topic's partitions. Its heartbeats do not need poll."""
-        reader = consumer(group, **settings)
-        reader.subscribe([of])
+    def start_member(group, topic, **settings):
+        """Returns a consumer that owns all partitions of the topic.
 
-        def owns():
+        It sends heartbeats in the background, so the caller does not need to poll it.
+        """
+        reader = consumer(group, **settings)
+        reader.subscribe([topic])
+
+        def is_assigned():
             reader.poll(timeout_ms=POLL_MS)
             return reader.assignment()
 
-        eventually("it owns partitions", owns)
+        eventually("the member owns partitions", is_assigned)
         return reader
 
     def commit(group, offsets):
@@ -41,62 +45,65 @@ def run(bootstrap, admin, topic, send, refused):
 
     def committed(group):
         return {
-            p: (kept.offset, kept.metadata)
-            for p, kept in admin.list_group_offsets(group)[group].items()
+            p: (entry.offset, entry.metadata)
+            for p, entry in admin.list_group_offsets(group)[group].items()
         }
 
-    def described(group):
+    def describe(group):
         return admin.describe_groups([group])[group]
 
-    @states("groups: a commit is read back with its metadata, and reading goes on there")
+    @states("groups: a committed offset keeps its metadata, and a consumer resumes from it")
     def _():
-        of, group = topic("commit", 2), name("kafka-python", "group")
-        send([{"topic": of, "partition": 0, "value": str(i).encode()} for i in range(10)])
-        first, none = TopicPartition(of, 0), TopicPartition(of, 1)
+        topic, group = create_topic("commit", 2), name("kafka-python", "group")
+        send([{"topic": topic, "partition": 0, "value": str(i).encode()} for i in range(10)])
+        first, uncommitted = TopicPartition(topic, 0), TopicPartition(topic, 1)
         commit(group, {first: OffsetAndMetadata(7, "schön ✓", -1)})
-        expect("the administrator's view", {first: (7, "schön ✓")}, committed(group))
+        expect("offsets listed by the admin client", {first: (7, "schön ✓")}, committed(group))
         reader = consumer(group)
         try:
-            reader.subscribe([of])
-            expect("committed", (7, None), (reader.committed(first), reader.committed(none)))
-            got = []
+            reader.subscribe([topic])
+            expect("committed", (7, None), (reader.committed(first), reader.committed(uncommitted)))
+            received = []
 
             def read():
                 for records in reader.poll(timeout_ms=POLL_MS).values():
-                    got.extend(records)
-                return len(got) >= 3
+                    received.extend(records)
+                return len(received) >= 3
 
-            eventually("the rest is read", read)
-            expect("offsets", [7, 8, 9], [r.offset for r in got])
+            eventually("the remaining records are read", read)
+            expect("offsets", [7, 8, 9], [r.offset for r in received])
         finally:
             reader.close()
 
-    @states("groups: metadata beyond offset.metadata.max.bytes is refused")
+    @states("groups: commit metadata larger than offset.metadata.max.bytes is rejected")
     def _():
-        of, group = TopicPartition(topic("long"), 0), name("kafka-python", "group")
-        commit(group, {of: OffsetAndMetadata(1, "m" * 4096, -1)})
-        refused(
+        topic, group = TopicPartition(create_topic("long"), 0), name("kafka-python", "group")
+        commit(group, {topic: OffsetAndMetadata(1, "m" * 4096, -1)})
+        expect_error(
             errors.OffsetMetadataTooLargeError,
-            lambda: commit(group, {of: OffsetAndMetadata(2, "m" * 4097, -1)}),
+            lambda: commit(group, {topic: OffsetAndMetadata(2, "m" * 4097, -1)}),
         )
-        expect("offset", 1, committed(group)[of][0])
+        expect("offset", 1, committed(group)[topic][0])
 
     @states(
-        "groups: describe tells the state, the assignor and the members; list finds the group by its state and type"
+        "groups: DescribeGroups returns the state, assignor and members; ListGroups filters by "
+        "state and type"
     )
     def _():
-        of, group = topic("describe", 3), name("kafka-python", "group")
-        reader = member(group, of, client_id="described")
+        topic, group = create_topic("describe", 3), name("kafka-python", "group")
+        reader = start_member(group, topic, client_id="described")
         try:
-            told = described(group)
-            expect("state", "Stable", told["group_state"])
+            response = describe(group)
+            expect("state", "Stable", response["group_state"])
             expect(
-                "protocol", ("consumer", "range"), (told["protocol_type"], told["protocol_data"])
+                "protocol",
+                ("consumer", "range"),
+                (response["protocol_type"], response["protocol_data"]),
             )
-            (one,) = told["members"]
-            expect("client id", "described", one["client_id"])
-            expect("member id", reader.group_metadata().member_id, one["member_id"])
-            expect("host", host(bootstrap), one["client_host"])
+            (member,) = response["members"]
+            expect("client id", "described", member["client_id"])
+            expect("member id", reader.group_metadata().member_id, member["member_id"])
+            expect("host", host(bootstrap), member["client_host"])
             listed = [
                 g["group_id"]
                 for g in admin.list_groups(states_filter=["Stable"], types_filter=["classic"])
@@ -109,24 +116,24 @@ def run(bootstrap, admin, topic, send, refused):
             )
         finally:
             reader.close()
-        expect("state when it has left", "Empty", described(group)["group_state"])
+        expect("state after the member has left", "Empty", describe(group)["group_state"])
 
-    @states("groups: offsets are altered and deleted in a group without members, and in no other")
+    @states("groups: offsets can be altered and deleted only while the group is empty")
     def _():
-        of, group = topic("alter", 2), name("kafka-python", "group")
-        one, two = TopicPartition(of, 0), TopicPartition(of, 1)
-        three = OffsetAndMetadata(3, "by hand", -1)
+        topic, group = create_topic("alter", 2), name("kafka-python", "group")
+        one, two = TopicPartition(topic, 0), TopicPartition(topic, 1)
+        offset_three = OffsetAndMetadata(3, "manual", -1)
         expect(
             "altered",
             {errors.NoError},
-            set(admin.alter_group_offsets(group, {one: three, two: three}).values()),
+            set(admin.alter_group_offsets(group, {one: offset_three, two: offset_three}).values()),
         )
-        reader = member(group, of)
+        reader = start_member(group, topic)
         try:
             expect(
                 "altering with a member",
                 errors.UnknownMemberIdError,
-                admin.alter_group_offsets(group, {one: three})[one],
+                admin.alter_group_offsets(group, {one: offset_three})[one],
             )
             expect(
                 "deleting with a member",
@@ -136,27 +143,28 @@ def run(bootstrap, admin, topic, send, refused):
         finally:
             reader.close()
         expect("deleted", {one: errors.NoError}, admin.delete_group_offsets(group, [one]))
-        expect("left", {two: (3, "by hand")}, committed(group))
+        expect("remaining offsets", {two: (3, "manual")}, committed(group))
 
     @states(
-        "groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown"
+        "groups: DeleteGroups removes a group and its offsets, but rejects a non-empty or unknown "
+        "group"
     )
     def _():
-        of, group = topic("delete"), name("kafka-python", "group")
-        reader = member(group, of)
+        topic, group = create_topic("delete"), name("kafka-python", "group")
+        reader = start_member(group, topic)
         try:
-            reader.commit({TopicPartition(of, 0): OffsetAndMetadata(0, "", -1)})
+            reader.commit({TopicPartition(topic, 0): OffsetAndMetadata(0, "", -1)})
             expect("with a member", {group: "NonEmptyGroupError"}, admin.delete_groups([group]))
         finally:
             reader.close()
-        expect("without", {group: "OK"}, admin.delete_groups([group]))
+        expect("without members", {group: "OK"}, admin.delete_groups([group]))
         expect("offsets", {}, committed(group))
-        expect("again", {group: "GroupIdNotFoundError"}, admin.delete_groups([group]))
+        expect("second deletion", {group: "GroupIdNotFoundError"}, admin.delete_groups([group]))
 
-    @states("groups: a static member stays when it is closed, until it is removed by its instance")
+    @states("groups: a closed static member stays in the group until it is removed by instance id")
     def _():
-        of, group = topic("remove"), name("kafka-python", "group")
-        member(group, of, group_instance_id="one").close()
-        expect("members", ["one"], [m["group_instance_id"] for m in described(group)["members"]])
+        topic, group = create_topic("remove"), name("kafka-python", "group")
+        start_member(group, topic, group_instance_id="one").close()
+        expect("members", ["one"], [m["group_instance_id"] for m in describe(group)["members"]])
         admin.remove_group_members(group, [MemberToRemove(group_instance_id="one")])
-        expect("state", "Empty", described(group)["group_state"])
+        expect("state", "Empty", describe(group)["group_state"])

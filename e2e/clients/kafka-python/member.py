@@ -1,4 +1,7 @@
-"""A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean."""
+"""A consumer group member that reports its events on standard output.
+
+See groups/member_pool.py for the arguments and the output format.
+"""
 
 import logging
 import os
@@ -16,29 +19,34 @@ logging.basicConfig(level=logging.WARNING)
 leaving = threading.Event()
 
 
-def say(*words):
+def report(*words):
     print(*words, flush=True)
 
 
-def commands():
+def wait_for_leave_command():
     sys.stdin.readline()
     leaving.set()
 
 
-def text(partitions):
+def format_partitions(partitions):
     return ",".join(f"{p.topic}:{p.partition}" for p in partitions) or "-"
 
 
 class Listener(ConsumerRebalanceListener):
     def on_partitions_assigned(self, assigned):
         group = consumer.group_metadata()
-        say("assigned", group.generation_id, group.member_id, text(consumer.assignment()))
+        report(
+            "assigned",
+            group.generation_id,
+            group.member_id,
+            format_partitions(consumer.assignment()),
+        )
 
     def on_partitions_revoked(self, revoked):
-        say("revoked", text(revoked))
+        report("revoked", format_partitions(revoked))
 
     def on_partitions_lost(self, lost):
-        say("lost", text(lost))
+        report("lost", format_partitions(lost))
 
 
 settings = {}
@@ -58,24 +66,24 @@ consumer = KafkaConsumer(
     **settings,
 )
 consumer.subscribe(TOPICS.split(","), listener=Listener())
-threading.Thread(target=commands, daemon=True).start()
+threading.Thread(target=wait_for_leave_command, daemon=True).start()
 while not leaving.is_set():
     try:
         batches = consumer.poll(timeout_ms=200)
         generation = consumer.group_metadata().generation_id
         offsets = {}
         for p, records in batches.items():
-            say("read", generation, p.topic, p.partition, records[0].offset, records[-1].offset)
+            report("read", generation, p.topic, p.partition, records[0].offset, records[-1].offset)
             offsets[p] = OffsetAndMetadata(records[-1].offset + 1, "by " + NAME, -1)
         if offsets:
             consumer.commit(offsets)
             for p, committed in offsets.items():
-                say("committed", generation, p.topic, p.partition, committed.offset)
+                report("committed", generation, p.topic, p.partition, committed.offset)
     except errors.FencedInstanceIdError as fenced:
-        say("fenced", type(fenced).__name__)
+        report("fenced", type(fenced).__name__)
         sys.stdout.flush()
         os._exit(3)
-    except errors.KafkaError as refusal:
-        say("refused", type(refusal).__name__)
+    except errors.KafkaError as error:
+        report("refused", type(error).__name__)
 consumer.close()
-say("left")
+report("left")

@@ -1,9 +1,12 @@
-"""clients.py BOOTSTRAP PEER: what librdkafka, by way of confluent-kafka, expects of Kafka."""
+"""Compatibility checks for librdkafka, through its Python binding confluent-kafka.
+
+Usage: clients.py BOOTSTRAP PEER
+"""
 
 import time
 
 import confluent_kafka
-import groups  # after peer, who knows where statements are
+import groups  # Imports peer, which puts the statements module on sys.path.
 from confluent_kafka import (
     OFFSET_BEGINNING,
     OFFSET_END,
@@ -24,34 +27,34 @@ from confluent_kafka.admin import (
 )
 from peer import (
     BOOTSTRAP,
-    KEPT,
+    RETAIN_FOREVER,
     admin,
     consumer,
-    numbered,
+    create_topic,
+    expect_error,
+    numbered_records,
     poll,
     read,
-    refused,
     result,
     send,
-    topic,
 )
-from statements import COMPRESSIONS, PATIENCE_S, end, eventually, expect, name, noise, states
+from statements import COMPRESSIONS, TIMEOUT_S, end, eventually, expect, name, noise, states
 
 for compression in COMPRESSIONS:
 
-    @states(f"{compression}: keys, values, headers, timestamps and order come back as sent")
+    @states(f"{compression}: keys, values, headers, timestamps and order are preserved")
     def contents():
-        of = topic(compression, **KEPT)
+        topic = create_topic(compression, **RETAIN_FOREVER)
         sent = []
         for i in range(200):
-            # The same name several times, and an order that is not the alphabet's.
+            # Use duplicate header keys, in non-alphabetical order.
             headers = [
                 ("z" if h % 2 == 0 else "a", None if h == 2 else f"h{i}{h}".encode())
                 for h in range(i % 4)
             ]
             sent.append(
                 {
-                    "topic": of,
+                    "topic": topic,
                     "partition": 0,
                     "timestamp": 1_600_000_000_000 + i * 37 % 101,
                     "headers": headers,
@@ -64,25 +67,27 @@ for compression in COMPRESSIONS:
                 }
             )
         send(sent, compression_type=compression, linger_ms=50)
-        for i, (theirs, ours) in enumerate(zip(sent, read(of, 200))):
-            expect("offset", i, ours.offset())
-            expect(f"key of {i}", theirs["key"], ours.key())
-            expect(f"value of {i}", theirs["value"], ours.value())
-            expect(f"headers of {i}", theirs["headers"], ours.headers() or [])
+        for i, (expected, actual) in enumerate(zip(sent, read(topic, 200))):
+            expect("offset", i, actual.offset())
+            expect(f"key of {i}", expected["key"], actual.key())
+            expect(f"value of {i}", expected["value"], actual.value())
+            expect(f"headers of {i}", expected["headers"], actual.headers() or [])
             expect(
-                f"timestamp of {i}", (TIMESTAMP_CREATE_TIME, theirs["timestamp"]), ours.timestamp()
+                f"timestamp of {i}",
+                (TIMESTAMP_CREATE_TIME, expected["timestamp"]),
+                actual.timestamp(),
             )
 
-    @states(f"{compression}: a record of 1 MB comes back as sent")
+    @states(f"{compression}: a 1 MB record is read back unchanged")
     def megabyte():
-        of = topic(compression)
+        topic = create_topic(compression)
         value = noise(1_000_000)
         send(
-            [{"topic": of, "value": value}],
+            [{"topic": topic, "value": value}],
             compression_type=compression,
             message_max_bytes=2_000_000,
         )
-        expect("the value is the same", True, read(of, 1)[0].value() == value)
+        expect("value is unchanged", True, read(topic, 1)[0].value() == value)
 
 
 for settings in (
@@ -91,132 +96,134 @@ for settings in (
     {"enable_idempotence": True},
     {"enable_idempotence": True, "max_in_flight": 5},
 ):
-    shown = ", ".join(f"{k.replace('_', '.')}={v}" for k, v in settings.items())
+    label = ", ".join(f"{k.replace('_', '.')}={v}" for k, v in settings.items())
 
-    @states(f"{shown}: offsets are told and consecutive, and records come in order")
+    @states(f"{label}: acknowledged offsets are consecutive and records are read in order")
     def acknowledged():
-        of = topic("acks")
-        told = send(numbered(of, 2_000), batch_num_messages=20, **settings)
-        expect("told offsets", list(range(2_000)), [m.offset() for m in told])
+        topic = create_topic("acks")
+        response = send(numbered_records(topic, 2_000), batch_num_messages=20, **settings)
+        expect("acknowledged offsets", list(range(2_000)), [m.offset() for m in response])
         expect(
-            "values", [f"v{i}".encode() for i in range(2_000)], [m.value() for m in read(of, 2_000)]
+            "values",
+            [f"v{i}".encode() for i in range(2_000)],
+            [m.value() for m in read(topic, 2_000)],
         )
 
 
 @states("acks=0: records are stored in order")
 def unacknowledged():
-    of = topic("acks")
-    send(numbered(of, 100), acks=0)
-    expect("values", [f"v{i}".encode() for i in range(100)], [m.value() for m in read(of, 100)])
+    topic = create_topic("acks")
+    send(numbered_records(topic, 100), acks=0)
+    expect("values", [f"v{i}".encode() for i in range(100)], [m.value() for m in read(topic, 100)])
 
 
-@states("a record above max.message.bytes is refused: MSG_SIZE_TOO_LARGE")
+@states("a record above max.message.bytes is rejected with MSG_SIZE_TOO_LARGE")
 def too_large():
-    of = topic("large")
-    refused(
+    topic = create_topic("large")
+    expect_error(
         "MSG_SIZE_TOO_LARGE",
-        lambda: send([{"topic": of, "value": noise(1_100_000)}], message_max_bytes=2_000_000),
+        lambda: send([{"topic": topic, "value": noise(1_100_000)}], message_max_bytes=2_000_000),
     )
-    expect("offset of the next", 0, send([{"topic": of, "value": b"small"}])[0].offset())
-    narrow = topic("large", max_message_bytes=1_000)
-    refused("MSG_SIZE_TOO_LARGE", lambda: send([{"topic": narrow, "value": noise(1_000)}]))
-    expect("offset", 0, send([{"topic": narrow, "value": noise(900)}])[0].offset())
+    expect("offset of the next record", 0, send([{"topic": topic, "value": b"small"}])[0].offset())
+    limited = create_topic("large", max_message_bytes=1_000)
+    expect_error("MSG_SIZE_TOO_LARGE", lambda: send([{"topic": limited, "value": noise(1_000)}]))
+    expect("offset", 0, send([{"topic": limited, "value": noise(900)}])[0].offset())
 
 
-@states("LogAppendTime: the broker's clock replaces the record's timestamp")
+@states("LogAppendTime: the broker replaces the record's timestamp with its own time")
 def append_time():
-    of = topic("append-time", message_timestamp_type="LogAppendTime")
+    topic = create_topic("append-time", message_timestamp_type="LogAppendTime")
     before = int(time.time() * 1000)
     for compression in COMPRESSIONS:
-        send([{"topic": of, "value": "v", "timestamp": 1_000}], compression_type=compression)
-    for message in read(of, len(COMPRESSIONS)):
-        kind, timestamp = message.timestamp()
-        expect("type", TIMESTAMP_LOG_APPEND_TIME, kind)
-        expect("timestamp is of now", True, before <= timestamp <= time.time() * 1000)
+        send([{"topic": topic, "value": "v", "timestamp": 1_000}], compression_type=compression)
+    for message in read(topic, len(COMPRESSIONS)):
+        timestamp_type, timestamp = message.timestamp()
+        expect("type", TIMESTAMP_LOG_APPEND_TIME, timestamp_type)
+        expect("timestamp is current", True, before <= timestamp <= time.time() * 1000)
 
 
-@states("a timestamp two hours ahead is refused by default: INVALID_TIMESTAMP")
-def ahead():
-    of = topic("ahead")
-    refused(
+@states("by default, a timestamp two hours ahead is rejected with INVALID_TIMESTAMP")
+def future_timestamp():
+    topic = create_topic("ahead")
+    expect_error(
         "INVALID_TIMESTAMP",
         lambda: send(
-            [{"topic": of, "value": "v", "timestamp": int(time.time() * 1000) + 7_200_000}]
+            [{"topic": topic, "value": "v", "timestamp": int(time.time() * 1000) + 7_200_000}]
         ),
     )
 
 
-@states("a compacted topic refuses a record without key: INVALID_RECORD")
+@states("a compacted topic rejects a record without a key with INVALID_RECORD")
 def keyless():
-    of = topic("compact", cleanup_policy="compact")
-    refused("INVALID_RECORD", lambda: send([{"topic": of, "value": "v"}]))
-    expect("offset", 0, send([{"topic": of, "key": "k", "value": None}])[0].offset())
+    topic = create_topic("compact", cleanup_policy="compact")
+    expect_error("INVALID_RECORD", lambda: send([{"topic": topic, "value": "v"}]))
+    expect("offset", 0, send([{"topic": topic, "key": "k", "value": None}])[0].offset())
 
 
-@states("a topic's own compression.type: records of every compression come back as sent")
-def stored():
-    for kind in ("uncompressed", "gzip", "snappy", "lz4", "zstd"):
-        of = topic("stored", compression_type=kind)
+@states("topic-level compression.type: records of every codec are read back unchanged")
+def topic_compression():
+    for topic_codec in ("uncompressed", "gzip", "snappy", "lz4", "zstd"):
+        topic = create_topic("stored", compression_type=topic_codec)
         for compression in COMPRESSIONS:
             send(
-                [{"topic": of, "key": compression, "value": f"v{i}"} for i in range(20)],
+                [{"topic": topic, "key": compression, "value": f"v{i}"} for i in range(20)],
                 compression_type=compression,
                 linger_ms=50,
             )
         expect(
-            f"values of {kind}",
+            f"values of {topic_codec}",
             [(c.encode(), f"v{i}".encode()) for c in COMPRESSIONS for i in range(20)],
-            [(m.key(), m.value()) for m in read(of, 100)],
+            [(m.key(), m.value()) for m in read(topic, 100)],
         )
 
 
-@states("100 partitions: each keeps its order, and nothing is lost or doubled")
-def hundred():
-    of = topic("hundred", 100)
+@states("100 partitions: each preserves order, and no record is lost or duplicated")
+def many_partitions():
+    topic = create_topic("hundred", 100)
     send(
-        [{"topic": of, "partition": i % 100, "value": str(i)} for i in range(3_000)],
+        [{"topic": topic, "partition": i % 100, "value": str(i)} for i in range(3_000)],
         enable_idempotence=True,
         compression_type="zstd",
     )
     seen = [[] for _ in range(100)]
-    for message in read(of, 3_000, partitions=100):
+    for message in read(topic, 3_000, partitions=100):
         expect("offset", len(seen[message.partition()]), message.offset())
         seen[message.partition()].append(int(message.value()))
     expect("values", [list(range(p, 3_000, 100)) for p in range(100)], seen)
 
 
 @states("producing to a topic that does not exist creates it")
-def sprung():
-    of = name("librdkafka", "sprung")
-    expect("offset", 0, send([{"topic": of, "value": "v"}])[0].offset())
-    expect("value", b"v", read(of, 1)[0].value())
+def auto_created():
+    topic = name("librdkafka", "auto-created")
+    expect("offset", 0, send([{"topic": topic, "value": "v"}])[0].offset())
+    expect("value", b"v", read(topic, 1)[0].value())
 
 
-@states("seek: reading goes on at exactly that offset, within a batch too")
+@states("seek: reading resumes at the exact offset, even mid-batch")
 def seek():
-    of = topic("seek")
-    send(numbered(of, 100), linger_ms=100, compression_type="gzip")
+    topic = create_topic("seek")
+    send(numbered_records(topic, 100), linger_ms=100, compression_type="gzip")
     for offset in (57, 3, 99, 0):
         expect(
-            "first",
+            "first record",
             (offset, f"v{offset}".encode()),
-            (lambda m: (m.offset(), m.value()))(read(of, 1, offset=offset)[0]),
+            (lambda m: (m.offset(), m.value()))(read(topic, 1, offset=offset)[0]),
         )
     reader = consumer()
-    reader.assign([TopicPartition(of, 0, 10)])
+    reader.assign([TopicPartition(topic, 0, 10)])
     expect("offset", 10, poll(reader, 1)[0].offset())
-    reader.seek(TopicPartition(of, 0, 80))
+    reader.seek(TopicPartition(topic, 0, 80))
     expect("offset", 80, poll(reader, 1)[0].offset())
-    expect("position", 81, reader.position([TopicPartition(of, 0)])[0].offset)
+    expect("position", 81, reader.position([TopicPartition(topic, 0)])[0].offset)
     reader.close()
 
 
-@states("watermarks, and offsets for times")
+@states("watermarks and offsets by timestamp can be queried")
 def offsets():
-    of = topic("times", 2, **KEPT)
+    topic = create_topic("times", 2, **RETAIN_FOREVER)
     send(
         [
-            {"topic": of, "partition": 0, "value": f"v{i}", "timestamp": 10_000 + 100 * i}
+            {"topic": topic, "partition": 0, "value": f"v{i}", "timestamp": 10_000 + 100 * i}
             for i in range(30)
         ],
         linger_ms=50,
@@ -225,12 +232,12 @@ def offsets():
     expect(
         "watermarks",
         (0, 30),
-        reader.get_watermark_offsets(TopicPartition(of, 0), timeout=PATIENCE_S),
+        reader.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S),
     )
     expect(
         "watermarks when empty",
         (0, 0),
-        reader.get_watermark_offsets(TopicPartition(of, 1), timeout=PATIENCE_S),
+        reader.get_watermark_offsets(TopicPartition(topic, 1), timeout=TIMEOUT_S),
     )
     for timestamp, offset in (
         (0, 0),
@@ -240,17 +247,20 @@ def offsets():
         (12_900, 29),
         (12_901, OFFSET_END),
     ):
-        (found,) = reader.offsets_for_times([TopicPartition(of, 0, timestamp)], timeout=PATIENCE_S)
+        (found,) = reader.offsets_for_times(
+            [TopicPartition(topic, 0, timestamp)], timeout=TIMEOUT_S
+        )
         expect(f"offset for {timestamp}", (None, offset), (found.error, found.offset))
     reader.close()
 
 
-@states("the admin's list of offsets: earliest, latest, greatest timestamp, by time")
-def listed():
-    of = topic("list", **KEPT)
-    stamps = [5_000, 9_000, 7_000, 8_000]
+@states("the admin client lists offsets: earliest, latest, max timestamp and by timestamp")
+def list_offsets():
+    topic = create_topic("list", **RETAIN_FOREVER)
+    timestamps = [5_000, 9_000, 7_000, 8_000]
     send(
-        [{"topic": of, "partition": 0, "value": "v", "timestamp": t} for t in stamps], linger_ms=100
+        [{"topic": topic, "partition": 0, "value": "v", "timestamp": t} for t in timestamps],
+        linger_ms=100,
     )
     for spec, offset in (
         (OffsetSpec.earliest(), 0),
@@ -263,34 +273,40 @@ def listed():
                 "offset",
                 offset,
                 result(
-                    admin.list_offsets({TopicPartition(of, 0): spec}, isolation_level=level)
+                    admin.list_offsets({TopicPartition(topic, 0): spec}, isolation_level=level)
                 ).offset,
             )
 
 
-@states("out of range: auto.offset.reset=error is told, earliest goes to the beginning")
+@states(
+    "offset out of range: auto.offset.reset=error raises an error, earliest resets to the start"
+)
 def out_of_range():
-    of = topic("range")
-    send(numbered(of, 10))
-    refused("_AUTO_OFFSET_RESET", lambda: read(of, 1, offset=1_000, auto_offset_reset="error"))
-    expect("first offset", 0, read(of, 1, offset=1_000, auto_offset_reset="earliest")[0].offset())
+    topic = create_topic("range")
+    send(numbered_records(topic, 10))
+    expect_error(
+        "_AUTO_OFFSET_RESET", lambda: read(topic, 1, offset=1_000, auto_offset_reset="error")
+    )
+    expect(
+        "first offset", 0, read(topic, 1, offset=1_000, auto_offset_reset="earliest")[0].offset()
+    )
 
 
-@states("read_committed on plain records: the same records")
-def committed():
-    of = topic("committed")
-    send(numbered(of, 50))
-    expect("last", 49, read(of, 50, isolation_level="read_committed")[-1].offset())
+@states("read_committed returns all non-transactional records")
+def read_committed():
+    topic = create_topic("committed")
+    send(numbered_records(topic, 50))
+    expect("last offset", 49, read(topic, 50, isolation_level="read_committed")[-1].offset())
 
 
-@states("the end of a partition is told")
+@states("enable.partition.eof: the consumer reports the end of a partition")
 def partition_end():
-    of = topic("eof")
-    send(numbered(of, 3))
+    topic = create_topic("eof")
+    send(numbered_records(topic, 3))
     reader = consumer(enable_partition_eof=True)
-    reader.assign([TopicPartition(of, 0, OFFSET_BEGINNING)])
+    reader.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     poll(reader, 3)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     message = None
     while message is None and time.monotonic() < deadline:
         message = reader.poll(0.2)
@@ -302,122 +318,139 @@ def partition_end():
     "long polling: a record produced while a consumer waits arrives well before fetch.wait.max.ms"
 )
 def long_poll():
-    of = topic("long-poll")
+    topic = create_topic("long-poll")
     reader = consumer(fetch_wait_max_ms=20_000, socket_timeout_ms=60_000)
-    reader.assign([TopicPartition(of, 0, OFFSET_BEGINNING)])
-    expect("nothing yet", None, reader.poll(2))
+    reader.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+    expect("poll result before producing", None, reader.poll(2))
     for i in range(3):
-        send([{"topic": of, "value": f"v{i}"}])
+        send([{"topic": topic, "value": f"v{i}"}])
         start = time.monotonic()
         expect("value", f"v{i}".encode(), poll(reader, 1)[0].value())
-        expect("prompt", True, time.monotonic() - start < 5)
+        expect("delivered within 5 s", True, time.monotonic() - start < 5)
     reader.close()
 
 
-@states("fetch.min.bytes: a smaller answer is held back until fetch.wait.max.ms, and then given")
+@states("fetch.min.bytes: a smaller response is delayed until fetch.wait.max.ms expires")
 def min_bytes():
-    of = topic("min-bytes")
-    send(numbered(of, 3))
+    topic = create_topic("min-bytes")
+    send(numbered_records(topic, 3))
     start = time.monotonic()
-    read(of, 3, fetch_min_bytes=1_000_000, fetch_wait_max_ms=3_000)
-    expect("waited", True, time.monotonic() - start >= 2.9)
+    read(topic, 3, fetch_min_bytes=1_000_000, fetch_wait_max_ms=3_000)
+    expect("the fetch was delayed", True, time.monotonic() - start >= 2.9)
 
 
-@states("a batch larger than every fetch limit is delivered all the same")
-def tight():
-    of = topic("tight", 3)
-    send([{"topic": of, "partition": p, "value": noise(50_000)} for p in range(3)])
-    got = read(
-        of,
+@states("a batch larger than every fetch limit is still delivered")
+def small_fetch_limits():
+    topic = create_topic("small-limits", 3)
+    send([{"topic": topic, "partition": p, "value": noise(50_000)} for p in range(3)])
+    received = read(
+        topic,
         3,
         partitions=3,
         message_max_bytes=1_000,
         max_partition_fetch_bytes=1,
         fetch_max_bytes=1_000,
     )
-    expect("partitions", {0, 1, 2}, {m.partition() for m in got})
+    expect("partitions", {0, 1, 2}, {m.partition() for m in received})
 
 
 @states(
-    "deleted records are gone, -1 deletes all, and beyond the end is refused: OFFSET_OUT_OF_RANGE"
+    "DeleteRecords advances the log start, -1 deletes all records, and an offset past the end is "
+    "rejected with OFFSET_OUT_OF_RANGE"
 )
 def delete_records():
-    of = topic("delete")
-    send(numbered(of, 20))
+    topic = create_topic("delete")
+    send(numbered_records(topic, 20))
     expect(
-        "low watermark", 6, result(admin.delete_records([TopicPartition(of, 0, 6)])).low_watermark
+        "low watermark",
+        6,
+        result(admin.delete_records([TopicPartition(topic, 0, 6)])).low_watermark,
     )
-    expect("first that is left", 6, read(of, 1, offset=0)[0].offset())
-    refused(
-        "OFFSET_OUT_OF_RANGE", lambda: result(admin.delete_records([TopicPartition(of, 0, 21)]))
+    expect("first remaining offset", 6, read(topic, 1, offset=0)[0].offset())
+    expect_error(
+        "OFFSET_OUT_OF_RANGE", lambda: result(admin.delete_records([TopicPartition(topic, 0, 21)]))
     )
     expect(
         "low watermark",
         20,
-        result(admin.delete_records([TopicPartition(of, 0, OFFSET_END)])).low_watermark,
+        result(admin.delete_records([TopicPartition(topic, 0, OFFSET_END)])).low_watermark,
     )
 
 
-@states("topics: created, listed with their partitions, described, grown, deleted")
+@states("a topic can be created, listed, described, given more partitions and deleted")
 def topics():
-    of = topic("topics", 3)
-    listed = admin.list_topics(of, timeout=PATIENCE_S).topics[of]
+    topic = create_topic("topics", 3)
+    listed = admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
     expect("partitions", [0, 1, 2], sorted(listed.partitions))
     expect("replicas", [listed.partitions[0].leader], listed.partitions[0].replicas)
-    described = result(admin.describe_topics(confluent_kafka.TopicCollection([of])))
+    described = result(admin.describe_topics(confluent_kafka.TopicCollection([topic])))
     expect(
         "described",
-        (of, 3, False),
+        (topic, 3, False),
         (described.name, len(described.partitions), described.is_internal),
     )
-    result(admin.create_partitions([NewPartitions(of, 5)]))
+    result(admin.create_partitions([NewPartitions(topic, 5)]))
     eventually(
-        "five partitions",
-        lambda: len(admin.list_topics(of, timeout=PATIENCE_S).topics[of].partitions) == 5,
+        "the topic has five partitions",
+        lambda: len(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions) == 5,
     )
-    refused("INVALID_PARTITIONS", lambda: result(admin.create_partitions([NewPartitions(of, 4)])))
-    result(admin.delete_topics([of]))
-    eventually("it is gone", lambda: of not in admin.list_topics(timeout=PATIENCE_S).topics)
-    refused("UNKNOWN_TOPIC_OR_PART", lambda: result(admin.delete_topics([of])))
+    expect_error(
+        "INVALID_PARTITIONS", lambda: result(admin.create_partitions([NewPartitions(topic, 4)]))
+    )
+    result(admin.delete_topics([topic]))
+    eventually(
+        "the topic is no longer listed",
+        lambda: topic not in admin.list_topics(timeout=TIMEOUT_S).topics,
+    )
+    expect_error("UNKNOWN_TOPIC_OR_PART", lambda: result(admin.delete_topics([topic])))
 
 
-@states("bad topics are refused: existing, bad name, too many replicas, bad setting")
-def bad_topics():
-    of = topic("exists")
-    refused("TOPIC_ALREADY_EXISTS", lambda: result(admin.create_topics([NewTopic(of, 1, 1)])))
-    refused("TOPIC_EXCEPTION", lambda: result(admin.create_topics([NewTopic("bad name", 1, 1)])))
-    refused(
+@states(
+    "CreateTopics rejects a duplicate, an invalid name, too many replicas and an invalid config"
+)
+def invalid_topics():
+    topic = create_topic("exists")
+    expect_error(
+        "TOPIC_ALREADY_EXISTS", lambda: result(admin.create_topics([NewTopic(topic, 1, 1)]))
+    )
+    expect_error(
+        "TOPIC_EXCEPTION", lambda: result(admin.create_topics([NewTopic("bad name", 1, 1)]))
+    )
+    expect_error(
         "INVALID_REPLICATION_FACTOR",
-        lambda: result(admin.create_topics([NewTopic(of + "rf", 1, 4)])),
+        lambda: result(admin.create_topics([NewTopic(topic + "rf", 1, 4)])),
     )
-    refused(
+    expect_error(
         "INVALID_CONFIG",
         lambda: result(
-            admin.create_topics([NewTopic(of + "c", 1, 1, config={"retention.ms": "soon"})])
+            admin.create_topics([NewTopic(topic + "c", 1, 1, config={"retention.ms": "soon"})])
         ),
     )
-    refused(
+    expect_error(
         "INVALID_CONFIG",
         lambda: result(
-            admin.create_topics([NewTopic(of + "c", 1, 1, config={"no.such.setting": "1"})])
+            admin.create_topics([NewTopic(topic + "c", 1, 1, config={"no.such.setting": "1"})])
         ),
     )
-    result(admin.create_topics([NewTopic(of + "v", 1, 1)], validate_only=True))
-    expect("listed", False, of + "v" in admin.list_topics(timeout=PATIENCE_S).topics)
+    result(admin.create_topics([NewTopic(topic + "v", 1, 1)], validate_only=True))
+    expect("listed", False, topic + "v" in admin.list_topics(timeout=TIMEOUT_S).topics)
 
 
-@states("settings: described, set, appended to, subtracted from, deleted; a bad value is refused")
-def settings():
-    of = topic("settings", retention_ms=4711)
+@states(
+    "topic configs can be described, set, appended to, subtracted from and deleted; invalid "
+    "values are rejected"
+)
+def topic_configs():
+    topic = create_topic("settings", retention_ms=4711)
 
     def entry(key):
-        return result(admin.describe_configs([ConfigResource(ResourceType.TOPIC, of)]))[key]
+        return result(admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]))[key]
 
     def alter(key, value, operation):
         change = ConfigEntry(key, value, incremental_operation=operation)
         return result(
             admin.incremental_alter_configs(
-                [ConfigResource(ResourceType.TOPIC, of, incremental_configs=[change])]
+                [ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[change])]
             )
         )
 
@@ -432,23 +465,23 @@ def settings():
         (entry("max.message.bytes").value, entry("max.message.bytes").source),
     )
     alter("retention.ms", "99", AlterConfigOpType.SET)
-    eventually("set", lambda: entry("retention.ms").value == "99")
+    eventually("the config is set", lambda: entry("retention.ms").value == "99")
     alter("cleanup.policy", "compact", AlterConfigOpType.APPEND)
-    eventually("appended", lambda: entry("cleanup.policy").value == "delete,compact")
+    eventually("the value is appended", lambda: entry("cleanup.policy").value == "delete,compact")
     alter("cleanup.policy", "delete", AlterConfigOpType.SUBTRACT)
-    eventually("subtracted", lambda: entry("cleanup.policy").value == "compact")
+    eventually("the value is subtracted", lambda: entry("cleanup.policy").value == "compact")
     alter("retention.ms", None, AlterConfigOpType.DELETE)
-    eventually("deleted", lambda: entry("retention.ms").value == "604800000")
-    refused("INVALID_CONFIG", lambda: alter("retention.ms", "soon", AlterConfigOpType.SET))
+    eventually("the config is deleted", lambda: entry("retention.ms").value == "604800000")
+    expect_error("INVALID_CONFIG", lambda: alter("retention.ms", "soon", AlterConfigOpType.SET))
 
 
-@states("the cluster is described: its id, its node, its controller")
+@states("DescribeCluster returns the cluster id, the broker and the controller")
 def cluster():
-    described = admin.describe_cluster().result(PATIENCE_S)
+    described = admin.describe_cluster().result(TIMEOUT_S)
     expect("cluster id", 22, len(described.cluster_id))
     expect("address", BOOTSTRAP, f"{described.nodes[0].host}:{described.nodes[0].port}")
     expect("controller", described.nodes[0].id, described.controller.id)
 
 
-groups.run(admin, topic, send, consumer, poll, result, refused)
+groups.run(admin, create_topic, send, consumer, poll, result, expect_error)
 end()

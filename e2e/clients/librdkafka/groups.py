@@ -1,4 +1,4 @@
-"""Offsets that are committed in a group's name, and groups as an administrator sees them, by librdkafka."""
+"""librdkafka checks for offset commits and the group admin APIs."""
 
 from confluent_kafka import (
     ConsumerGroupState,
@@ -10,141 +10,154 @@ from peer import BOOTSTRAP
 from statements import eventually, expect, host, name, states
 
 
-def run(admin, topic, send, consumer, poll, result, refused):
-    def member(group, of, **settings):
-        """A member that owns all the topic's partitions. Its heartbeats do not need poll."""
-        reader = consumer(group_id=group, **settings)
-        reader.subscribe([of])
+def run(admin, create_topic, send, consumer, poll, result, expect_error):
+    def start_member(group, topic, **settings):
+        """Returns a consumer that owns all partitions of the topic.
 
-        def owns():
+        It sends heartbeats in the background, so the caller does not need to poll it.
+        """
+        reader = consumer(group_id=group, **settings)
+        reader.subscribe([topic])
+
+        def is_assigned():
             reader.poll(0.1)
             return reader.assignment()
 
-        eventually("it owns partitions", owns)
+        eventually("the member owns partitions", is_assigned)
         return reader
 
     def commit(group, offsets):
         reader = consumer(group_id=group)
         try:
-            (told,) = reader.commit(offsets=offsets, asynchronous=False)
-            return told.error
+            (response,) = reader.commit(offsets=offsets, asynchronous=False)
+            return response.error
         finally:
             reader.close()
 
-    # Without metadata: confluent-kafka 2.16.1 reads them past their end.
+    # Commit metadata is not compared, because confluent-kafka 2.16.1 reads past its end.
     def committed(group):
-        told = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
-        return {p.partition: p.offset for p in told.topic_partitions}
+        response = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
+        return {p.partition: p.offset for p in response.topic_partitions}
 
-    def described(group):
+    def describe(group):
         return result(admin.describe_consumer_groups([group]))
 
-    def listed(**filters):
+    def list_groups(**filters):
         return {g.group_id: g for g in admin.list_consumer_groups(**filters).result(60).valid}
 
-    @states("groups: reading goes on at the commit, and the last commit counts")
+    @states("groups: a consumer resumes from the most recently committed offset")
     def _():
-        of, group = topic("commit", 2), name("librdkafka", "group")
-        send([{"topic": of, "partition": 0, "value": str(i).encode()} for i in range(10)])
+        topic, group = create_topic("commit", 2), name("librdkafka", "group")
+        send([{"topic": topic, "partition": 0, "value": str(i).encode()} for i in range(10)])
         for offset in (8, 7):
-            commit(group, [TopicPartition(of, 0, offset, "schön ✓")])
-        expect("the administrator's view", {0: 7}, committed(group))
+            commit(group, [TopicPartition(topic, 0, offset, "schön ✓")])
+        expect("offsets listed by the admin client", {0: 7}, committed(group))
         reader = consumer(group_id=group)
         try:
-            reader.subscribe([of])
+            reader.subscribe([topic])
             expect("offsets", [7, 8, 9], [m.offset() for m in poll(reader, 3)])
             expect(
                 "committed",
                 [7, -1001],
                 [
                     p.offset
-                    for p in reader.committed([TopicPartition(of, 0), TopicPartition(of, 1)], 60)
+                    for p in reader.committed(
+                        [TopicPartition(topic, 0), TopicPartition(topic, 1)], 60
+                    )
                 ],
             )
         finally:
             reader.close()
 
-    @states("groups: metadata beyond offset.metadata.max.bytes is refused")
+    @states("groups: commit metadata larger than offset.metadata.max.bytes is rejected")
     def _():
-        of, group = topic("long"), name("librdkafka", "group")
-        # Not 4096: confluent-kafka 2.16.1 sends one byte more than it is given.
-        commit(group, [TopicPartition(of, 0, 1, "m" * 4095)])
-        refused(
+        topic, group = create_topic("long"), name("librdkafka", "group")
+        # The limit is 4096, but confluent-kafka 2.16.1 sends one more byte than it is given.
+        commit(group, [TopicPartition(topic, 0, 1, "m" * 4095)])
+        expect_error(
             "OFFSET_METADATA_TOO_LARGE",
-            lambda: commit(group, [TopicPartition(of, 0, 2, "m" * 4097)]),
+            lambda: commit(group, [TopicPartition(topic, 0, 2, "m" * 4097)]),
         )
         expect("offset", {0: 1}, committed(group))
 
     @states(
-        "groups: describe tells the state, the assignor and the members with what they own; list finds the group by its state"
+        "groups: DescribeGroups returns the state, assignor, members and assignments; ListGroups "
+        "filters by state"
     )
     def _():
-        of, group = topic("describe", 3), name("librdkafka", "group")
-        reader = member(
+        topic, group = create_topic("describe", 3), name("librdkafka", "group")
+        reader = start_member(
             group,
-            of,
+            topic,
             client_id="described",
             group_instance_id="one",
             partition_assignment_strategy="roundrobin",
         )
         try:
-            told = described(group)
-            expect("state", ConsumerGroupState.STABLE, told.state)
-            expect("type", ConsumerGroupType.CLASSIC, told.type)
-            expect("assignor", "roundrobin", told.partition_assignor)
-            (one,) = told.members
+            description = describe(group)
+            expect("state", ConsumerGroupState.STABLE, description.state)
+            expect("type", ConsumerGroupType.CLASSIC, description.type)
+            expect("assignor", "roundrobin", description.partition_assignor)
+            (member,) = description.members
             expect(
                 "member",
                 ("described", "one", reader.memberid(), host(BOOTSTRAP)),
-                (one.client_id, one.group_instance_id, one.member_id, one.host),
+                (member.client_id, member.group_instance_id, member.member_id, member.host),
             )
-            expect("owned", {0, 1, 2}, {p.partition for p in one.assignment.topic_partitions})
+            expect(
+                "assignment", {0, 1, 2}, {p.partition for p in member.assignment.topic_partitions}
+            )
             expect(
                 "listed as stable",
                 True,
                 group
-                in listed(states={ConsumerGroupState.STABLE}, types={ConsumerGroupType.CLASSIC}),
+                in list_groups(
+                    states={ConsumerGroupState.STABLE}, types={ConsumerGroupType.CLASSIC}
+                ),
             )
-            expect("listed as empty", False, group in listed(states={ConsumerGroupState.EMPTY}))
+            expect(
+                "listed as empty", False, group in list_groups(states={ConsumerGroupState.EMPTY})
+            )
         finally:
             reader.close()
-        expect("a static member that closed stays", 1, len(described(group).members))
+        expect("members after the static member has closed", 1, len(describe(group).members))
 
-    @states("groups: offsets are altered in a group without members, and in no other")
+    @states("groups: offsets can be altered only while the group is empty")
     def _():
-        of, group = topic("alter"), name("librdkafka", "group")
+        topic, group = create_topic("alter"), name("librdkafka", "group")
 
         def alter(offset):
-            told = result(
+            response = result(
                 admin.alter_consumer_group_offsets(
-                    [ConsumerGroupTopicPartitions(group, [TopicPartition(of, 0, offset)])]
+                    [ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset)])]
                 )
             )
-            return told.topic_partitions[0].error
+            return response.topic_partitions[0].error
 
         expect("without members", None, alter(42))
-        reader = member(group, of)
+        reader = start_member(group, topic)
         try:
-            expect("with one", "UNKNOWN_MEMBER_ID", alter(1).name())
+            expect("with a member", "UNKNOWN_MEMBER_ID", alter(1).name())
         finally:
             reader.close()
         expect("offsets", {0: 42}, committed(group))
 
     @states(
-        "groups: a group is deleted with its offsets, but not while it has members, nor when it is unknown"
+        "groups: DeleteGroups removes a group and its offsets, but rejects a non-empty or unknown "
+        "group"
     )
     def _():
-        of, group = topic("delete"), name("librdkafka", "group")
+        topic, group = create_topic("delete"), name("librdkafka", "group")
 
         def delete():
             return result(admin.delete_consumer_groups([group]))
 
-        reader = member(group, of)
+        reader = start_member(group, topic)
         try:
-            reader.commit(offsets=[TopicPartition(of, 0, 0)], asynchronous=False)
-            refused("NON_EMPTY_GROUP", delete)
+            reader.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
+            expect_error("NON_EMPTY_GROUP", delete)
         finally:
             reader.close()
         delete()
         expect("offsets", {}, committed(group))
-        refused("GROUP_ID_NOT_FOUND", delete)
+        expect_error("GROUP_ID_NOT_FOUND", delete)

@@ -1,4 +1,7 @@
-"""A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean."""
+"""A consumer group member that reports its events on standard output.
+
+See groups/member_pool.py for the arguments and the output format.
+"""
 
 import os
 import struct
@@ -8,52 +11,53 @@ import threading
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 BOOTSTRAP, GROUP, NAME, TOPICS, ASSIGNOR, SESSION_MS, INSTANCE = sys.argv[1:8]
-# Before the name of an assignor that is the broker's: such a member has group.protocol=consumer.
+# This prefix marks a server-side assignor, and selects group.protocol=consumer.
 REMOTE = "remote-"
-NEWER = ASSIGNOR.startswith(REMOTE)
-COOPERATIVE = NEWER or ASSIGNOR == "cooperative-sticky"
+CONSUMER_PROTOCOL = ASSIGNOR.startswith(REMOTE)
+COOPERATIVE = CONSUMER_PROTOCOL or ASSIGNOR == "cooperative-sticky"
 leaving = threading.Event()
 
 
-def say(*words):
+def report(*words):
     print(*words, flush=True)
 
 
-def commands():
+def wait_for_leave_command():
     sys.stdin.readline()
     leaving.set()
 
 
 def generation():
-    # The bytes are said to be opaque; there is no other way to learn it. "CGMDv2:", then the generation.
+    # The metadata is documented as opaque, but it is the only source of the generation. It starts
+    # with "CGMDv2:", followed by the generation as an int32.
     metadata = consumer.consumer_group_metadata()
     return struct.unpack_from("=i", metadata, 7)[0]
 
 
-def text(partitions):
+def format_partitions(partitions):
     return ",".join(f"{p.topic}:{p.partition}" for p in partitions) or "-"
 
 
-def assigned(_, partitions):
+def on_assign(_, partitions):
     consumer.incremental_assign(partitions) if COOPERATIVE else consumer.assign(partitions)
-    say("assigned", generation(), consumer.memberid(), text(consumer.assignment()))
+    report("assigned", generation(), consumer.memberid(), format_partitions(consumer.assignment()))
 
 
-def revoked(_, partitions):
-    say("revoked", text(partitions))
+def on_revoke(_, partitions):
+    report("revoked", format_partitions(partitions))
     consumer.incremental_unassign(partitions) if COOPERATIVE else consumer.unassign()
 
 
-def lost(_, partitions):
-    say("lost", text(partitions))
+def on_lost(_, partitions):
+    report("lost", format_partitions(partitions))
     consumer.incremental_unassign(partitions) if COOPERATIVE else consumer.unassign()
 
 
-def refused(error):
+def report_error(error):
     if error.fatal() or error.code() in (KafkaError._FATAL, KafkaError.FENCED_INSTANCE_ID):
-        say("fenced", error.name())
-        os._exit(3)  # closing would wait for a group that does not want it
-    say("refused", error.name())
+        report("fenced", error.name())
+        os._exit(3)  # close() would block, because the group has fenced this member.
+    report("refused", error.name())
 
 
 settings = {
@@ -66,8 +70,8 @@ settings = {
     "enable.auto.commit": False,
     "log.connection.close": False,
 }
-if NEWER:
-    # Time-outs are the broker's matter.
+if CONSUMER_PROTOCOL:
+    # In the consumer protocol, the broker sets the session timeout and heartbeat interval.
     settings |= {
         "group.protocol": "consumer",
         "group.remote.assignor": ASSIGNOR.removeprefix(REMOTE),
@@ -81,28 +85,28 @@ else:
 if INSTANCE != "-":
     settings["group.instance.id"] = INSTANCE
 consumer = Consumer(settings)
-consumer.subscribe(TOPICS.split(","), on_assign=assigned, on_revoke=revoked, on_lost=lost)
-threading.Thread(target=commands, daemon=True).start()
+consumer.subscribe(TOPICS.split(","), on_assign=on_assign, on_revoke=on_revoke, on_lost=on_lost)
+threading.Thread(target=wait_for_leave_command, daemon=True).start()
 while not leaving.is_set():
     message = consumer.poll(0.2)
     if message is None:
         continue
     if message.error():
-        refused(message.error())
+        report_error(message.error())
         continue
-    now, topic, partition, offset = (
+    current_generation, topic, partition, offset = (
         generation(),
         message.topic(),
         message.partition(),
         message.offset(),
     )
-    say("read", now, topic, partition, offset, offset)
+    report("read", current_generation, topic, partition, offset, offset)
     try:
         consumer.commit(
             offsets=[TopicPartition(topic, partition, offset + 1, "by " + NAME)], asynchronous=False
         )
-        say("committed", now, topic, partition, offset + 1)
-    except KafkaException as refusal:
-        refused(refusal.args[0])
+        report("committed", current_generation, topic, partition, offset + 1)
+    except KafkaException as error:
+        report_error(error.args[0])
 consumer.close()
-say("left")
+report("left")

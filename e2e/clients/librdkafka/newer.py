@@ -1,4 +1,7 @@
-"""newer.py BOOTSTRAP PEER: what librdkafka expects of Kafka with group.protocol=consumer."""
+"""librdkafka checks for the consumer group protocol (group.protocol=consumer, KIP-848).
+
+Usage: newer.py BOOTSTRAP PEER
+"""
 
 import time
 
@@ -10,20 +13,20 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import NewPartitions, NewTopic
-from peer import BOOTSTRAP, admin, consumer, refused, result, send, topic
-from statements import PATIENCE_S, end, eventually, expect, host, name, states
+from peer import BOOTSTRAP, admin, consumer, create_topic, expect_error, result, send
+from statements import TIMEOUT_S, end, eventually, expect, host, name, states
 
 
 class Member:
-    """Notes what its callbacks are told, in a list that several may share."""
+    """A consumer that records its rebalance callbacks in `events`, which members may share."""
 
-    def __init__(self, group, label, told=None, before_revoked=None, **settings):
-        self.label, self.told, self.before_revoked = (
+    def __init__(self, group, label, events=None, before_revoked=None, **settings):
+        self.label, self.events, self.before_revoked = (
             label,
-            [] if told is None else told,
+            [] if events is None else events,
             before_revoked,
         )
-        self.read, self.errors, self.texts = [], [], []
+        self.records, self.errors, self.error_messages = [], [], []
         self.reader = consumer(
             group_protocol="consumer",
             group_id=group,
@@ -39,7 +42,7 @@ class Member:
     def __exit__(self, *_):
         self.reader.close()
 
-    def subscribed(self, *topics):
+    def subscribe(self, *topics):
         self.reader.subscribe(
             list(topics), on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost
         )
@@ -47,305 +50,388 @@ class Member:
 
     def _assigned(self, reader, partitions):
         reader.incremental_assign(partitions)
-        self.told.append((self.label, "assigned", names(partitions)))
+        self.events.append((self.label, "assigned", partition_names(partitions)))
 
     def _revoked(self, reader, partitions):
         if self.before_revoked:
             self.before_revoked()
-        self.told.append((self.label, "revoked", names(partitions)))
+        self.events.append((self.label, "revoked", partition_names(partitions)))
         reader.incremental_unassign(partitions)
 
     def _lost(self, reader, partitions):
-        self.told.append((self.label, "lost", names(partitions)))
+        self.events.append((self.label, "lost", partition_names(partitions)))
         reader.incremental_unassign(partitions)
 
-    def turn(self):
+    def poll_once(self):
         message = self.reader.poll(0.05)
         if message is not None and message.error():
             self.errors.append(message.error().name())
-            self.texts.append(message.error().str())
+            self.error_messages.append(message.error().str())
         elif message is not None:
-            self.read.append(message)
+            self.records.append(message)
 
     @property
     def owned(self):
-        return names(self.reader.assignment())
+        return partition_names(self.reader.assignment())
 
-    def owning(self, *expected):
-        until(f"it owns {sorted(expected)}", lambda: self.owned == set(expected), self)
+    def wait_until_owns(self, *expected):
+        poll_until(f"the member owns {sorted(expected)}", lambda: self.owned == set(expected), self)
         return self
 
-    def commit(self, of, partition, offset):
-        (told,) = self.reader.commit(
-            offsets=[TopicPartition(of, partition, offset)], asynchronous=False
+    def commit(self, topic, partition, offset):
+        (response,) = self.reader.commit(
+            offsets=[TopicPartition(topic, partition, offset)], asynchronous=False
         )
-        return told.error and told.error.name()
+        return response.error and response.error.name()
 
 
-def names(partitions):
+def partition_names(partitions):
     return {f"{p.topic}-{p.partition}" for p in partitions}
 
 
-def all_of(of, count):
-    return [f"{of}-{p}" for p in range(count)]
+def partitions_of(topic, count):
+    return [f"{topic}-{p}" for p in range(count)]
 
 
-def until(what, condition, *members):
-    """Polls them in turn until it holds."""
-    deadline = time.monotonic() + PATIENCE_S
+def poll_until(what, condition, *members):
+    """Polls each member in turn until the condition is true."""
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         for member in members:
-            member.turn()
+            member.poll_once()
         if condition():
             return
         if time.monotonic() > deadline:
-            seen = ", ".join(f"{m.label} owns {sorted(m.owned)}, {m.errors[-3:]}" for m in members)
-            raise AssertionError(f"not within {PATIENCE_S} s: {what}, but {seen}")
+            status = ", ".join(
+                f"{m.label} owns {sorted(m.owned)}, {m.errors[-3:]}" for m in members
+            )
+            raise AssertionError(f"timed out after {TIMEOUT_S} s waiting until {what}: {status}")
 
 
 def committed(group):
-    told = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
-    return {p.partition: p.offset for p in told.topic_partitions}
+    response = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
+    return {p.partition: p.offset for p in response.topic_partitions}
 
 
-def described(group):
+def describe(group):
     return result(admin.describe_consumer_groups([group]))
 
 
-def halves(*members):
+def each_owns_two(*members):
     return lambda: all(len(m.owned) == 2 for m in members)
 
 
 @states(
-    "newer: a member that subscribes by names gets all their partitions, and reads on at the commit"
+    "consumer protocol: a member that subscribes by name is assigned all partitions and resumes "
+    "from the committed offset"
 )
 def _():
-    one, two, group = topic("names", 2), topic("names"), name("librdkafka", "group")
+    one, two, group = create_topic("names", 2), create_topic("names"), name("librdkafka", "group")
     send([{"topic": one, "partition": 0, "value": str(i).encode()} for i in range(10)])
-    with Member(group, "m").subscribed(one, two).owning(*all_of(one, 2), *all_of(two, 1)) as member:
-        until("it reads them", lambda: len(member.read) == 10, member)
-        expect("refusal", None, member.commit(one, 0, 7))
-    with Member(group, "m").subscribed(one, two) as member:
-        until("it reads on", lambda: len(member.read) == 3, member)
-        expect("first", 7, member.read[0].offset())
+    with (
+        Member(group, "m")
+        .subscribe(one, two)
+        .wait_until_owns(*partitions_of(one, 2), *partitions_of(two, 1)) as member
+    ):
+        poll_until("the member has read all records", lambda: len(member.records) == 10, member)
+        expect("commit error", None, member.commit(one, 0, 7))
+    with Member(group, "m").subscribe(one, two) as member:
+        poll_until(
+            "the member has read the remaining records", lambda: len(member.records) == 3, member
+        )
+        expect("first offset", 7, member.records[0].offset())
 
 
 @states(
-    "newer: an expression, which the broker evaluates, finds what is there and what comes later, and names beside it as well"
+    "consumer protocol: a broker-side regex subscription matches existing and new topics, and can "
+    "be combined with topic names"
 )
 def _():
-    stem, named, group = name("librdkafka", "regex"), topic("beside"), name("librdkafka", "group")
+    prefix, named, group = (
+        name("librdkafka", "regex"),
+        create_topic("named"),
+        name("librdkafka", "group"),
+    )
 
-    def create(hint, partitions):
-        result(admin.create_topics([NewTopic(f"{stem}-{hint}", partitions, 1)]))
+    def create(label, partitions):
+        result(admin.create_topics([NewTopic(f"{prefix}-{label}", partitions, 1)]))
 
     create("1", 2)
-    with Member(group, "m").subscribed(f"^{stem}-[[:digit:]]+", named) as member:
-        member.owning(*all_of(f"{stem}-1", 2), *all_of(named, 1))
+    with Member(group, "m").subscribe(f"^{prefix}-[[:digit:]]+", named) as member:
+        member.wait_until_owns(*partitions_of(f"{prefix}-1", 2), *partitions_of(named, 1))
         create("x", 1)
         create("2", 1)
-        member.owning(*all_of(f"{stem}-1", 2), *all_of(f"{stem}-2", 1), *all_of(named, 1))
-
-
-@states("newer: an expression that RE2 cannot read is refused for good: INVALID_REGULAR_EXPRESSION")
-def _():
-    # librdkafka reads it first, and knows what RE2 does not: a reference back.
-    with Member(name("librdkafka", "group"), "m").subscribed(r"^(a)\1") as member:
-        until("the refusal", lambda: member.errors, member)
-        expect(
-            "the refusal", ({"_FATAL"}, True), (set(member.errors), "expression" in member.texts[0])
+        member.wait_until_owns(
+            *partitions_of(f"{prefix}-1", 2),
+            *partitions_of(f"{prefix}-2", 1),
+            *partitions_of(named, 1),
         )
 
 
 @states(
-    "newer: partitions that are added are assigned, and none is given back for it; those of a deleted topic are revoked"
+    "consumer protocol: a regex that RE2 cannot parse is a fatal error (INVALID_REGULAR_EXPRESSION)"
 )
 def _():
-    of, other, group = topic("growing", 2), topic("stays"), name("librdkafka", "group")
+    # librdkafka validates the regex first, so use a backreference: librdkafka accepts it and RE2
+    # does not.
+    with Member(name("librdkafka", "group"), "m").subscribe(r"^(a)\1") as member:
+        poll_until("the member reports an error", lambda: member.errors, member)
+        expect(
+            "error",
+            ({"_FATAL"}, True),
+            (set(member.errors), "expression" in member.error_messages[0]),
+        )
+
+
+@states(
+    "consumer protocol: added partitions are assigned without any revocation, and the partitions "
+    "of a deleted topic are revoked"
+)
+def _():
+    topic, other, group = (
+        create_topic("growing", 2),
+        create_topic("stays"),
+        name("librdkafka", "group"),
+    )
     with (
-        Member(group, "m").subscribed(of, other).owning(*all_of(of, 2), *all_of(other, 1)) as member
+        Member(group, "m")
+        .subscribe(topic, other)
+        .wait_until_owns(*partitions_of(topic, 2), *partitions_of(other, 1)) as member
     ):
-        result(admin.create_partitions([NewPartitions(of, 4)]))
-        member.owning(*all_of(of, 4), *all_of(other, 1))
-        expect("given back", [], [t for t in member.told if t[1] != "assigned"])
-        result(admin.delete_topics([of]))
-        member.owning(*all_of(other, 1))
+        result(admin.create_partitions([NewPartitions(topic, 4)]))
+        member.wait_until_owns(*partitions_of(topic, 4), *partitions_of(other, 1))
+        expect("revoked or lost partitions", [], [t for t in member.events if t[1] != "assigned"])
+        result(admin.delete_topics([topic]))
+        member.wait_until_owns(*partitions_of(other, 1))
         expect(
-            "told last", ("m", "revoked", set(all_of(of, 4))), [t for t in member.told if t[2]][-1]
+            "last callback",
+            ("m", "revoked", set(partitions_of(topic, 4))),
+            [t for t in member.events if t[2]][-1],
         )
 
 
 @states(
-    "newer: a partition is revoked from its owner, who may still commit it, before another is assigned it; nothing else moves"
+    "consumer protocol: a partition is revoked before it is reassigned, its owner can commit "
+    "during revocation, and no other partition moves"
 )
 def _():
-    of, group, told, refusals = topic("handover", 4), name("librdkafka", "group"), [], []
-    with Member(group, "first", told).subscribed(of).owning(*all_of(of, 4)) as first:
-        had = first.owned
-        first.before_revoked = lambda: refusals.append(first.commit(of, 3, 33))
-        with Member(group, "second", told).subscribed(of) as second:
-            until("each has its half", halves(first, second), first, second)
-            gone = had - first.owned
-            expect(
-                "told",
-                [
-                    ("first", "assigned", had),
-                    ("first", "revoked", gone),
-                    ("second", "assigned", gone),
-                ],
-                [t for t in told if t[2]],
+    topic, group, events, commit_errors = (
+        create_topic("handover", 4),
+        name("librdkafka", "group"),
+        [],
+        [],
+    )
+    with (
+        Member(group, "first", events)
+        .subscribe(topic)
+        .wait_until_owns(*partitions_of(topic, 4)) as first
+    ):
+        owned_before = first.owned
+        first.before_revoked = lambda: commit_errors.append(first.commit(topic, 3, 33))
+        with Member(group, "second", events).subscribe(topic) as second:
+            poll_until(
+                "each member owns two partitions", each_owns_two(first, second), first, second
             )
-            expect("refusals", [None], refusals)
+            moved = owned_before - first.owned
+            expect(
+                "callbacks",
+                [
+                    ("first", "assigned", owned_before),
+                    ("first", "revoked", moved),
+                    ("second", "assigned", moved),
+                ],
+                [t for t in events if t[2]],
+            )
+            expect("errors of commits during revocation", [None], commit_errors)
             expect("commit", {3: 33}, committed(group))
 
 
 @states(
-    "newer: group.remote.assignor=range gives the same numbers of each topic to one member; uniform balances over all topics"
+    "consumer protocol: group.remote.assignor=range co-partitions topics, and uniform balances "
+    "across topics"
 )
 def _():
-    for assignor, partitions, each in (("range", 2, 2), ("uniform", 1, 1)):
+    for assignor, partitions, per_member in (("range", 2, 2), ("uniform", 1, 1)):
         one, two, group = (
-            topic(assignor, partitions),
-            topic(assignor, partitions),
+            create_topic(assignor, partitions),
+            create_topic(assignor, partitions),
             name("librdkafka", "group"),
         )
         with (
-            Member(group, "a", group_remote_assignor=assignor).subscribed(one, two) as a,
-            Member(group, "b", group_remote_assignor=assignor).subscribed(one, two) as b,
+            Member(group, "a", group_remote_assignor=assignor).subscribe(one, two) as a,
+            Member(group, "b", group_remote_assignor=assignor).subscribe(one, two) as b,
         ):
-            until(
-                f"{assignor}: each has {each}",
-                lambda: len(a.owned) == each and len(b.owned) == each,
+            poll_until(
+                f"each member owns {per_member} partitions ({assignor})",
+                lambda: len(a.owned) == per_member and len(b.owned) == per_member,
                 a,
                 b,
             )
-            expect("assignor", assignor, described(group).partition_assignor)
+            expect("assignor", assignor, describe(group).partition_assignor)
             if assignor == "range":
                 expect(
-                    "numbers",
+                    "distinct partition numbers per member",
                     {1},
                     {len({p.partition for p in m.reader.assignment()}) for m in (a, b)},
                 )
 
 
-@states("newer: an assignor the broker does not have is refused for good: UNSUPPORTED_ASSIGNOR")
+@states(
+    "consumer protocol: an unknown server-side assignor is a fatal error (UNSUPPORTED_ASSIGNOR)"
+)
 def _():
-    of = topic("nonsense")
-    with Member(name("librdkafka", "group"), "m", group_remote_assignor="nonsense").subscribed(
-        of
+    topic = create_topic("nonsense")
+    with Member(name("librdkafka", "group"), "m", group_remote_assignor="nonsense").subscribe(
+        topic
     ) as member:
-        until("the refusal", lambda: member.errors, member)
+        poll_until("the member reports an error", lambda: member.errors, member)
         expect(
-            "the refusal", ({"_FATAL"}, True), (set(member.errors), "assignor" in member.texts[0])
+            "error",
+            ({"_FATAL"}, True),
+            (set(member.errors), "assignor" in member.error_messages[0]),
         )
 
 
-@states("newer: close and unsubscribe leave at once")
+@states("consumer protocol: close and unsubscribe both leave the group immediately")
 def _():
-    of, group = topic("leave", 4), name("librdkafka", "group")
-    with Member(group, "stays").subscribed(of) as stays:
-        with Member(group, "goes").subscribed(of) as goes:
-            until("each has two", halves(stays, goes), stays, goes)
-        expect("members", 1, len(described(group).members))
-        stays.owning(*all_of(of, 4))
-        stays.reader.unsubscribe()
-        until("it has left", lambda: not described(group).members, stays)
-        expect("owned", set(), stays.owned)
-        stays.subscribed(of).owning(*all_of(of, 4))
-    expect("state", ConsumerGroupState.EMPTY, described(group).state)
+    topic, group = create_topic("leave", 4), name("librdkafka", "group")
+    with Member(group, "stays").subscribe(topic) as staying:
+        with Member(group, "leaves").subscribe(topic) as leaving:
+            poll_until(
+                "each member owns two partitions", each_owns_two(staying, leaving), staying, leaving
+            )
+        expect("members", 1, len(describe(group).members))
+        staying.wait_until_owns(*partitions_of(topic, 4))
+        staying.reader.unsubscribe()
+        poll_until("the member has left", lambda: not describe(group).members, staying)
+        expect("assignment", set(), staying.owned)
+        staying.subscribe(topic).wait_until_owns(*partitions_of(topic, 4))
+    expect("state", ConsumerGroupState.EMPTY, describe(group).state)
 
 
 @states(
-    "newer: a static member that is closed and comes back has its partitions without a rebalance"
+    "consumer protocol: a static member that closes and rejoins regains its partitions without a "
+    "rebalance"
 )
 def _():
-    of, group = topic("static", 4), name("librdkafka", "group")
-    with Member(group, "other").subscribed(of) as other:
-        with Member(group, "m", group_instance_id="one").subscribed(of) as member:
-            until("each has two", halves(other, member), other, member)
-            had = member.owned
-        told = len(other.told)
-        expect("members", 2, len(described(group).members))
-        with Member(group, "m", group_instance_id="one").subscribed(of) as member:
-            until("it has them again", lambda: member.owned == had, other, member)
-            expect("told to the other", told, len(other.told))
+    topic, group = create_topic("static", 4), name("librdkafka", "group")
+    with Member(group, "other").subscribe(topic) as other:
+        with Member(group, "m", group_instance_id="one").subscribe(topic) as member:
+            poll_until(
+                "each member owns two partitions", each_owns_two(other, member), other, member
+            )
+            owned_before = member.owned
+        event_count = len(other.events)
+        expect("members", 2, len(describe(group).members))
+        with Member(group, "m", group_instance_id="one").subscribe(topic) as member:
+            poll_until(
+                "the member regains its partitions",
+                lambda: member.owned == owned_before,
+                other,
+                member,
+            )
+            expect("callbacks of the other member", event_count, len(other.events))
 
 
-@states("newer: a second member of one group.instance.id is refused, and the first goes on")
+@states(
+    "consumer protocol: a second member with the same group.instance.id is rejected, and the "
+    "first is unaffected"
+)
 def _():
-    of, group = topic("unreleased"), name("librdkafka", "group")
+    topic, group = create_topic("unreleased"), name("librdkafka", "group")
     with (
         Member(group, "first", group_instance_id="one")
-        .subscribed(of)
-        .owning(*all_of(of, 1)) as first,
-        Member(group, "second", group_instance_id="one").subscribed(of) as second,
+        .subscribe(topic)
+        .wait_until_owns(*partitions_of(topic, 1)) as first,
+        Member(group, "second", group_instance_id="one").subscribe(topic) as second,
     ):
-        until("the refusal", lambda: second.errors, first, second)
+        poll_until("the member reports an error", lambda: second.errors, first, second)
         expect(
-            "the refusal", ({"_FATAL"}, True), (set(second.errors), "instance" in second.texts[0])
+            "error",
+            ({"_FATAL"}, True),
+            (set(second.errors), "instance" in second.error_messages[0]),
         )
-        expect("a commit of the first", None, first.commit(of, 0, 1))
+        expect("commit error of the first member", None, first.commit(topic, 0, 1))
 
 
-@states("newer: whoever is not a member commits nothing in a group that has members")
+@states("consumer protocol: a non-member cannot commit offsets to a group that has members")
 def _():
-    of, group = topic("outsider"), name("librdkafka", "group")
-    with Member(group, "m").subscribed(of).owning(*all_of(of, 1)):
+    topic, group = create_topic("outsider"), name("librdkafka", "group")
+    with Member(group, "m").subscribe(topic).wait_until_owns(*partitions_of(topic, 1)):
         outsider = consumer(group_id=group)
         try:
-            refused(
+            expect_error(
                 "UNKNOWN_MEMBER_ID",
-                lambda: outsider.commit(offsets=[TopicPartition(of, 0, 5)], asynchronous=False),
+                lambda: outsider.commit(offsets=[TopicPartition(topic, 0, 5)], asynchronous=False),
             )
         finally:
             outsider.close()
         expect("commits", {}, committed(group))
 
 
-@states("newer: a member that did not poll for max.poll.interval.ms is out, and comes back")
+@states(
+    "consumer protocol: a member that exceeds max.poll.interval.ms leaves the group and then "
+    "rejoins"
+)
 def _():
-    of, group = topic("slow", 2), name("librdkafka", "group")
+    topic, group = create_topic("slow", 2), name("librdkafka", "group")
     with (
         Member(group, "slow", max_poll_interval_ms=3_000)
-        .subscribed(of)
-        .owning(*all_of(of, 2)) as slow
+        .subscribe(topic)
+        .wait_until_owns(*partitions_of(topic, 2)) as slow
     ):
-        eventually("it is out", lambda: not described(group).members)
-        until(
-            "it is told that it owns them no more",
-            lambda: [t for t in slow.told if t[1] != "assigned"],
+        eventually("the member has left the group", lambda: not describe(group).members)
+        poll_until(
+            "the member's partitions are revoked or lost",
+            lambda: [t for t in slow.events if t[1] != "assigned"],
             slow,
         )
-        slow.owning(*all_of(of, 2))
-        expect("a commit", None, slow.commit(of, 0, 3))
+        slow.wait_until_owns(*partitions_of(topic, 2))
+        expect("commit error", None, slow.commit(topic, 0, 3))
 
 
 @states(
-    "newer: describe tells the type, the state, the assignor and the members with what they own; list finds the group by them"
+    "consumer protocol: ConsumerGroupDescribe returns the type, state, assignor, members and "
+    "assignments; ListGroups filters by type and state"
 )
 def _():
-    of, group = topic("describe", 3), name("librdkafka", "group")
+    topic, group = create_topic("describe", 3), name("librdkafka", "group")
     with (
         Member(group, "described", group_instance_id="one")
-        .subscribed(of)
-        .owning(*all_of(of, 3)) as member
+        .subscribe(topic)
+        .wait_until_owns(*partitions_of(topic, 3)) as member
     ):
-        eventually("it is stable", lambda: described(group).state == ConsumerGroupState.STABLE)
-        told = described(group)
-        expect("type", ConsumerGroupType.CONSUMER, told.type)
-        expect("assignor", "uniform", told.partition_assignor)
-        (one,) = told.members
+        eventually(
+            "the group is stable", lambda: describe(group).state == ConsumerGroupState.STABLE
+        )
+        description = describe(group)
+        expect("type", ConsumerGroupType.CONSUMER, description.type)
+        expect("assignor", "uniform", description.partition_assignor)
+        (listed_member,) = description.members
         expect(
             "member",
             ("described", "one", member.reader.memberid(), host(BOOTSTRAP)),
-            (one.client_id, one.group_instance_id, one.member_id, one.host),
+            (
+                listed_member.client_id,
+                listed_member.group_instance_id,
+                listed_member.member_id,
+                listed_member.host,
+            ),
         )
-        expect("owned", {0, 1, 2}, {p.partition for p in one.assignment.topic_partitions})
-        expect("to own", {0, 1, 2}, {p.partition for p in one.target_assignment.topic_partitions})
+        expect(
+            "assignment",
+            {0, 1, 2},
+            {p.partition for p in listed_member.assignment.topic_partitions},
+        )
+        expect(
+            "target assignment",
+            {0, 1, 2},
+            {p.partition for p in listed_member.target_assignment.topic_partitions},
+        )
 
         def listed(**filters):
             return group in [
-                g.group_id for g in admin.list_consumer_groups(**filters).result(PATIENCE_S).valid
+                g.group_id for g in admin.list_consumer_groups(**filters).result(TIMEOUT_S).valid
             ]
 
         expect(
@@ -361,26 +447,27 @@ def _():
 
 
 @states(
-    "newer: offsets are altered, and a group is deleted, when it has no members, and not before"
+    "consumer protocol: offsets can be altered, and the group deleted, only while the group is "
+    "empty"
 )
 def _():
-    of, group = topic("alter"), name("librdkafka", "group")
+    topic, group = create_topic("alter"), name("librdkafka", "group")
 
     def alter(offset):
         try:
-            told = result(
+            response = result(
                 admin.alter_consumer_group_offsets(
-                    [ConsumerGroupTopicPartitions(group, [TopicPartition(of, 0, offset)])]
+                    [ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset)])]
                 )
             )
-        except KafkaException as refusal:
-            return refusal.args[0].name()
-        return told.topic_partitions[0].error and told.topic_partitions[0].error.name()
+        except KafkaException as error:
+            return error.args[0].name()
+        return response.topic_partitions[0].error and response.topic_partitions[0].error.name()
 
-    with Member(group, "m").subscribed(of).owning(*all_of(of, 1)):
+    with Member(group, "m").subscribe(topic).wait_until_owns(*partitions_of(topic, 1)):
         expect("with a member", "UNKNOWN_MEMBER_ID", alter(1))
-        refused("NON_EMPTY_GROUP", lambda: result(admin.delete_consumer_groups([group])))
-    expect("without", None, alter(42))
+        expect_error("NON_EMPTY_GROUP", lambda: result(admin.delete_consumer_groups([group])))
+    expect("without members", None, alter(42))
     expect("offsets", {0: 42}, committed(group))
     result(admin.delete_consumer_groups([group]))
     expect("offsets", {}, committed(group))

@@ -1,4 +1,7 @@
-"""The broker under test, and how librdkafka's programs reach it. Called as PROGRAM BOOTSTRAP PEER."""
+"""Helpers that connect librdkafka to the broker under test.
+
+The broker's address and name come from the command line: PROGRAM BOOTSTRAP PEER.
+"""
 
 import os
 import sys
@@ -15,81 +18,86 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
-from statements import PATIENCE_S, eventually, expect, name
+from statements import TIMEOUT_S, eventually, expect, name
 
 BOOTSTRAP, PEER = sys.argv[1:3]
 print(
-    f"# librdkafka {confluent_kafka.libversion()[0]}, confluent-kafka {confluent_kafka.version()} against {PEER}"
+    f"# librdkafka {confluent_kafka.libversion()[0]}, confluent-kafka {confluent_kafka.version()} "
+    f"against {PEER}"
 )
-# Connections that idle are closed by either side; librdkafka would otherwise write so to stderr.
+# Either side may close an idle connection. By default, librdkafka logs that to stderr.
 admin = AdminClient({"bootstrap.servers": BOOTSTRAP, "log.connection.close": False})
 
 
 def result(futures):
     (future,) = futures.values()
-    return future.result(PATIENCE_S)
+    return future.result(TIMEOUT_S)
 
 
-def refused(code, body):
+def expect_error(code, body):
     try:
         body()
-    except KafkaException as refusal:
-        expect("the refusal", code, refusal.args[0].name())
+    except KafkaException as error:
+        expect("error", code, error.args[0].name())
         return
-    raise AssertionError(f"expected {code}, but it was accepted")
+    raise AssertionError(f"expected {code}, but the call succeeded")
 
 
-# For topics whose records have timestamps of long ago: by default Kafka would delete them, at a moment nobody knows.
-KEPT = {"retention_ms": -1}
+# Config for topics whose records have old timestamps. With the default retention, Kafka would
+# delete those records at an unpredictable time.
+RETAIN_FOREVER = {"retention_ms": -1}
 
 
-def topic(hint, partitions=1, **config):
-    created = name("librdkafka", hint)
+def create_topic(label, partitions=1, **config):
+    topic = name("librdkafka", label)
     config = {key.replace("_", "."): str(value) for key, value in config.items()}
-    result(admin.create_topics([NewTopic(created, partitions, 1, config=config)]))
+    result(admin.create_topics([NewTopic(topic, partitions, 1, config=config)]))
 
-    def led():
-        # Kafka's controller answers before the broker leads the partitions.
+    def has_leaders():
+        # Kafka's controller responds before the broker has become the leader of the partitions.
         try:
             if (
-                len(admin.list_topics(created, timeout=PATIENCE_S).topics[created].partitions)
+                len(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions)
                 != partitions
             ):
                 return False
-            ends = {TopicPartition(created, p): OffsetSpec.latest() for p in range(partitions)}
-            return all(f.result(PATIENCE_S).offset == 0 for f in admin.list_offsets(ends).values())
+            ends = {TopicPartition(topic, p): OffsetSpec.latest() for p in range(partitions)}
+            return all(f.result(TIMEOUT_S).offset == 0 for f in admin.list_offsets(ends).values())
         except KafkaException:
             return False
 
-    eventually("the topic is led", led)
-    return created
+    eventually("every partition has a leader", has_leaders)
+    return topic
 
 
 def send(records, **settings):
-    """Sends dicts of Producer.produce's arguments; gives what was told of each, in order."""
+    """Produces records and returns their acknowledgments in order.
+
+    Each record is a dict of arguments for Producer.produce.
+    """
     settings = {key.replace("_", "."): value for key, value in settings.items()}
     producer = Producer({"bootstrap.servers": BOOTSTRAP, "log.connection.close": False, **settings})
-    told = [None] * len(records)
+    response = [None] * len(records)
 
-    def note(i):
+    def callback_for(i):
         def delivered(error, message):
-            told[i] = error or message
+            response[i] = error or message
 
         return delivered
 
     for i, record in enumerate(records):
-        producer.produce(**record, on_delivery=note(i))
+        producer.produce(**record, on_delivery=callback_for(i))
         producer.poll(0)
-    expect("records left in the producer", 0, producer.flush(PATIENCE_S))
-    for outcome in told:
+    expect("records left in the producer", 0, producer.flush(TIMEOUT_S))
+    for outcome in response:
         if isinstance(outcome, KafkaError):
             raise KafkaException(outcome)
-    return told
+    return response
 
 
 def consumer(**settings):
     settings = {key.replace("_", "."): value for key, value in settings.items()}
-    # librdkafka wants a group's name even where no group is used.
+    # librdkafka requires a group.id even for a consumer that never joins a group.
     base = {
         "bootstrap.servers": BOOTSTRAP,
         "group.id": "unused",
@@ -102,28 +110,32 @@ def consumer(**settings):
 
 
 def poll(reader, count):
-    got = []
-    deadline = time.monotonic() + PATIENCE_S
-    while len(got) < count:
+    received = []
+    deadline = time.monotonic() + TIMEOUT_S
+    while len(received) < count:
         if time.monotonic() > deadline:
-            raise AssertionError(f"only {len(got)} of {count} records came within {PATIENCE_S} s")
+            raise AssertionError(
+                f"received only {len(received)} of {count} records in {TIMEOUT_S} s"
+            )
         message = reader.poll(0.2)
         if message is None:
             continue
         if message.error():
             raise KafkaException(message.error())
-        got.append(message)
-    return got
+        received.append(message)
+    return received
 
 
-def read(of, count, partitions=1, offset=OFFSET_BEGINNING, **settings):
+def read(topic, count, partitions=1, offset=OFFSET_BEGINNING, **settings):
     reader = consumer(**settings)
     try:
-        reader.assign([TopicPartition(of, p, offset) for p in range(partitions)])
+        reader.assign([TopicPartition(topic, p, offset) for p in range(partitions)])
         return poll(reader, count)
     finally:
         reader.close()
 
 
-def numbered(of, count):
-    return [{"topic": of, "partition": 0, "key": f"k{i}", "value": f"v{i}"} for i in range(count)]
+def numbered_records(topic, count):
+    return [
+        {"topic": topic, "partition": 0, "key": f"k{i}", "value": f"v{i}"} for i in range(count)
+    ]

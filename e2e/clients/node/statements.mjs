@@ -1,73 +1,80 @@
-// What is stated of Kafka, one line each: `ok <statement>` or `FAIL <statement>: why`.
+// A minimal test harness. Each check prints one line, which run.sh parses:
+// `ok <description>` or `FAIL <description>: <reason>`.
 import { isDeepStrictEqual, inspect } from 'node:util'
 
-export const PATIENCE_MS = 60_000
-const STATEMENT_MS = 180_000
+export const WAIT_TIMEOUT_MS = 60_000
+const CHECK_TIMEOUT_MS = 180_000
 export const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
-const run = process.hrtime.bigint().toString(16) + Date.now().toString(16)
-let held = 0
+const runId = process.hrtime.bigint().toString(16) + Date.now().toString(16)
+let passed = 0
 let failed = 0
-let names = 0
+let nameCounter = 0
 
-// Runs a body; the statement holds if it returns.
-export async function states (statement, body) {
+// Runs one check. It passes if `body` resolves before the timeout.
+export async function runCheck(description, body) {
   try {
-    await within(STATEMENT_MS, 'the statement', body())
-    held++
-    console.log(`ok ${statement}`)
-  } catch (why) {
+    await withTimeout(CHECK_TIMEOUT_MS, 'the check finishes', body())
+    passed++
+    console.log(`ok ${description}`)
+  } catch (thrown) {
     failed++
-    const kind = why instanceof Mismatch ? '' : `${why.name}: `
-    console.log(`FAIL ${statement}: ${kind}${String(why.message).replaceAll('\n', ' ')}`)
+    const kind = thrown instanceof Mismatch ? '' : `${thrown.name}: `
+    console.log(`FAIL ${description}: ${kind}${String(thrown.message).replaceAll('\n', ' ')}`)
   }
 }
 
 class Mismatch extends Error {}
 
-export function within (ms, what, promise) {
+export function withTimeout(ms, what, promise) {
   let timer
-  const late = new Promise((resolve, reject) => {
-    timer = setTimeout(() => reject(new Mismatch(`not within ${ms} ms: ${what}`)), ms)
+  const timedOut = new Promise((resolve, reject) => {
+    timer = setTimeout(
+      () => reject(new Mismatch(`timed out after ${ms} ms waiting until: ${what}`)),
+      ms
+    )
   })
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer))
+  return Promise.race([promise, timedOut]).finally(() => clearTimeout(timer))
 }
 
-export function expect (what, expected, actual) {
-  if (!isDeepStrictEqual(expected, actual)) throw new Mismatch(`${what}: expected ${shown(expected)}, got ${shown(actual)}`)
+export function expect(what, expected, actual) {
+  if (!isDeepStrictEqual(expected, actual))
+    throw new Mismatch(`${what}: expected ${formatValue(expected)}, got ${formatValue(actual)}`)
 }
 
-function shown (value) {
+function formatValue(value) {
   const text = inspect(value, { depth: 5, breakLength: Infinity })
   return text.length < 200 ? text : text.slice(0, 200) + '...'
 }
 
 export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms))
 
-export async function eventually (what, condition) {
-  const deadline = Date.now() + PATIENCE_MS
-  while (!await condition()) {
-    if (Date.now() > deadline) throw new Mismatch(`not within ${PATIENCE_MS} ms: ${what}`)
+export async function eventually(what, condition) {
+  const deadline = Date.now() + WAIT_TIMEOUT_MS
+  while (!(await condition())) {
+    if (Date.now() > deadline)
+      throw new Mismatch(`timed out after ${WAIT_TIMEOUT_MS} ms waiting until: ${what}`)
     await sleep(50)
   }
 }
 
-// A body that must be refused; `code` tells of an error what Kafka calls it.
-export async function refused (expected, code, body) {
+// Verifies that `body` fails with the Kafka error `expected`. The function `errorCodeOf` extracts
+// the error name from the exception.
+export async function expectError(expected, errorCodeOf, body) {
   try {
     await body()
-  } catch (refusal) {
-    if (refusal instanceof Mismatch) throw refusal
-    expect('the refusal', expected, code(refusal))
+  } catch (rejection) {
+    if (rejection instanceof Mismatch) throw rejection
+    expect('error code', expected, errorCodeOf(rejection))
     return
   }
-  throw new Mismatch(`expected ${expected}, but it was accepted`)
+  throw new Mismatch(`expected ${expected}, but the call succeeded`)
 }
 
-// A topic no run used before.
-export const name = (client, hint) => `${client}-${run}-${hint}-${++names}`
+// Returns a topic or group name that is unique across runs.
+export const uniqueName = (client, hint) => `${client}-${runId}-${hint}-${++nameCounter}`
 
-// Bytes no compressor makes smaller, the same in every run.
-export function noise (length) {
+// Returns incompressible pseudorandom bytes that are the same in every run.
+export function randomBytes(length) {
   const bytes = Buffer.alloc(length)
   let state = 0x9e3779b9
   for (let i = 0; i < length; i++) {
@@ -79,9 +86,9 @@ export function noise (length) {
   return bytes
 }
 
-export const count = (n, of) => Array.from({ length: n }, (_, i) => of(i))
+export const generate = (n, makeItem) => Array.from({ length: n }, (_, i) => makeItem(i))
 
-export function end () {
-  console.log(`${held} statements hold, ${failed} do not`)
+export function finishSuite() {
+  console.log(`${passed} checks passed, ${failed} failed`)
   process.exit(failed ? 1 : 0)
 }

@@ -1,4 +1,4 @@
-//! Tells the program which crate rdkafka it was built with: the lock file knows.
+//! Reads the version of the rdkafka crate from Cargo.lock and exports it as `RDKAFKA_VERSION`.
 
 use std::{env, fs, path::Path};
 

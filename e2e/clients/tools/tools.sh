@@ -1,94 +1,154 @@
 #!/usr/bin/env bash
-# tools.sh BOOTSTRAP PEER: what Kafka's own command line programs, from Maven, expect of Kafka. None of these needs a consumer group.
+# Checks Kafka's command line tools that do not need a consumer group.
+#
+# Usage: tools.sh BOOTSTRAP PEER
 set -uo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-t=$run-a
+topic=$run_id-a
 echo "# Kafka's tools $KAFKA_VERSION against $peer"
 
-topics=($TOOLS.TopicCommand "${at[@]}")
-prints "topics: creates a topic and says so" "^Created topic $t\.$" -- "${topics[@]}" --create --topic "$t" --partitions 2 --replication-factor 1 --config retention.ms=99000
-refuses "topics: a topic that exists is refused" "Topic '$t' already exists" "${topics[@]}" --create --topic "$t"
-prints "topics: --if-not-exists passes over one that exists" -- "${topics[@]}" --create --if-not-exists --topic "$t"
-refuses "topics: a bad name is refused" 'InvalidTopicException' "${topics[@]}" --create --topic 'bad name'
-refuses "topics: too many replicas are refused" 'InvalidReplicationFactorException' "${topics[@]}" --create --topic "$run-rf" --replication-factor 5
-refuses "topics: a bad setting is refused" 'InvalidConfigurationException|Invalid value' "${topics[@]}" --create --topic "$run-cfg" --config retention.ms=soon
-prints "topics: lists the topic" "^$t$" -- "${topics[@]}" --list
+topics=("$TOOLS.TopicCommand" "${server[@]}")
+expect_output "topics: creates a topic" "^Created topic $topic\.$" -- \
+    "${topics[@]}" --create --topic "$topic" --partitions 2 --replication-factor 1 \
+    --config retention.ms=99000
+expect_error "topics: creating an existing topic fails" "Topic '$topic' already exists" \
+    "${topics[@]}" --create --topic "$topic"
+expect_output "topics: --if-not-exists skips an existing topic" -- \
+    "${topics[@]}" --create --if-not-exists --topic "$topic"
+expect_error "topics: an invalid name is rejected" 'InvalidTopicException' \
+    "${topics[@]}" --create --topic 'bad name'
+expect_error "topics: more replicas than brokers are rejected" 'InvalidReplicationFactorException' \
+    "${topics[@]}" --create --topic "$run_id-rf" --replication-factor 5
+expect_error "topics: an invalid config is rejected" 'InvalidConfigurationException|Invalid value' \
+    "${topics[@]}" --create --topic "$run_id-cfg" --config retention.ms=soon
+expect_output "topics: lists the topic" "^$topic$" -- "${topics[@]}" --list
 tab=$'\t'
-prints "topics: describes the topic and each partition" \
-    "^Topic: $t${tab}TopicId: [A-Za-z0-9_-]{22}${tab}PartitionCount: 2${tab}ReplicationFactor: 1${tab}Configs: .*retention.ms=99000" \
-    "^${tab}Topic: $t${tab}Partition: 0${tab}Leader: [0-9]+${tab}Replicas: [0-9]+${tab}Isr: [0-9]+" \
-    "^${tab}Topic: $t${tab}Partition: 1${tab}Leader: [0-9]+" -- "${topics[@]}" --describe --topic "$t"
-refuses "topics: describing an unknown topic is refused" "Topic '$run-none' does not exist" "${topics[@]}" --describe --topic "$run-none"
-prints "topics: adds partitions" -- "${topics[@]}" --alter --topic "$t" --partitions 3
-refuses "topics: takes no partitions away" 'InvalidPartitionsException|would not be an increase|currently has' "${topics[@]}" --alter --topic "$t" --partitions 1
-prints "topics: finds no partition without a leader" -- "${topics[@]}" --describe --unavailable-partitions --topic "$t"
+expect_output "topics: describes the topic and each partition" \
+    "^Topic: $topic${tab}TopicId: [A-Za-z0-9_-]{22}${tab}PartitionCount: 2${tab}ReplicationFactor: 1${tab}Configs: .*retention.ms=99000" \
+    "^${tab}Topic: $topic${tab}Partition: 0${tab}Leader: [0-9]+${tab}Replicas: [0-9]+${tab}Isr: [0-9]+" \
+    "^${tab}Topic: $topic${tab}Partition: 1${tab}Leader: [0-9]+" -- \
+    "${topics[@]}" --describe --topic "$topic"
+expect_error "topics: describing an unknown topic fails" "Topic '$run_id-none' does not exist" \
+    "${topics[@]}" --describe --topic "$run_id-none"
+expect_output "topics: adds partitions" -- "${topics[@]}" --alter --topic "$topic" --partitions 3
+expect_error "topics: reducing the partition count fails" \
+    'InvalidPartitionsException|would not be an increase|currently has' \
+    "${topics[@]}" --alter --topic "$topic" --partitions 1
+expect_output "topics: --unavailable-partitions succeeds" -- \
+    "${topics[@]}" --describe --unavailable-partitions --topic "$topic"
 
 seq 1 200 | sed 's/.*/key&:value&/' >"$scratch/lines"
-c=$run-console
-tool $TOOLS.TopicCommand "${at[@]}" --create --topic "$c" </dev/null
+console_topic=$run_id-console
+run_tool $TOOLS.TopicCommand "${server[@]}" --create --topic "$console_topic" </dev/null
 for compression in none gzip snappy lz4 zstd; do
-    tool $TOOLS.ConsoleProducer "${at[@]}" --topic "$c" --compression-codec "$compression" --reader-property parse.key=true \
+    run_tool $TOOLS.ConsoleProducer "${server[@]}" --topic "$console_topic" \
+        --compression-codec "$compression" --reader-property parse.key=true \
         --reader-property key.separator=: <"$scratch/lines"
     ((code == 0))
-    judge "console producer: sends lines with keys, $compression"
+    report "console producer: sends lines with keys, $compression"
 done
-tool $TOOLS.consumer.ConsoleConsumer "${at[@]}" --topic "$c" --partition 0 --offset earliest --max-messages 1000 --timeout-ms 60000 \
-    --formatter-property print.key=true --formatter-property key.separator=: </dev/null
+run_tool $TOOLS.consumer.ConsoleConsumer "${server[@]}" --topic "$console_topic" --partition 0 \
+    --offset earliest --max-messages 1000 --timeout-ms 60000 --formatter-property print.key=true \
+    --formatter-property key.separator=: </dev/null
 out=$(grep -v '^Processed a total of' <<<"$out")
-equals "console consumer: prints all of them in order" "$(for _ in 1 2 3 4 5; do cat "$scratch/lines"; done)"
-prints "console consumer: from an offset, with offset, partition, timestamp and headers" \
-    'CreateTime:[0-9]+.Partition:0.Offset:500.NO_HEADERS.value101$' 'Processed a total of 1 messages' -- \
-    $TOOLS.consumer.ConsoleConsumer "${at[@]}" --topic "$c" --partition 0 --offset 500 --max-messages 1 --timeout-ms 60000 \
-    --formatter-property print.timestamp=true --formatter-property print.partition=true --formatter-property print.offset=true \
+expect_exact_output "console consumer: prints all records in order" \
+    "$(for _ in 1 2 3 4 5; do cat "$scratch/lines"; done)"
+expect_output "console consumer: starts at an offset and prints the record metadata" \
+    'CreateTime:[0-9]+.Partition:0.Offset:500.NO_HEADERS.value101$' \
+    'Processed a total of 1 messages' -- \
+    $TOOLS.consumer.ConsoleConsumer "${server[@]}" --topic "$console_topic" --partition 0 \
+    --offset 500 --max-messages 1 --timeout-ms 60000 --formatter-property print.timestamp=true \
+    --formatter-property print.partition=true --formatter-property print.offset=true \
     --formatter-property print.headers=true
-tool $TOOLS.ConsoleProducer "${at[@]}" --topic "$run-sprung" --sync <<<'sprung up'
-tool $TOOLS.consumer.ConsoleConsumer "${at[@]}" --topic "$run-sprung" --partition 0 --offset earliest --max-messages 1 --timeout-ms 60000 </dev/null
-grep -qx 'sprung up' <<<"$out"
-judge "console producer: a topic that does not exist is created"
+run_tool $TOOLS.ConsoleProducer "${server[@]}" --topic "$run_id-auto-created" \
+    --sync <<<'auto-created'
+run_tool $TOOLS.consumer.ConsoleConsumer "${server[@]}" --topic "$run_id-auto-created" \
+    --partition 0 --offset earliest --max-messages 1 --timeout-ms 60000 </dev/null
+grep -qx 'auto-created' <<<"$out"
+report "console producer: creates a nonexistent topic"
 
-prints "producer perf: sends what it is told" '^5000 records sent, .* records/sec .* ms avg latency.* ms 99th' -- \
-    $TOOLS.ProducerPerformance "${at[@]}" --topic "$t" --num-records 5000 --record-size 200 --throughput -1
-prints "end-to-end latency: measures each record" '^Avg latency: ' '^Percentiles: ' -- \
-    $TOOLS.EndToEndLatency "${at[@]}" --topic "$run-latency" --num-records 50 --producer-acks all --record-size 100
+expect_output "producer perf: sends the requested number of records" \
+    '^5000 records sent, .* records/sec .* ms avg latency.* ms 99th' -- \
+    $TOOLS.ProducerPerformance "${server[@]}" --topic "$topic" --num-records 5000 \
+    --record-size 200 --throughput -1
+expect_output "end-to-end latency: reports the average and percentiles" '^Avg latency: ' \
+    '^Percentiles: ' -- \
+    $TOOLS.EndToEndLatency "${server[@]}" --topic "$run_id-latency" --num-records 50 \
+    --producer-acks all --record-size 100
 
-offsets=($TOOLS.GetOffsetShell "${at[@]}" --topic "$c")
-prints "get-offsets: the end by default" "^$c:0:1000$" -- "${offsets[@]}"
-prints "get-offsets: the beginning" "^$c:0:0$" -- "${offsets[@]}" --time earliest
-prints "get-offsets: the greatest timestamp" "^$c:0:[0-9]+$" -- "${offsets[@]}" --time max-timestamp
-prints "get-offsets: by time" "^$c:0:0$" -- "${offsets[@]}" --time 1000
-prints "get-offsets: earliest-local" "^$c:0:0$" -- "${offsets[@]}" --time earliest-local
+offsets=("$TOOLS.GetOffsetShell" "${server[@]}" --topic "$console_topic")
+expect_output "get-offsets: returns the end offset by default" "^$console_topic:0:1000$" -- \
+    "${offsets[@]}"
+expect_output "get-offsets: returns the earliest offset" "^$console_topic:0:0$" -- \
+    "${offsets[@]}" --time earliest
+expect_output "get-offsets: returns the offset with the highest timestamp" \
+    "^$console_topic:0:[0-9]+$" -- \
+    "${offsets[@]}" --time max-timestamp
+expect_output "get-offsets: looks up an offset by timestamp" "^$console_topic:0:0$" -- \
+    "${offsets[@]}" --time 1000
+expect_output "get-offsets: returns the earliest local offset" "^$console_topic:0:0$" -- \
+    "${offsets[@]}" --time earliest-local
 
-printf '{"partitions": [{"topic": "%s", "partition": 0, "offset": 600}], "version": 1}\n' "$c" >"$scratch/delete.json"
-prints "delete-records: tells the new beginning" "^partition: $c-0${tab}low_watermark: 600$" -- \
-    $TOOLS.DeleteRecordsCommand "${at[@]}" --offset-json-file "$scratch/delete.json"
-prints "get-offsets: the beginning has moved" "^$c:0:600$" -- "${offsets[@]}" --time earliest
-printf '{"partitions": [{"topic": "%s", "partition": 0, "offset": 5000}], "version": 1}\n' "$c" >"$scratch/delete.json"
-prints "delete-records: beyond the end is refused" "partition: $c-0${tab}error: .*OffsetOutOfRangeException" -- \
-    $TOOLS.DeleteRecordsCommand "${at[@]}" --offset-json-file "$scratch/delete.json"
+printf '{"partitions": [{"topic": "%s", "partition": 0, "offset": 600}], "version": 1}\n' \
+    "$console_topic" >"$scratch/delete.json"
+expect_output "delete-records: reports the new low watermark" \
+    "^partition: $console_topic-0${tab}low_watermark: 600$" -- \
+    $TOOLS.DeleteRecordsCommand "${server[@]}" --offset-json-file "$scratch/delete.json"
+expect_output "get-offsets: the earliest offset reflects the deletion" "^$console_topic:0:600$" -- \
+    "${offsets[@]}" --time earliest
+printf '{"partitions": [{"topic": "%s", "partition": 0, "offset": 5000}], "version": 1}\n' \
+    "$console_topic" >"$scratch/delete.json"
+expect_output "delete-records: an offset beyond the log end is rejected" \
+    "partition: $console_topic-0${tab}error: .*OffsetOutOfRangeException" -- \
+    $TOOLS.DeleteRecordsCommand "${server[@]}" --offset-json-file "$scratch/delete.json"
 
-configs=(kafka.admin.ConfigCommand "${at[@]}" --entity-type topics --entity-name "$t")
-prints "configs: sets a topic's settings" "^Completed updating config for topic $t\.$" -- "${configs[@]}" --alter --add-config retention.ms=77000,max.message.bytes=5000
-prints "configs: describes what was set" "^Dynamic configs for topic $t are:" 'retention.ms=77000 sensitive=false synonyms=\{DYNAMIC_TOPIC_CONFIG:retention.ms=77000' \
-    'max.message.bytes=5000' -- "${configs[@]}" --describe
-prints "configs: describes all, with defaults" 'cleanup.policy=delete sensitive=false synonyms=\{DEFAULT_CONFIG' 'compression.type=producer' -- "${configs[@]}" --describe --all
-prints "configs: deletes a setting" "^Completed updating config for topic $t\.$" -- "${configs[@]}" --alter --delete-config retention.ms
-refuses "configs: a bad value is refused" 'Invalid value soon' "${configs[@]}" --alter --add-config retention.ms=soon
-refuses "configs: an unknown setting is refused" 'InvalidConfigurationException|Unknown topic config' "${configs[@]}" --alter --add-config no.such=1
-node=$(timeout 60 bash -c '. "$0"; kafka_tool "$@"' "$PEERS_HOME/peers.sh" "${topics[@]}" --describe --topic "$t" </dev/null | sed -n 's/.*Partition: 0.*Leader: \([0-9]*\).*/\1/p')
-prints "configs: describes the broker" "^All configs for broker $node are:" 'message.max.bytes=1048588' 'num.partitions=1' -- \
-    kafka.admin.ConfigCommand "${at[@]}" --entity-type brokers --entity-name "$node" --describe --all
+configs=(kafka.admin.ConfigCommand "${server[@]}" --entity-type topics --entity-name "$topic")
+expect_output "configs: sets topic configs" "^Completed updating config for topic $topic\.$" -- \
+    "${configs[@]}" --alter --add-config retention.ms=77000,max.message.bytes=5000
+expect_output "configs: describes the configs that were set" \
+    "^Dynamic configs for topic $topic are:" \
+    'retention.ms=77000 sensitive=false synonyms=\{DYNAMIC_TOPIC_CONFIG:retention.ms=77000' \
+    'max.message.bytes=5000' -- \
+    "${configs[@]}" --describe
+expect_output "configs: --all includes the defaults" \
+    'cleanup.policy=delete sensitive=false synonyms=\{DEFAULT_CONFIG' \
+    'compression.type=producer' -- \
+    "${configs[@]}" --describe --all
+expect_output "configs: deletes a config" "^Completed updating config for topic $topic\.$" -- \
+    "${configs[@]}" --alter --delete-config retention.ms
+expect_error "configs: an invalid value is rejected" 'Invalid value soon' \
+    "${configs[@]}" --alter --add-config retention.ms=soon
+expect_error "configs: an unknown config is rejected" \
+    'InvalidConfigurationException|Unknown topic config' \
+    "${configs[@]}" --alter --add-config no.such=1
+node=$(timeout 60 bash -c '. "$0"; kafka_tool "$@"' "$PEERS_HOME/peers.sh" \
+    "${topics[@]}" --describe --topic "$topic" </dev/null |
+    sed -n 's/.*Partition: 0.*Leader: \([0-9]*\).*/\1/p')
+expect_output "configs: describes the broker" "^All configs for broker $node are:" \
+    'message.max.bytes=1048588' 'num.partitions=1' -- \
+    kafka.admin.ConfigCommand "${server[@]}" --entity-type brokers --entity-name "$node" \
+    --describe --all
 
-prints "log-dirs: describes a topic's partitions" "\"partition\":\"$c-0\",\"size\":[1-9][0-9]*,\"offsetLag\":0,\"isFuture\":false" -- \
-    $TOOLS.LogDirsCommand "${at[@]}" --describe --topic-list "$c"
-prints "cluster: prints the cluster id" '^Cluster ID: [A-Za-z0-9_-]{22}$' -- $TOOLS.ClusterTool cluster-id "${at[@]}"
-prints "cluster: lists the endpoints" "${bootstrap##*:}" -- $TOOLS.ClusterTool list-endpoints "${at[@]}"
-prints "broker-api-versions: lists every api with what is usable" "^$bootstrap \(id: $node .*-> \(" 'Produce\(0\): 0 to 13 \[usable: 13\]' \
-    'Fetch\(1\): 4 to 18 \[usable: 18\]' 'Metadata\(3\): 0 to 13 \[usable: 13\]' 'ApiVersions\(18\): 0 to [45] \[usable: 4\]' -- \
-    $TOOLS.BrokerApiVersionsCommand "${at[@]}"
-prints "transactions: describes a partition's producers" 'ProducerId.*ProducerEpoch.*LatestCoordinatorEpoch.*LastSequence' '^[0-9]+ *.0' -- \
-    $TOOLS.TransactionsCommand "${at[@]}" describe-producers --topic "$c" --partition 0
+expect_output "log-dirs: describes a topic's partitions" \
+    "\"partition\":\"$console_topic-0\",\"size\":[1-9][0-9]*,\"offsetLag\":0,\"isFuture\":false" -- \
+    $TOOLS.LogDirsCommand "${server[@]}" --describe --topic-list "$console_topic"
+expect_output "cluster: prints the cluster ID" '^Cluster ID: [A-Za-z0-9_-]{22}$' -- \
+    $TOOLS.ClusterTool cluster-id "${server[@]}"
+expect_output "cluster: lists the endpoints" "${bootstrap##*:}" -- \
+    $TOOLS.ClusterTool list-endpoints "${server[@]}"
+expect_output "broker-api-versions: lists the supported and usable API versions" \
+    "^$bootstrap \(id: $node .*-> \(" 'Produce\(0\): 0 to 13 \[usable: 13\]' \
+    'Fetch\(1\): 4 to 18 \[usable: 18\]' 'Metadata\(3\): 0 to 13 \[usable: 13\]' \
+    'ApiVersions\(18\): 0 to [45] \[usable: 4\]' -- \
+    $TOOLS.BrokerApiVersionsCommand "${server[@]}"
+expect_output "transactions: describes a partition's producers" \
+    'ProducerId.*ProducerEpoch.*LatestCoordinatorEpoch.*LastSequence' '^[0-9]+ *.0' -- \
+    $TOOLS.TransactionsCommand "${server[@]}" describe-producers --topic "$console_topic" \
+    --partition 0
 
-prints "topics: deletes a topic" -- "${topics[@]}" --delete --topic "$t"
-refuses "topics: deleting an unknown topic is refused" "Topic '$run-none' does not exist" "${topics[@]}" --delete --topic "$run-none"
-prints "topics: --if-exists passes over one that does not" -- "${topics[@]}" --delete --if-exists --topic "$run-none"
+expect_output "topics: deletes a topic" -- "${topics[@]}" --delete --topic "$topic"
+expect_error "topics: deleting an unknown topic fails" "Topic '$run_id-none' does not exist" \
+    "${topics[@]}" --delete --topic "$run_id-none"
+expect_output "topics: --if-exists skips an unknown topic" -- \
+    "${topics[@]}" --delete --if-exists --topic "$run_id-none"
 finish

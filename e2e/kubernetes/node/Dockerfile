@@ -1,4 +1,4 @@
-# A kind node: BASE is the Debian that build.sh made, root/ what Kubernetes needs on it.
+# A kind node image. BASE is the Debian image from build.sh, and root/ adds the Kubernetes files.
 ARG BASE
 FROM $BASE
 COPY root/ /

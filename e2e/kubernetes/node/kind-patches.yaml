@@ -1,7 +1,7 @@
 - |
   kind: ClusterConfiguration
   imageRepository: e2e.local
-# Root may lack CAP_SYS_RESOURCE here, and can then give no process a lower score.
+# Root may lack CAP_SYS_RESOURCE, which is needed to lower an OOM score.
 - |
   kind: KubeletConfiguration
   cgroupDriver: cgroupfs

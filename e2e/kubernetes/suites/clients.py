@@ -1,4 +1,8 @@
-"""Java, Python and Go in pods: what they state of Kafka elsewhere, and, through faults, what the judge of e2e/chaos says of all that they saw."""
+"""Runs real clients in pods.
+
+First the Java, Python and Go tests of e2e/clients run against one broker. Then the clients and the
+checker of e2e/chaos run against three brokers while this suite injects faults.
+"""
 
 import os
 import subprocess
@@ -13,17 +17,17 @@ from kubernetes import (
     install,
     kubectl,
     step,
-    until,
+    wait_until,
 )
 
-STATEMENTS = ("java", "librdkafka", "sarama")
-# How long one of them may take.
-CLIENT_S = 600
-NODE_S = 240
-# It reads all there is twice before it judges.
-JUDGE_S = 300
-# They are written for one broker, and where it is reached.
-STATED = "stated-broker-0.stated-brokers.clients.svc:9092"
+CLIENTS = ("java", "librdkafka", "sarama")
+# The time limit for one client's tests.
+CLIENT_TIMEOUT_S = 600
+NODE_TIMEOUT_S = 240
+# The checker reads all records twice before it reports.
+CHECKER_TIMEOUT_S = 300
+# The client tests expect a single broker, and connect to its advertised address.
+SINGLE_BROKER = "single-broker-0.single-brokers.clients.svc:9092"
 CLUSTER = """
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
@@ -36,7 +40,7 @@ spec:
 logs = Logs()
 data = Namespace("clients")
 image = None
-# The clients' image is large: one node has it.
+# The client image is large, so it is loaded on only one node.
 NODE = kubectl(
     "get",
     "nodes",
@@ -47,27 +51,27 @@ NODE = kubectl(
 )
 
 
-def cluster(name, count):
-    until(
-        "a KafkaCluster is taken",
+def create_cluster(name, count):
+    wait_until(
+        "the API server accepts a KafkaCluster",
         lambda: data.apply(CLUSTER.replace("NAME", name).replace("COUNT", str(count))),
     )
     data.await_ready("kafkacluster", name)
 
 
 def in_sync():
-    behind = data.tool(
-        "judged-broker-0", "kafka-topics", "--describe", "--under-replicated-partitions"
+    under_replicated = data.tool(
+        "faulty-broker-0", "kafka-topics", "--describe", "--under-replicated-partitions"
     ).strip()
-    return not behind or f"not yet: {behind}"
+    return not under_replicated or f"not yet: {under_replicated}"
 
 
-def settle():
-    data.await_ready("kafkacluster", "judged", NODE_S)
-    until("all replicas are in sync", in_sync, 120)
+def await_recovery():
+    data.await_ready("kafkacluster", "faulty", NODE_TIMEOUT_S)
+    wait_until("all replicas are in sync", in_sync, 120)
 
 
-@step("an image of the clients is on a node")
+@step("the client image is loaded on a node")
 def _():
     global image
     image = subprocess.run(
@@ -78,33 +82,33 @@ def _():
     )
 
 
-for name in STATEMENTS:
+for name in CLIENTS:
 
-    @step(f"what {name} states of Kafka holds in a pod")
+    @step(f"the {name} client tests pass in a pod")
     def _():
-        if name == STATEMENTS[0]:
+        if name == CLIENTS[0]:
             install()
-            cluster("stated", 1)
-        data.run(name, image, f"statements-{name}", STATED, node=NODE)
+            create_cluster("single", 1)
+        data.run(name, image, f"client-tests-{name}", SINGLE_BROKER, node=NODE)
         try:
-            data.await_end(name, CLIENT_S)
-        except AssertionError as why:
+            data.await_success(name, CLIENT_TIMEOUT_S)
+        except AssertionError as error:
             failed = [
                 line for line in data.kubectl("logs", name).splitlines() if line.startswith("FAIL")
             ]
-            raise AssertionError("\n".join([str(why), *failed])) from why
-        return f"{data.kubectl('logs', name).count('ok ')} statements"
+            raise AssertionError("\n".join([str(error), *failed])) from error
+        return f"{data.kubectl('logs', name).count('ok ')} checks"
 
 
-@step("the judge's clients work")
+@step("the chaos clients start")
 def _():
-    data.kubectl("delete", "kafkacluster", "stated")
-    cluster("judged", 3)
+    data.kubectl("delete", "kafkacluster", "single")
+    create_cluster("faulty", 3)
     data.run(
-        "judge",
+        "checker",
         image,
-        "chaos-beside",
-        "judged-bootstrap:9092",
+        "chaos-external",
+        "faulty-bootstrap:9092",
         "--results",
         "/tmp/results",
         "--seconds",
@@ -113,52 +117,54 @@ def _():
         20,
         node=NODE,
     )
-    until("they work", lambda: "clients work" in data.kubectl("logs", "judge"), 120)
+    wait_until(
+        "the clients are running", lambda: "clients work" in data.kubectl("logs", "checker"), 120
+    )
 
 
 @step("a broker is killed")
 def _():
     before = data.uids(BROKERS)
-    data.kubectl("delete", "pod", "judged-broker-1", "--grace-period=0", "--force")
-    until(
-        "another pod is in its place",
+    data.kubectl("delete", "pod", "faulty-broker-1", "--grace-period=0", "--force")
+    wait_until(
+        "the pod is replaced",
         lambda: (
-            data.uids(BROKERS).get("judged-broker-1", before["judged-broker-1"])
-            != before["judged-broker-1"]
+            data.uids(BROKERS).get("faulty-broker-1", before["faulty-broker-1"])
+            != before["faulty-broker-1"]
         ),
     )
-    settle()
+    await_recovery()
 
 
-@step("a setting restarts all brokers, and the operator is killed meanwhile")
+@step("a config change rolls all brokers, and the operator is killed during the roll")
 def _():
     before = data.uids(BROKERS)
     data.kubectl(
         "patch",
         "kafkacluster",
-        "judged",
+        "faulty",
         "--type=merge",
         "-p",
         '{"spec": {"config": {"socket.request.max.bytes": 50000000}}}',
     )
-    until("the first broker restarts", lambda: data.uids(BROKERS) != before)
+    wait_until("the first broker restarts", lambda: data.uids(BROKERS) != before)
     kubectl("delete", "pod", "--namespace", SYSTEM, "-l", OPERATOR, "--grace-period=0", "--force")
-    until(
+    wait_until(
         "all brokers have restarted",
         lambda: not set(before.values()) & set(data.uids(BROKERS).values()),
         180,
     )
-    settle()
+    await_recovery()
 
 
 @step("a broker loses its volume")
 def _():
-    data.kubectl("delete", "pvc", "data-judged-broker-2", "--wait=false")
-    data.kubectl("delete", "pod", "judged-broker-2")
-    settle()
+    data.kubectl("delete", "pvc", "data-faulty-broker-2", "--wait=false")
+    data.kubectl("delete", "pod", "faulty-broker-2")
+    await_recovery()
 
 
-@step("a node is stopped, and comes back")
+@step("a node stops and restarts")
 def _():
     nodes = {pod["spec"]["nodeName"] for pod in data.get("pods", selector=BROKERS)} - {NODE}
     workers = set(
@@ -174,26 +180,26 @@ def _():
     (node,) = nodes & workers
     subprocess.run(["docker", "stop", node], check=True, capture_output=True)
     try:
-        until(
-            "the status names who is away",
-            lambda: data.ready("kafkacluster", "judged")["status"] == "False",
-            NODE_S,
+        wait_until(
+            "the cluster is reported as not ready",
+            lambda: data.ready("kafkacluster", "faulty")["status"] == "False",
+            NODE_TIMEOUT_S,
         )
     finally:
         subprocess.run(["docker", "start", node], check=True, capture_output=True)
-    settle()
+    await_recovery()
 
 
-@step("nothing was lost, doubled, reordered or skipped")
+@step("nothing was lost, duplicated, reordered or skipped")
 def _():
-    data.kubectl("exec", "judge", "--", "sh", "-c", ": >/tmp/results/enough")
+    data.kubectl("exec", "checker", "--", "sh", "-c", ": >/tmp/results/enough")
     try:
-        data.await_end("judge", JUDGE_S)
+        data.await_success("checker", CHECKER_TIMEOUT_S)
     finally:
-        print(data.kubectl("logs", "judge"), flush=True)
+        print(data.kubectl("logs", "checker"), flush=True)
     kubectl("delete", "namespace", data.name, "--wait=false")
 
 
 @step("every WARN and ERROR in the logs is explained")
 def _():
-    return logs.judge()
+    return logs.check()

@@ -1,4 +1,4 @@
-"""From nothing to a cluster that is used, hurt, and left alone: helm install, the first record, pods killed, the operator killed, uninstall."""
+"""Tests the life cycle: helm install, first record, killed brokers and operator, and uninstall."""
 
 import time
 
@@ -13,13 +13,13 @@ from kubernetes import (
     install,
     kubectl,
     step,
-    until,
+    wait_until,
 )
 
-# Of what a new user waits for: from `helm install` to the first record that a cluster of three has acknowledged.
+# The target time from `helm install` to the first record acknowledged by a three-broker cluster.
 GOAL_S = 60
 BOOTSTRAP = "demo-bootstrap:9092"
-# With `kubectl apply`, as README has it.
+# Created with `kubectl apply`, as in the README.
 CLUSTER = """
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
@@ -28,7 +28,7 @@ metadata:
 spec: {}
 """
 
-# It goes with its object, for which it takes an operator.
+# With deletionPolicy Delete, deleting this object normally needs a running operator.
 TOPIC = """
 apiVersion: millrace.dev/v1
 kind: KafkaTopic
@@ -46,16 +46,16 @@ shop = Namespace("shop")
 
 @step("a cluster acknowledges its first record after `helm install`")
 def _():
-    began = time.monotonic()
+    started = time.monotonic()
     install()
-    # The operator need not be there yet, but the API server has to know the kind.
-    until("a KafkaCluster is taken", lambda: shop.apply(CLUSTER))
+    # The CRD must be established, but the operator need not be running yet.
+    wait_until("the API server accepts a KafkaCluster", lambda: shop.apply(CLUSTER))
     installed = time.monotonic()
     shop.await_ready("kafkacluster", "demo")
     ready = time.monotonic()
     expect("records acknowledged", 1, shop.produce("first", 1, BOOTSTRAP))
-    total = time.monotonic() - began
-    return f"{total:.1f} s of {GOAL_S}: installed {installed - began:.1f}, ready {ready - installed:.1f}, record {total + began - ready:.1f}"
+    total = time.monotonic() - started
+    return f"{total:.1f} s (goal {GOAL_S} s): installed {installed - started:.1f}, ready {ready - installed:.1f}, record {total + started - ready:.1f}"
 
 
 @step("pods in other namespaces produce and consume")
@@ -70,7 +70,7 @@ def _():
     kubectl("delete", "namespace", other.name, "--wait=false")
 
 
-@step("the status says where clients connect, and which brokers there are")
+@step("the status lists the bootstrap address and the brokers")
 def _():
     status = shop.get("kafkacluster", "demo")["status"]
     expect(
@@ -85,7 +85,7 @@ def _():
     )
 
 
-@step("a killed broker comes back with its data, and no write with acks=all fails meanwhile")
+@step("a killed broker restarts with its data, and no acks=all write fails")
 def _():
     shop.start(
         "steady",
@@ -101,21 +101,21 @@ def _():
         "--acks",
         -1,
     )
-    until("records flow", lambda: len(shop.events_of("steady")) > 100)
+    wait_until("the producer is sending", lambda: len(shop.events_of("steady")) > 100)
     before = shop.uids(BROKERS)
     shop.kubectl("delete", "pod", "demo-broker-1", "--grace-period=0", "--force")
-    until(
-        "another pod is in its place",
+    wait_until(
+        "the pod is replaced",
         lambda: (
             shop.uids(BROKERS).get("demo-broker-1", before["demo-broker-1"])
             != before["demo-broker-1"]
         ),
     )
     shop.await_ready("kafkacluster", "demo")
-    shop.await_end("steady")
+    shop.await_success("steady")
     events = shop.events_of("steady")
     expect(
-        "records refused", [], [event for event in events if event["name"] == "producer_send_error"]
+        "failed sends", [], [event for event in events if event["name"] == "producer_send_error"]
     )
     expect(
         "records read", {str(n) for n in range(3000)}, set(shop.consume("steady", 3000, BOOTSTRAP))
@@ -128,19 +128,17 @@ def _():
     )
 
 
-@step("a killed operator is replaced, and goes on where it was")
+@step("a killed operator is replaced and resumes reconciling")
 def _():
     before = shop.uids(BROKERS)
     kubectl("delete", "pod", "--namespace", SYSTEM, "-l", OPERATOR, "--grace-period=0", "--force")
     shop.kubectl("delete", "service", "demo-bootstrap")
-    until(
-        "the Service that was deleted is there again", lambda: shop.get("service", "demo-bootstrap")
-    )
+    wait_until("the deleted Service is recreated", lambda: shop.get("service", "demo-bootstrap"))
     shop.await_ready("kafkacluster", "demo")
     expect("brokers' pods", before, shop.uids(BROKERS))
 
 
-@step("uninstalled and installed again, the operator finds its clusters as they were")
+@step("uninstalling and reinstalling the operator leaves clusters untouched")
 def _():
     before = shop.uids(BROKERS)
     shop.apply(TOPIC)
@@ -149,7 +147,7 @@ def _():
     expect("records acknowledged without an operator", 10, shop.produce("alone", 10, BOOTSTRAP))
     shop.kubectl("delete", "kafkatopic", "alone", "--timeout=10s")
     install()
-    until(
+    wait_until(
         "the operator is ready",
         lambda: kubectl(
             "rollout", "status", "deployment/millrace", "--namespace", SYSTEM, "--timeout=1s"
@@ -158,16 +156,16 @@ def _():
     shop.await_ready("kafkacluster", "demo")
     expect("brokers' pods", before, shop.uids(BROKERS))
     expect(
-        "records of a topic whose object went without an operator",
+        "records of a topic whose KafkaTopic was deleted without an operator",
         10,
         len(shop.consume("alone", 10, BOOTSTRAP)),
     )
 
 
-@step("a cluster that is deleted keeps its data, and has them when it is made again")
+@step("a deleted cluster keeps its volumes, and has its data when it is recreated")
 def _():
     shop.kubectl("delete", "kafkacluster", "demo", "--wait=true")
-    until("its pods are gone", lambda: not shop.uids(BROKERS))
+    wait_until("its pods are gone", lambda: not shop.uids(BROKERS))
     expect("volumes", 3, len(shop.get("persistentvolumeclaims")))
     shop.apply(CLUSTER)
     shop.await_ready("kafkacluster", "demo")
@@ -176,15 +174,13 @@ def _():
     )
 
 
-@step(
-    "a namespace with a cluster and a topic in it can be deleted when there is no operator any more"
-)
+@step("a namespace with a cluster and a topic can be deleted after the operator is uninstalled")
 def _():
     shop.apply(TOPIC)
     shop.await_ready("kafkatopic", "alone")
     helm("uninstall", "millrace", "--namespace", SYSTEM)
     kubectl("delete", "namespace", shop.name, "--wait=false")
-    until(
+    wait_until(
         "the namespace is gone",
         lambda: not kubectl("get", "namespace", shop.name, "--ignore-not-found"),
         120,
@@ -193,4 +189,4 @@ def _():
 
 @step("every WARN and ERROR in the logs is explained")
 def _():
-    return logs.judge()
+    return logs.check()

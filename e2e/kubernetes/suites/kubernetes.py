@@ -1,6 +1,7 @@
-"""What the suites share: kubectl, steps, waits that say what they waited for, and the logs of every pod of ours, kept and judged.
+"""Helpers for the Kubernetes suites: kubectl, test steps, waits and log collection.
 
-A suite is a program: its steps follow each other, and it ends with the first that fails. What it needs stands in e2e/kubernetes/run.sh.
+A suite is a script whose steps run in order. It exits at the first step that fails.
+e2e/kubernetes/run.sh prepares the cluster and the environment variables.
 """
 
 import json
@@ -17,7 +18,7 @@ sys.path.append(os.path.join(HERE, "..", "..", "clients"))
 from statements import expect
 
 CHART = os.path.join(HERE, "..", "..", "..", "charts", "millrace")
-# Logs and, after a failure, all objects: run.sh names a folder for each suite.
+# The suite's directory for pod logs and, after a failure, a dump of all objects.
 RESULTS = os.environ["RESULTS"]
 BROKER_IMAGE = os.environ["BROKER_IMAGE"]
 OPERATOR_IMAGE = os.environ["OPERATOR_IMAGE"]
@@ -30,34 +31,36 @@ __all__ = [
     "SYSTEM",
     "Logs",
     "Namespace",
-    "Refused",
+    "CommandError",
     "expect",
     "helm",
     "install",
     "kubectl",
     "run",
     "step",
-    "until",
+    "wait_until",
 ]
-OURS = "app.kubernetes.io/name in (millrace, millrace-operator)"
+MILLRACE_PODS = "app.kubernetes.io/name in (millrace, millrace-operator)"
 SYSTEM = "millrace-system"
 BROKERS = "app.kubernetes.io/component=broker"
 OPERATOR = "app.kubernetes.io/component=operator"
 
 
-class Refused(Exception):
-    """A program said no; what it said."""
+class CommandError(Exception):
+    """A command exited with an error. The message includes its output."""
 
 
-def run(*command, given=None, patience_s=120):
-    done = subprocess.run(command, input=given, capture_output=True, text=True, timeout=patience_s)
-    if done.returncode:
-        raise Refused(f"{' '.join(command[:6])}: {done.stderr.strip() or done.stdout.strip()}")
-    return done.stdout
+def run(*command, stdin=None, timeout_s=120):
+    result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s)
+    if result.returncode:
+        raise CommandError(
+            f"{' '.join(command[:6])}: {result.stderr.strip() or result.stdout.strip()}"
+        )
+    return result.stdout
 
 
-def kubectl(*arguments, given=None):
-    return run("kubectl", *arguments, given=given)
+def kubectl(*arguments, stdin=None):
+    return run("kubectl", *arguments, stdin=stdin)
 
 
 def helm(*arguments):
@@ -65,7 +68,7 @@ def helm(*arguments):
 
 
 def install(*options):
-    """The operator, or another release of it."""
+    """Installs or upgrades the operator with Helm."""
     helm(
         "upgrade",
         "--install",
@@ -78,97 +81,108 @@ def install(*options):
     )
 
 
-def until(what, look, patience_s=60, every_s=0.25):
-    """Returns what `look` does once that is true. It may raise Refused meanwhile, or return a text that begins with `not`: why it is not so yet."""
-    deadline = time.monotonic() + patience_s
+def wait_until(description, probe, timeout_s=60, interval_s=0.25):
+    """Polls `probe` until it returns a truthy value, and returns that value.
+
+    A CommandError, or a string that starts with "not ", also means that the condition is not met
+    yet. The last such result appears in the timeout message.
+    """
+    deadline = time.monotonic() + timeout_s
     while True:
         try:
-            seen = look()
-        except Refused as refusal:
-            seen = f"not answered: {refusal}"
-        if seen and not (isinstance(seen, str) and seen.startswith("not ")):
-            return seen
+            value = probe()
+        except CommandError as error:
+            value = f"not available: {error}"
+        if value and not (isinstance(value, str) and value.startswith("not ")):
+            return value
         if time.monotonic() > deadline:
-            raise AssertionError(f"not within {patience_s} s: {what}; last seen: {seen!r}")
-        time.sleep(every_s)
+            raise AssertionError(
+                f"timed out after {timeout_s} s waiting until {description}; last result: {value!r}"
+            )
+        time.sleep(interval_s)
 
 
-def step(statement):
-    """Decorates a body that holds if it returns. What it returns is a figure worth showing."""
+def step(description):
+    """Runs the decorated function at once as a test step, and exits if it raises.
 
-    def judge(body):
-        began = time.monotonic()
+    The function may return a measurement, which is printed with the result.
+    """
+
+    def run_step(body):
+        started = time.monotonic()
         try:
-            figure = body()
-        except Exception as why:  # whatever it is, it is why the step fails
-            kind = "" if isinstance(why, AssertionError) else f"{type(why).__name__}: "
-            print(f"FAIL {statement}: {kind}{why}", flush=True)
-            keep_objects()
+            measurement = body()
+        except Exception as error:  # Any exception fails the step.
+            kind = "" if isinstance(error, AssertionError) else f"{type(error).__name__}: "
+            print(f"FAIL {description}: {kind}{error}", flush=True)
+            save_diagnostics()
             print(f"logs and objects are in {RESULTS}", flush=True)
             sys.exit(1)
         print(
-            f"ok {statement}, {time.monotonic() - began:.1f} s{f': {figure}' if figure else ''}",
+            f"ok {description}, {time.monotonic() - started:.1f} "
+            f"s{f': {measurement}' if measurement else ''}",
             flush=True,
         )
         return body
 
-    return judge
+    return run_step
 
 
-def keep_objects():
-    kinds = "kafkaclusters,kafkatopics,pods,statefulsets,deployments,services,configmaps,persistentvolumeclaims,poddisruptionbudgets,networkpolicies,leases"
+def save_diagnostics():
+    kinds = (
+        "kafkaclusters,kafkatopics,pods,statefulsets,deployments,services,configmaps,"
+        "persistentvolumeclaims,poddisruptionbudgets,networkpolicies,leases"
+    )
     for name, arguments in {
         "objects.yaml": ["get", kinds, "-A", "-o", "yaml"],
         "events.txt": ["get", "events", "-A", "--sort-by=.lastTimestamp"],
-        "pods.txt": ["describe", "pods", "-A", "-l", OURS],
+        "pods.txt": ["describe", "pods", "-A", "-l", MILLRACE_PODS],
         "nodes.txt": ["describe", "nodes"],
     }.items():
         try:
             text = kubectl(*arguments)
-        except (Refused, subprocess.TimeoutExpired) as refusal:
-            text = str(refusal)
+        except (CommandError, subprocess.TimeoutExpired) as error:
+            text = str(error)
         with open(os.path.join(RESULTS, name), "w") as file:
             file.write(text)
 
 
 class Namespace:
-    """Where a suite works. It is deleted before it is made, if an earlier run left it."""
+    """A new namespace for a suite. A leftover one from an earlier run is deleted first."""
 
     def __init__(self, name):
         self.name = name
         kubectl("delete", "namespace", name, "--ignore-not-found", "--wait=true")
         kubectl("create", "namespace", name)
-        # What we make has to do with the strictest rules that there are.
+        # All pods must satisfy the strictest Pod Security Standard.
         kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
 
-    def kubectl(self, *arguments, given=None):
-        return kubectl("--namespace", self.name, *arguments, given=given)
+    def kubectl(self, *arguments, stdin=None):
+        return kubectl("--namespace", self.name, *arguments, stdin=stdin)
 
     def apply(self, manifest):
-        return self.kubectl("apply", "-f", "-", given=manifest)
+        return self.kubectl("apply", "-f", "-", stdin=manifest)
 
     def get(self, kind, name=None, selector=None):
-        """An object, or all that there are."""
+        """Returns the named object, or a list of all objects that match the selector."""
         arguments = [name] if name else ["--selector", selector or ""]
         found = json.loads(self.kubectl("get", kind, *arguments, "-o", "json"))
         return found if name else found["items"]
 
     def ready(self, kind, name):
-        """The condition, once it is about the object as it is now."""
-        there = self.get(kind, name)
-        conditions = {c["type"]: c for c in there.get("status", {}).get("conditions", [])}
+        """Returns the Ready condition, or status Unknown if it is for an older generation."""
+        resource = self.get(kind, name)
+        conditions = {c["type"]: c for c in resource.get("status", {}).get("conditions", [])}
         ready = conditions.get("Ready", {})
-        is_current = ready.get("observedGeneration") == there["metadata"]["generation"]
-        return (
-            ready if is_current else {"status": "Unknown", "message": "nobody has looked at it yet"}
-        )
+        is_current = ready.get("observedGeneration") == resource["metadata"]["generation"]
+        return ready if is_current else {"status": "Unknown", "message": "not reconciled yet"}
 
-    def await_ready(self, kind, name, patience_s=180):
-        def look():
+    def await_ready(self, kind, name, timeout_s=180):
+        def probe():
             ready = self.ready(kind, name)
             return ready["status"] == "True" or f"not ready: {ready}"
 
-        until(f"{kind} {self.name}/{name} is ready", look, patience_s)
+        wait_until(f"{kind} {self.name}/{name} is ready", probe, timeout_s)
 
     def uids(self, selector):
         return {
@@ -177,13 +191,13 @@ class Namespace:
         }
 
     def start(self, name, tool, *arguments, node=None):
-        """A pod with one of Kafka's tools, which are in the brokers' image; on any node, or on the one that is named."""
+        """Starts a pod that runs a Kafka tool from the broker image, optionally on a given node."""
         self.run(name, BROKER_IMAGE, f"/opt/millrace/bin/{tool}.sh", *arguments, node=node)
 
     def run(self, name, image, *command, node=None):
-        """A pod that does one thing, and may write to /tmp only."""
+        """Starts a pod that runs one command and can write only to /tmp."""
         self.kubectl("delete", "pod", name, "--ignore-not-found", "--wait=true")
-        strict = {
+        security_context = {
             "allowPrivilegeEscalation": False,
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
@@ -209,7 +223,7 @@ class Namespace:
                                 "name": "tool",
                                 "image": image,
                                 "imagePullPolicy": "IfNotPresent",
-                                "securityContext": strict,
+                                "securityContext": security_context,
                                 "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}],
                                 "command": [*map(str, command)],
                             }
@@ -220,8 +234,8 @@ class Namespace:
         )
 
     def tool(self, pod, name, *arguments):
-        """One of Kafka's tools in a broker's own pod, which is quicker than a pod for it; what it prints."""
-        where = ["--bootstrap-server", "localhost:9092"]
+        """Runs a Kafka tool in a broker's pod, which avoids a pod start. Returns its output."""
+        bootstrap_option = ["--bootstrap-server", "localhost:9092"]
         return self.kubectl(
             "exec",
             pod,
@@ -230,12 +244,15 @@ class Namespace:
             "--",
             f"/opt/millrace/bin/{name}.sh",
             *map(str, arguments),
-            *where,
+            *bootstrap_option,
         )
 
     @contextmanager
-    def load(self, topic, bootstrap, pod, a_second=100):
-        """Records with acks=all while the body runs: none may be refused, and all that were acknowledged are there afterwards. They come from the node of `pod`, a broker's."""
+    def load(self, topic, bootstrap, pod, rate=100):
+        """Produces with acks=all during the `with` block, from the node of the broker pod `pod`.
+
+        Afterward, asserts that no send failed and that every acknowledged record can be read.
+        """
         node = self.get("pod", pod)["spec"]["nodeName"]
         self.start(
             topic,
@@ -245,16 +262,16 @@ class Namespace:
             "--topic",
             topic,
             "--throughput",
-            a_second,
+            rate,
             "--acks",
             -1,
             node=node,
         )
-        until("records flow", lambda: len(self.events_of(topic)) > a_second)
+        wait_until("the producer is sending", lambda: len(self.events_of(topic)) > rate)
         yield
         events = self.events_of(topic)
         expect(
-            "records refused",
+            "failed sends",
             [],
             [event for event in events if event["name"] == "producer_send_error"][:5],
         )
@@ -263,30 +280,30 @@ class Namespace:
         acknowledged = {
             event["value"] for event in events if event["name"] == "producer_send_success"
         }
-        assert len(acknowledged) > a_second, f"only {len(acknowledged)} records were acknowledged"
+        assert len(acknowledged) > rate, f"only {len(acknowledged)} records were acknowledged"
         read = self.consume(topic, sum(int(end.rpartition(":")[2]) for end in ends), bootstrap)
-        expect("acknowledged records that are lost", [], sorted(acknowledged - set(read))[:5])
+        expect("lost acknowledged records", [], sorted(acknowledged - set(read))[:5])
 
     def events_of(self, name):
-        """What a verifiable producer or consumer has said so far: a line of JSON each."""
+        """Returns the JSON events that a verifiable producer or consumer has printed so far."""
         return [
             json.loads(line)
             for line in self.kubectl("logs", name).splitlines()
             if line.startswith("{")
         ]
 
-    def await_end(self, name, patience_s=120):
-        def look():
+    def await_success(self, name, timeout_s=120):
+        def probe():
             phase = self.get("pod", name)["status"]["phase"]
-            return phase if phase in ("Succeeded", "Failed") else f"not ended: {phase}"
+            return phase if phase in ("Succeeded", "Failed") else f"not finished: {phase}"
 
-        phase = until(f"pod {self.name}/{name} ends", look, patience_s)
+        phase = wait_until(f"pod {self.name}/{name} finishes", probe, timeout_s)
         assert phase == "Succeeded", (
             f"pod {self.name}/{name} failed: {self.kubectl('logs', name, '--tail=5')}"
         )
 
     def produce(self, topic, count, bootstrap, name="producer"):
-        """Returns how many were acknowledged by all replicas that have to."""
+        """Produces `count` records with acks=all, and returns how many were acknowledged."""
         self.start(
             name,
             "kafka-verifiable-producer",
@@ -298,17 +315,17 @@ class Namespace:
             count,
             "--acks",
             -1,
-            # Compacted topics take no record without a key; these have one each.
+            # Give each record a distinct key, because compacted topics require keys.
             "--repeating-keys",
             count,
         )
-        self.await_end(name)
+        self.await_success(name)
         return len(
             [event for event in self.events_of(name) if event["name"] == "producer_send_success"]
         )
 
     def consume(self, topic, count, bootstrap, name="consumer"):
-        """Reads so many from the beginning."""
+        """Returns the first `count` records of a topic."""
         self.start(
             name,
             "kafka-console-consumer",
@@ -322,8 +339,8 @@ class Namespace:
             "--timeout-ms",
             60000,
         )
-        self.await_end(name)
-        # What a tool says about itself is in the same log, anywhere between the records.
+        self.await_success(name)
+        # The pod's log mixes the tool's summary line from stderr with the records.
         return [
             line
             for line in self.kubectl("logs", name).splitlines()
@@ -332,9 +349,9 @@ class Namespace:
 
 
 class Logs(threading.Thread):
-    """Follows the log of every container of ours, also of those that do not live long, into files of RESULTS."""
+    """Streams the log of every Millrace container, even a short-lived one, to a file in RESULTS."""
 
-    # Not jsonpath, which gives up on the second pod.
+    # Use a Go template, because jsonpath output fails on the second pod of a watch.
     CONTAINERS = "{{range .status.%s}}{{if .containerID}} {{.name}}={{.containerID}}{{end}}{{end}}"
     FIELDS = (
         "{{.metadata.namespace}} {{.metadata.name}}"
@@ -345,14 +362,14 @@ class Logs(threading.Thread):
 
     def __init__(self):
         super().__init__(daemon=True)
-        self.folder = os.path.join(RESULTS, "logs")
-        os.makedirs(self.folder, exist_ok=True)
+        self.directory = os.path.join(RESULTS, "logs")
+        os.makedirs(self.directory, exist_ok=True)
         self.followed = {}
         self.start()
 
     def run(self):
         while True:
-            # The API server ends a watch now and then.
+            # The API server closes watches periodically, so restart the watch when it exits.
             watch = subprocess.Popen(
                 [
                     "kubectl",
@@ -360,7 +377,7 @@ class Logs(threading.Thread):
                     "pods",
                     "-A",
                     "-l",
-                    OURS,
+                    MILLRACE_PODS,
                     "--watch",
                     "-o",
                     f"go-template={self.FIELDS}",
@@ -371,15 +388,17 @@ class Logs(threading.Thread):
             )
             for line in watch.stdout:
                 namespace, pod, *containers = line.split()
-                for name, _, identity in (container.partition("=") for container in containers):
-                    if identity and identity not in self.followed:
-                        self.follow(namespace, pod, name, identity)
+                for name, _, container_id in (container.partition("=") for container in containers):
+                    if container_id and container_id not in self.followed:
+                        self.follow(namespace, pod, name, container_id)
             time.sleep(0.5)
 
-    def follow(self, namespace, pod, container, identity):
-        path = os.path.join(self.folder, f"{namespace}.{pod}.{container}.{identity[-8:]}.log")
+    def follow(self, namespace, pod, container, container_id):
+        path = os.path.join(
+            self.directory, f"{namespace}.{pod}.{container}.{container_id[-8:]}.log"
+        )
         with open(path, "w") as file:
-            self.followed[identity] = subprocess.Popen(
+            self.followed[container_id] = subprocess.Popen(
                 [
                     "kubectl",
                     "logs",
@@ -394,29 +413,31 @@ class Logs(threading.Thread):
                 stderr=subprocess.DEVNULL,
             )
 
-    def judge(self):
-        """Every WARN and ERROR has to stand in explained.txt, with the reason."""
+    def check(self):
+        """Asserts that every WARN and ERROR line matches a pattern in explained.txt."""
         with open(os.path.join(HERE, "explained.txt")) as lines:
             explained = [
                 re.compile(line.partition(" | ")[0])
                 for line in lines
                 if line.strip() and not line.startswith("#")
             ]
-        amiss = []
-        for name in sorted(os.listdir(self.folder)):
-            with open(os.path.join(self.folder, name), errors="replace") as log:
-                amiss += [
+        problems = []
+        for name in sorted(os.listdir(self.directory)):
+            with open(os.path.join(self.directory, name), errors="replace") as log:
+                problems += [
                     f"{name}: {line.strip()}"
                     for line in log
-                    if is_worth_a_look(line) and not any(p.search(line) for p in explained)
+                    if is_warning_or_error(line) and not any(p.search(line) for p in explained)
                 ]
-        assert self.followed, "no log was followed"
-        assert not amiss, f"{len(amiss)} lines, the first of them:\n" + "\n".join(amiss[:10])
-        return f"of {len(self.followed)} containers"
+        assert self.followed, "no container logs were collected"
+        assert not problems, f"{len(problems)} unexplained lines, starting with:\n" + "\n".join(
+            problems[:10]
+        )
+        return f"{len(self.followed)} containers checked"
 
 
-def is_worth_a_look(line):
-    """A line that is not ours, a panic's say, is as bad as an error."""
+def is_warning_or_error(line):
+    """A line that is not a JSON log entry, such as a panic message, counts as an error."""
     try:
         return json.loads(line)["level"] in ("WARN", "ERROR")
     except (ValueError, KeyError, TypeError):

@@ -1,4 +1,8 @@
-"""Two operators: one works, the other waits. One that hangs past its lease changes nothing when it wakes up. Left alone, the one that works writes nothing."""
+"""Tests leader election between two operator replicas.
+
+Only the leader writes, an idle leader only renews its lease, and a leader that was suspended past
+its lease changes nothing when it resumes.
+"""
 
 import json
 import os
@@ -18,10 +22,10 @@ from kubernetes import (
     install,
     kubectl,
     step,
-    until,
+    wait_until,
 )
 
-# How long nothing may be asked of the API server.
+# How long the idle operator is observed for unexpected API requests.
 QUIET_S = int(os.environ.get("QUIET_S", 60))
 
 logs = Logs()
@@ -44,7 +48,7 @@ def leader():
 
 
 def writes(pod):
-    """How often an operator has asked the API server to change something, its lease left out."""
+    """Returns the number of an operator's write requests, excluding those for its lease."""
     metrics = kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:8080/proxy/metrics")
     return sum(
         int(count)
@@ -55,7 +59,7 @@ def writes(pod):
 
 
 def requests(since):
-    """What the API server says that operators have asked of it since then."""
+    """Counts the operators' requests in the audit log after `since`, by verb and resource."""
     node = kubectl(
         "get",
         "nodes",
@@ -82,10 +86,12 @@ def requests(since):
 
 
 def signal(pod, name):
-    """To the operator, from its node: there is no shell beside it."""
+    """Sends a signal to an operator from its node, because the operator's image has no shell."""
     status = pod["status"]["containerStatuses"][0]
-    identity = status["containerID"].rpartition("/")[2]
-    script = f"kill -{name} $(grep -l {identity} /proc/[0-9]*/cgroup 2>/dev/null | cut -d / -f 3)"
+    container_id = status["containerID"].rpartition("/")[2]
+    script = (
+        f"kill -{name} $(grep -l {container_id} /proc/[0-9]*/cgroup 2>/dev/null | cut -d / -f 3)"
+    )
     subprocess.run(
         ["docker", "exec", pod["spec"]["nodeName"], "sh", "-c", script],
         check=True,
@@ -93,74 +99,89 @@ def signal(pod, name):
     )
 
 
-@step("of two operators one works")
+@step("only one of two operators is active")
 def _():
     install("--set", "replicas=2")
-    until(
+    wait_until(
         "two operators run",
         lambda: (
             len([pod for pod in operators().values() if pod["status"]["phase"] == "Running"]) == 2
         ),
     )
-    until(
-        "a KafkaCluster is taken",
+    wait_until(
+        "the API server accepts a KafkaCluster",
         lambda: data.apply(
             "{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}}"
         ),
     )
     data.await_ready("kafkacluster", "events")
-    until("one of those that are there leads", lambda: leader() in operators())
-    expect("writes of the other", [0], [writes(name) for name in operators() if name != leader()])
+    wait_until("a running operator holds the lease", lambda: leader() in operators())
+    expect(
+        "writes by the standby operator",
+        [0],
+        [writes(name) for name in operators() if name != leader()],
+    )
 
 
-@step("left alone it renews its lease, watches, and asks nothing else of the API server")
+@step("an idle operator only watches and renews its lease")
 def _():
-    there = lambda: {
-        (item["kind"], item["metadata"]["name"]): item["metadata"]["resourceVersion"]
-        for item in data.get(
-            "kafkaclusters,statefulsets,services,configmaps,networkpolicies,poddisruptionbudgets,serviceaccounts"
-        )
-    }
-    time.sleep(5)  # what the last change brought about
-    versions, working, began = there(), leader(), datetime.now(timezone.utc).isoformat()
+    def resource_versions():
+        return {
+            (item["kind"], item["metadata"]["name"]): item["metadata"]["resourceVersion"]
+            for item in data.get(
+                "kafkaclusters,statefulsets,services,configmaps,networkpolicies,"
+                "poddisruptionbudgets,serviceaccounts"
+            )
+        }
+
+    time.sleep(5)  # Let the effects of the last change finish.
+    versions, first_leader, started = (
+        resource_versions(),
+        leader(),
+        datetime.now(timezone.utc).isoformat(),
+    )
     time.sleep(QUIET_S)
-    asked = requests(began)
-    expect("who leads", working, leader())
-    expect("objects", versions, there())
-    assert asked["update leases"] + asked["patch leases"], (
-        f"the audit log knows of no lease that was renewed: {dict(asked)}"
+    counts = requests(started)
+    expect("the leader", first_leader, leader())
+    expect("objects", versions, resource_versions())
+    assert counts["update leases"] + counts["patch leases"], (
+        f"the audit log has no lease renewal: {dict(counts)}"
     )
     expect(
         "other requests",
         [],
-        [what for what in asked if not what.startswith("watch ") and not what.endswith(" leases")],
+        [
+            request
+            for request in counts
+            if not request.startswith("watch ") and not request.endswith(" leases")
+        ],
     )
-    return f"in {QUIET_S} s {dict(asked)}"
+    return f"in {QUIET_S} s {dict(counts)}"
 
 
-@step("one that hangs past its lease is replaced, and changes nothing when it wakes up")
+@step("an operator suspended past its lease is replaced, and changes nothing when it resumes")
 def _():
     first, pods = leader(), data.uids(BROKERS)
-    hanging = operators()[first]
-    signal(hanging, "STOP")
-    until("the other one leads", lambda: leader() != first, 60)
-    # What the first one knows is old now.
+    suspended = operators()[first]
+    signal(suspended, "STOP")
+    wait_until("the other operator holds the lease", lambda: leader() != first, 60)
+    # Make the suspended operator's view of the cluster stale.
     data.kubectl("scale", "kafkacluster/events", "--replicas=4")
     data.await_ready("kafkacluster", "events")
-    signal(hanging, "CONT")
-    until(
-        "it has begun anew",
+    signal(suspended, "CONT")
+    wait_until(
+        "the old leader has restarted",
         lambda: operators()[first]["status"]["containerStatuses"][0]["restartCount"] > 0,
     )
     assert leader() != first, f"{first} took the lease back"
     data.await_ready("kafkacluster", "events")
     after = data.uids(BROKERS)
     expect("brokers", 4, len(after))
-    expect("the first three", pods, {name: after.get(name) for name in pods})
+    expect("the first three pods", pods, {name: after.get(name) for name in pods})
     kubectl("delete", "namespace", data.name, "--wait=false")
     install("--set", "replicas=1")
 
 
 @step("every WARN and ERROR in the logs is explained")
 def _():
-    return logs.judge()
+    return logs.check()

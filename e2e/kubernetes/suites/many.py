@@ -1,20 +1,23 @@
-"""Many topics (TOPICS, 1,000): how long until all are ready, and until all are gone, and what memory the operator takes. Not one of those that run by default."""
+"""Measures the time and operator memory needed to create and delete many KafkaTopics.
+
+TOPICS sets their number (default 1,000). This suite does not run by default.
+"""
 
 import os
 import re
 import time
 
-from kubernetes import OPERATOR, SYSTEM, Logs, Namespace, expect, install, kubectl, step, until
+from kubernetes import OPERATOR, SYSTEM, Logs, Namespace, expect, install, kubectl, step, wait_until
 
 COUNT = int(os.environ.get("TOPICS", 1000))
-PATIENCE_S = COUNT
+TIMEOUT_S = COUNT
 
 logs = Logs()
 data = Namespace("many")
 
 
-def memory():
-    """Of the operator, as it says itself, in MiB."""
+def operator_memory_mib():
+    """Returns the operator's resident memory from its metrics."""
     pod = kubectl(
         "get",
         "pods",
@@ -32,55 +35,61 @@ def memory():
     )
 
 
-def states():
+def ready_statuses():
     path = "{range .items[*]}{.status.conditions[?(@.type=='Ready')].status}{'\\n'}{end}"
     return data.kubectl("get", "kafkatopics", "-o", f"jsonpath={path}").splitlines()
 
 
-@step(f"{COUNT} topics are made")
+@step(f"{COUNT} topics are created")
 def _():
     install()
-    until(
-        "a KafkaCluster is taken",
+    wait_until(
+        "the API server accepts a KafkaCluster",
         lambda: data.apply(
             "{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}}"
         ),
     )
     data.await_ready("kafkacluster", "events")
-    idle, began = memory(), time.monotonic()
+    idle, started = operator_memory_mib(), time.monotonic()
     data.kubectl(
         "create",
         "-f",
         "-",
-        given="\n---\n".join(
-            f"{{apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {{name: topic-{n}}}, spec: {{clusterRef: {{name: events}}, partitions: 1, deletionPolicy: Delete}}}}"
+        stdin="\n---\n".join(
+            f"{{apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {{name: topic-{n}}}, "
+            f"spec: {{clusterRef: {{name: events}}, partitions: 1, deletionPolicy: Delete}}}}"
             for n in range(COUNT)
         ),
     )
     sent = time.monotonic()
-    until(
-        "all are ready",
-        lambda: states().count("True") == COUNT or f"not yet: {states().count('True')}",
-        PATIENCE_S,
-        every_s=1,
+    wait_until(
+        "all topics are ready",
+        lambda: (
+            ready_statuses().count("True") == COUNT or f"not yet: {ready_statuses().count('True')}"
+        ),
+        TIMEOUT_S,
+        interval_s=1,
     )
     ready = time.monotonic()
-    return f"sent in {sent - began:.0f} s, ready {ready - sent:.0f} s later; operator {idle} MiB before, {memory()} MiB after"
+    return f"sent in {sent - started:.0f} s, ready {ready - sent:.0f} s later; operator {idle} MiB before, {operator_memory_mib()} MiB after"
 
 
-@step("all are deleted")
+@step("all topics are deleted")
 def _():
-    began = time.monotonic()
+    started = time.monotonic()
     data.kubectl("delete", "kafkatopics", "--all", "--wait=false")
-    until(
-        "all are gone", lambda: not states() or f"not yet: {len(states())}", PATIENCE_S, every_s=1
+    wait_until(
+        "all topics are gone",
+        lambda: not ready_statuses() or f"not yet: {len(ready_statuses())}",
+        TIMEOUT_S,
+        interval_s=1,
     )
-    took = time.monotonic() - began
+    elapsed = time.monotonic() - started
     expect("topics", "", data.tool("events-broker-0", "kafka-topics", "--list").strip())
     kubectl("delete", "namespace", data.name, "--wait=false")
-    return f"in {took:.0f} s; operator {memory()} MiB"
+    return f"in {elapsed:.0f} s; operator {operator_memory_mib()} MiB"
 
 
 @step("every WARN and ERROR in the logs is explained")
 def _():
-    return logs.judge()
+    return logs.check()

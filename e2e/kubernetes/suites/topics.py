@@ -1,14 +1,17 @@
-"""Topics as code: made, changed, adopted, put right, refused, deleted, from other namespaces; and every example of manifests/examples, used."""
+"""Tests KafkaTopic resources, and every example in manifests/examples.
+
+Covers creation, updates, adoption, invalid specs, other namespaces, deletion and drift correction.
+"""
 
 import os
 import re
 
-from kubernetes import HERE, Logs, Namespace, expect, install, kubectl, step, until
+from kubernetes import HERE, Logs, Namespace, expect, install, kubectl, step, wait_until
 
 EXAMPLES = os.path.join(HERE, "..", "..", "..", "manifests", "examples")
 BOOTSTRAP = "events-bootstrap.data:9092"
-# The operator looks at a topic again after two minutes at most, for nobody tells it what changes in Kafka.
-PUT_RIGHT_S = 150
+# Kafka does not notify the operator of changes, so it rechecks each topic within two minutes.
+DRIFT_TIMEOUT_S = 150
 
 logs = Logs()
 data, shop = Namespace("data"), Namespace("shop")
@@ -26,8 +29,8 @@ def tool(name, *arguments):
     return data.tool("events-broker-0", name, *arguments)
 
 
-def described(name):
-    """How many partitions and replicas there are, and what is set."""
+def describe(name):
+    """Returns a topic's partition count, replication factor and set of configs."""
     first = tool("kafka-topics", "--describe", "--topic", name).splitlines()[0]
     found = re.search(r"PartitionCount: (\d+)\s+ReplicationFactor: (\d+)\s+Configs: ?(.*)", first)
     return (
@@ -41,10 +44,10 @@ def described(name):
     )
 
 
-def says(namespace, name, part):
-    """Waits for a topic that cannot be as it is asked for to say why."""
-    until(
-        f"{name} says: {part}",
+def await_message(namespace, name, part):
+    """Waits until the message of a KafkaTopic's Ready condition contains `part`."""
+    wait_until(
+        f"the status of {name} contains: {part}",
         lambda: (
             part in namespace.ready("kafkatopic", name).get("message", "")
             or f"not yet: {namespace.ready('kafkatopic', name)}"
@@ -52,39 +55,37 @@ def says(namespace, name, part):
     )
 
 
-@step("a topic is made as it is asked for, before its cluster is there")
+@step("a topic that is declared before its cluster is created as specified")
 def _():
     install()
-    until(
-        "a KafkaTopic is taken",
+    wait_until(
+        "the API server accepts a KafkaTopic",
         lambda: data.apply(topic("orders", "partitions: 3, config: {retention.ms: 3600000}")),
     )
-    says(data, "orders", "there is no KafkaCluster data/events")
+    await_message(data, "orders", "there is no KafkaCluster data/events")
     data.apply(cluster([]))
     data.await_ready("kafkacluster", "events")
     data.await_ready("kafkatopic", "orders")
-    expect("partitions, replicas, settings", (3, 3, {"retention.ms=3600000"}), described("orders"))
+    expect("partitions, replicas, settings", (3, 3, {"retention.ms=3600000"}), describe("orders"))
 
 
-@step("it gets more partitions, fewer replicas and other settings, and keeps its records")
+@step("changing partitions, replicas and configs keeps the topic's records")
 def _():
     expect("records acknowledged", 500, data.produce("orders", 500, BOOTSTRAP))
     data.apply(topic("orders", "partitions: 5, replicas: 2, config: {cleanup.policy: compact}"))
     data.await_ready("kafkatopic", "orders")
-    expect(
-        "partitions, replicas, settings", (5, 2, {"cleanup.policy=compact"}), described("orders")
-    )
+    expect("partitions, replicas, settings", (5, 2, {"cleanup.policy=compact"}), describe("orders"))
     status = data.get("kafkatopic", "orders")["status"]
     expect("status", (5, 2), (status["partitions"], status["replicas"]))
     data.apply(topic("orders", "partitions: 5, replicas: 3"))
     data.await_ready("kafkatopic", "orders")
-    expect("partitions, replicas, settings", (5, 3, set()), described("orders"))
+    expect("partitions, replicas, settings", (5, 3, set()), describe("orders"))
     expect(
         "records read", {str(n) for n in range(500)}, set(data.consume("orders", 500, BOOTSTRAP))
     )
 
 
-@step("a topic that exists is adopted with its records")
+@step("an existing topic is adopted with its records")
 def _():
     tool(
         "kafka-topics",
@@ -98,13 +99,13 @@ def _():
     )
     expect("records acknowledged", 500, data.produce("Old_Events", 500, BOOTSTRAP))
     data.apply(topic("old-events", "topicName: Old_Events"))
-    says(
+    await_message(
         data, "old-events", "retention.ms: 7200000; write them there, or delete them from the topic"
     )
     data.apply(topic("old-events", "topicName: Old_Events, config: {retention.ms: 7200000}"))
     data.await_ready("kafkatopic", "old-events")
     expect(
-        "partitions, replicas, settings", (2, 3, {"retention.ms=7200000"}), described("Old_Events")
+        "partitions, replicas, settings", (2, 3, {"retention.ms=7200000"}), describe("Old_Events")
     )
     expect(
         "records read",
@@ -113,16 +114,16 @@ def _():
     )
 
 
-@step("what cannot be done is said with what to do, and the topic stays as it was")
+@step("an impossible change is explained in the status and leaves the topic unchanged")
 def _():
     data.apply(topic("orders", "replicas: 7"))
-    says(data, "orders", "replicas: 7 needs as many brokers, and the cluster has 3")
+    await_message(data, "orders", "replicas: 7 needs as many brokers, and the cluster has 3")
     data.apply(
         topic("old-events", "topicName: Old_Events, partitions: 1, config: {retention.ms: 7200000}")
     )
-    says(data, "old-events", "the topic has 2 partitions and cannot have fewer")
+    await_message(data, "old-events", "the topic has 2 partitions and cannot have fewer")
     data.apply(topic("again", "topicName: Old_Events"))
-    says(
+    await_message(
         data,
         "again",
         "the topic Old_Events belongs to the KafkaTopic data/old-events, which was there first",
@@ -130,30 +131,30 @@ def _():
     expect(
         "partitions, replicas",
         [(5, 3), (2, 3)],
-        [described("orders")[:2], described("Old_Events")[:2]],
+        [describe("orders")[:2], describe("Old_Events")[:2]],
     )
 
 
-@step("topics of another namespace are taken once the cluster allows it")
+@step("a KafkaTopic in another namespace is accepted once the cluster allows it")
 def _():
     shop.apply(topic("carts", "partitions: 2", ", namespace: data"))
-    says(shop, "carts", "add shop to its spec.allowedNamespaces")
+    await_message(shop, "carts", "add shop to its spec.allowedNamespaces")
     data.apply(cluster(["shop"]))
     shop.await_ready("kafkatopic", "carts")
-    expect("partitions", 2, described("carts")[0])
+    expect("partitions", 2, describe("carts")[0])
     expect("records acknowledged", 100, shop.produce("carts", 100, BOOTSTRAP))
 
 
-@step("deleted objects leave their topics, unless they are to go with them")
+@step("deleting a KafkaTopic deletes the topic only with deletionPolicy Delete")
 def _():
     shop.apply(topic("gone", "deletionPolicy: Delete", ", namespace: data"))
     shop.await_ready("kafkatopic", "gone")
     shop.kubectl("delete", "kafkatopic", "gone", "carts", "--wait=true", "--timeout=60s")
-    there = tool("kafka-topics", "--list").split()
-    expect("topics", (True, False), ("carts" in there, "gone" in there))
+    existing = tool("kafka-topics", "--list").split()
+    expect("topics", (True, False), ("carts" in existing, "gone" in existing))
 
 
-@step("what somebody changes by hand is put back")
+@step("manual changes to a topic's configs are reverted")
 def _():
     data.apply(topic("orders", "config: {retention.ms: 3600000}"))
     data.await_ready("kafkatopic", "orders")
@@ -167,62 +168,65 @@ def _():
         "--add-config",
         "retention.ms=1000,cleanup.policy=compact",
     )
-    expect("settings", {"retention.ms=1000", "cleanup.policy=compact"}, described("orders")[2])
-    until(
-        "the settings are back",
-        lambda: described("orders")[2] == {"retention.ms=3600000"},
-        PUT_RIGHT_S,
-        every_s=3,
+    expect("settings", {"retention.ms=1000", "cleanup.policy=compact"}, describe("orders")[2])
+    wait_until(
+        "the configs are restored",
+        lambda: describe("orders")[2] == {"retention.ms=3600000"},
+        DRIFT_TIMEOUT_S,
+        interval_s=3,
     )
 
 
-@step("a namespace goes with its topics, also when their cluster went before them")
+@step("a namespace with KafkaTopics can be deleted even if their cluster is deleted first")
 def _():
     data.apply(topic("late", "deletionPolicy: Delete"))
     data.await_ready("kafkatopic", "late")
     for namespace in (shop, data):
         kubectl("delete", "namespace", namespace.name, "--wait=false")
-    until(
+    wait_until(
         "both namespaces are gone",
         lambda: not kubectl("get", "namespace", shop.name, data.name, "--ignore-not-found"),
         120,
     )
 
 
-def use(name):
-    """Each topic of an example takes and gives records; where there is none the first record makes one."""
-    place = Namespace(f"example-{name}")
+def check_example(name):
+    """Applies an example, and produces to and consumes from each of its topics.
+
+    If the example declares no topic, the test uses a topic named "first".
+    """
+    namespace = Namespace(f"example-{name}")
     with open(os.path.join(EXAMPLES, f"{name}.yaml")) as manifest:
-        # The volumes of a test are small.
-        place.apply(re.sub(r"size: \d+[GT]i", "size: 1Gi", manifest.read()))
-    (of,) = place.get("kafkaclusters")
-    cluster = of["metadata"]["name"]
-    place.await_ready("kafkacluster", cluster)
-    topics = [topic["metadata"]["name"] for topic in place.get("kafkatopics")]
+        # Shrink the volumes to fit the test machine.
+        namespace.apply(re.sub(r"size: \d+[GT]i", "size: 1Gi", manifest.read()))
+    (resource,) = namespace.get("kafkaclusters")
+    cluster = resource["metadata"]["name"]
+    namespace.await_ready("kafkacluster", cluster)
+    topics = [topic["metadata"]["name"] for topic in namespace.get("kafkatopics")]
     for topic in topics:
-        place.await_ready("kafkatopic", topic)
-    names = [topic["status"]["topicName"] for topic in place.get("kafkatopics")]
-    if not names and of["spec"].get("config", {}).get("auto.create.topics.enable") == "false":
-        place.tool(f"{cluster}-broker-0", "kafka-topics", "--create", "--topic", "first")
+        namespace.await_ready("kafkatopic", topic)
+    names = [topic["status"]["topicName"] for topic in namespace.get("kafkatopics")]
+    if not names and resource["spec"].get("config", {}).get("auto.create.topics.enable") == "false":
+        namespace.tool(f"{cluster}-broker-0", "kafka-topics", "--create", "--topic", "first")
     for topic in names or ["first"]:
         expect(
-            f"records that {topic} acknowledged",
+            f"records acknowledged in {topic}",
             50,
-            place.produce(topic, 50, f"{cluster}-bootstrap:9092"),
+            namespace.produce(topic, 50, f"{cluster}-bootstrap:9092"),
         )
         expect(
             f"records of {topic}",
             {str(n) for n in range(50)},
-            set(place.consume(topic, 50, f"{cluster}-bootstrap:9092")),
+            set(namespace.consume(topic, 50, f"{cluster}-bootstrap:9092")),
         )
-    kubectl("delete", "namespace", place.name, "--wait=false")
+    kubectl("delete", "namespace", namespace.name, "--wait=false")
 
 
 for file in sorted(os.listdir(EXAMPLES)):
     example = file.removesuffix(".yaml")
-    step(f"the example {example} works")(lambda: use(example))
+    step(f"the example {example} works")(lambda: check_example(example))
 
 
 @step("every WARN and ERROR in the logs is explained")
 def _():
-    return logs.judge()
+    return logs.check()

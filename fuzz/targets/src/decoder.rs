@@ -1,56 +1,63 @@
-//! What the decoders of requests and of answers are tried with alike. The first two bytes of an input are an api key and a
-//! version, the others a body: it is refused, or read and written again so that it is read as the same.
+//! Shared logic of the request and response fuzz targets. An input consists of an API key byte, a
+//! version byte and a message body. The body must either be rejected or survive an encode and
+//! decode round trip.
 
 use crate::golden;
 use bytes::{Bytes, BytesMut};
 use millrace_wire::messages::traits::{Decodable, Encodable};
 use millrace_wire::{ApiKey, Error};
 
-/// Gives the body to `any`, which chooses the message of the api.
-pub fn run(input: &[u8], any: impl FnOnce(ApiKey, i16, &[u8]) -> bool) -> bool {
+/// Passes the body to `decode_body`, which selects the message type for the API.
+pub fn run(input: &[u8], decode_body: impl FnOnce(ApiKey, i16, &[u8]) -> bool) -> bool {
     let Some((&[key, version], body)) = input.split_first_chunk() else {
         return false;
     };
     match ApiKey::try_from(i16::from(key)) {
-        Ok(api) => any(api, i16::from(version), body),
+        Ok(api) => decode_body(api, i16::from(version), body),
         Err(_) => false,
     }
 }
 
-/// One `request` or `response` of each version, with all its fields filled.
+/// Returns one fully populated message for each API version. `direction` is `request` or
+/// `response`.
 pub fn seeds(direction: &str) -> Vec<Vec<u8>> {
-    let filled = golden::messages().filter(|words| words[1] == direction && words[2] == "fill");
-    let seed = |words: Vec<&str>| {
-        let mut seed = vec![golden::number(words[0]), golden::number(words[3])];
-        // The line of an empty message ends before it.
-        seed.extend(golden::bytes(words.get(4).unwrap_or(&"")));
+    let filled = golden::messages().filter(|fields| fields[1] == direction && fields[2] == "fill");
+    let seed = |fields: Vec<&str>| {
+        let mut seed = vec![golden::parse_u8(fields[0]), golden::parse_u8(fields[3])];
+        // The line of an empty message has no hex field.
+        seed.extend(golden::from_hex(fields.get(4).unwrap_or(&"")));
         seed
     };
     filled.map(seed).collect()
 }
 
-pub fn one<M: Encodable + Decodable>(
-    read: fn(&mut Bytes, i16) -> Result<M, Error>,
+pub fn check_round_trip<M: Encodable + Decodable>(
+    decode: fn(&mut Bytes, i16) -> Result<M, Error>,
     version: i16,
     body: &[u8],
 ) -> bool {
-    let message = match read(&mut Bytes::copy_from_slice(body), version) {
+    let message = match decode(&mut Bytes::copy_from_slice(body), version) {
         Ok(message) => message,
-        Err(Error::Unreadable { reason, .. }) => panic!("passed the checker: {reason}"),
+        Err(Error::Unreadable { reason, .. }) => {
+            panic!("the input passed the checker but failed to decode: {reason}")
+        }
         Err(_) => return false,
     };
-    let written = write(&message, version);
-    let again = read(&mut written.clone(), version).expect("what is written can be read");
-    // Not the messages: a NaN does not equal itself.
-    assert_eq!(write(&again, version), written);
+    let encoded = encode(&message, version);
+    let decoded = decode(&mut encoded.clone(), version).expect("an encoded message can be decoded");
+    // Compare the encodings instead of the messages, because NaN does not equal itself.
+    assert_eq!(encode(&decoded, version), encoded);
     true
 }
 
-fn write(message: &impl Encodable, version: i16) -> Bytes {
+fn encode(message: &impl Encodable, version: i16) -> Bytes {
     let mut bytes = BytesMut::new();
     message
         .encode(&mut bytes, version)
-        .expect("what is read can be written");
-    assert_eq!(message.compute_size(version).expect("a size"), bytes.len());
+        .expect("a decoded message can be encoded");
+    assert_eq!(
+        message.compute_size(version).expect("compute size"),
+        bytes.len()
+    );
     bytes.freeze()
 }

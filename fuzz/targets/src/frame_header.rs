@@ -1,4 +1,5 @@
-//! Whatever stands at the front of a frame, its header is read or refused, and what is read is what was there.
+//! Fuzzes the request and response header decoders. They must either reject the input or return
+//! values that match it.
 
 use crate::golden;
 use bytes::Bytes;
@@ -27,6 +28,6 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let headers = golden::messages().filter(|words| words[0] == "header");
-    headers.map(|words| golden::bytes(words[3])).collect()
+    let headers = golden::messages().filter(|fields| fields[0] == "header");
+    headers.map(|fields| golden::from_hex(fields[3])).collect()
 }

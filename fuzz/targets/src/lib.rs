@@ -1,8 +1,14 @@
-//! What holds for any bytes from outside or from disk: one module for each decoder, each with `run`, which panics where it does
-//! not hold, and says whether the input was read rather than refused; and with `seeds`, inputs that are read.
+//! Fuzz targets for the decoders of untrusted input from the network or from disk.
 //!
-//! Two programs try it: libFuzzer (`fuzz/fuzz_targets/`, `tools/fuzz.sh`), guided by coverage, for as long as one likes; and
-//! `tests/bounded.rs`, a fixed number of mutated seeds, in every `make test`.
+//! There is one module per decoder, with two functions:
+//!
+//! - `run` checks the decoder's invariants on one input and panics if they are violated. It returns
+//!   whether the input was accepted.
+//! - `seeds` returns inputs that are accepted.
+//!
+//! Two drivers use the targets. libFuzzer (`fuzz/fuzz_targets/`, `tools/fuzz.sh`) runs
+//! coverage-guided for any length of time. `tests/bounded.rs` runs a fixed number of mutated seeds
+//! in every `make test`.
 
 pub mod frame_header;
 pub mod log_segment;

@@ -1,12 +1,12 @@
-//! Whatever a segment of the shared log holds, replaying it neither panics nor reads beyond it; and a record that was decoded
-//! is within the bytes it came from.
+//! Fuzzes the replay of a shared log segment. Replay must not panic or read past the end of the
+//! segment, and a decoded record must not be larger than its input.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use millrace_storage::log::{Record, decode_record, replay_bytes};
 
 const SEGMENT_HEADER_LEN: usize = 4096;
-const NUMBER: u64 = 1;
+const SEGMENT_NUMBER: u64 = 1;
 const SALT: u64 = 7;
 
 pub fn run(input: &[u8]) -> bool {
@@ -18,12 +18,13 @@ pub fn run(input: &[u8]) -> bool {
     let mut image = segment_header();
     image.extend_from_slice(input);
     replay(&image.freeze());
-    let block = in_a_block(input);
-    // Read is a block of records that was taken whole.
+    let block = wrap_in_block(input);
+    // The input counts as accepted if the whole block was replayed.
     replay(&block).is_some_and(|end| end as usize + 8 > block.len() && !input.is_empty())
 }
 
-/// An entry and a hard state, each behind its length: `kind | group | ...` with small numbers (`storage/log/format.rs`).
+/// Returns a seed with an entry and a hard state, each prefixed with its length. The record layout
+/// is `kind | group | ...`, as defined by the shared log's format.
 pub fn seeds() -> Vec<Vec<u8>> {
     let entry = [1, 5, 1, 1, 2, 9, 9, b'd', b'a', b't', b'a'];
     let hard_state = [2, 5, 1, 1, 1];
@@ -37,7 +38,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 fn replay(image: &Bytes) -> Option<u32> {
     let mut last = 0;
     let end = replay_bytes(image, &mut |offset, _| {
-        assert!(offset > last, "records come in order");
+        assert!(offset > last, "records are replayed in order");
         last = offset;
     });
     let end = end.ok()?;
@@ -50,7 +51,7 @@ fn segment_header() -> BytesMut {
     image.put_slice(b"mrlogseg");
     image.put_u32_le(2);
     let mut rest = BytesMut::new();
-    rest.put_u64_le(NUMBER);
+    rest.put_u64_le(SEGMENT_NUMBER);
     rest.put_u64_le(SALT);
     rest.put_u64_le(0);
     image.put_u32_le(crc32c_append(crc32c(&image), &rest));
@@ -59,24 +60,24 @@ fn segment_header() -> BytesMut {
     image
 }
 
-/// The input as records of one block whose checksums are right, so that the fuzzer need not guess them. Each begins with a
-/// byte that says how long it is.
-fn in_a_block(input: &[u8]) -> Bytes {
-    let seed = crc32c_append(crc32c(&SALT.to_le_bytes()), &NUMBER.to_le_bytes());
+/// Wraps the input in a segment with one block and valid checksums, so that the fuzzer does not
+/// have to guess them. Each record in the input starts with a length byte.
+fn wrap_in_block(input: &[u8]) -> Bytes {
+    let seed = crc32c_append(crc32c(&SALT.to_le_bytes()), &SEGMENT_NUMBER.to_le_bytes());
     let (mut body, mut records, mut rest) = (BytesMut::new(), 0, input);
-    while let Some((&len, more)) = rest.split_first() {
-        let (content, more) = more.split_at(more.len().min(usize::from(len)));
+    while let Some((&len, tail)) = rest.split_first() {
+        let (content, tail) = tail.split_at(tail.len().min(usize::from(len)));
         let mut record = BytesMut::new();
         record.put_u32_le(8 + content.len() as u32);
         record.put_slice(content);
         body.put_u32_le(crc32c_append(seed, &record));
         body.put_slice(&record);
         records += 1;
-        rest = more;
+        rest = tail;
     }
     let mut header = BytesMut::new();
     header.put_u64_le(SALT);
-    header.put_u64_le(NUMBER);
+    header.put_u64_le(SEGMENT_NUMBER);
     header.put_u32_le(SEGMENT_HEADER_LEN as u32);
     header.put_u32_le(SEGMENT_HEADER_LEN as u32);
     header.put_u32_le(records);

@@ -1,31 +1,31 @@
-//! Whatever a partition's snapshot holds, a partition made from it keeps its invariants, and writes a snapshot that makes the
-//! same partition.
+//! Fuzzes partition snapshots. A partition restored from any accepted snapshot must satisfy its
+//! invariants, and its own snapshot must round-trip.
 
 use crc32c::{crc32c, crc32c_append};
-use millrace_partition::{Partition, TopicConfig};
-use millrace_common::ports::StateMachine as _;
 use millrace_common::entry::SnapshotHeader;
+use millrace_common::ports::StateMachine as _;
+use millrace_partition::{Partition, TopicConfig};
 
 const VERSION: u8 = 1;
 
-/// What the log takes: not of interest here.
+/// The log's entry size limit. Its value does not matter here.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
 
 pub fn run(input: &[u8]) -> bool {
-    let as_it_is = read(input);
-    checked(input).is_some_and(|bytes| read(&bytes)) || as_it_is
+    let raw_accepted = restore(input);
+    with_checksum(input).is_some_and(|bytes| restore(&bytes)) || raw_accepted
 }
 
-/// That of an empty partition, without the version and the checksum, which `run` adds.
+/// Returns the snapshot of an empty partition, without the version and checksum, which `run` adds.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut empty = Partition::new(TopicConfig::default(), MAX_ENTRY_BYTES);
-    let row = empty.snapshot().expect("it can be written");
+    let row = empty.snapshot().expect("encode snapshot");
     let (header, rest) = row.split_at(SnapshotHeader::LEN);
     vec![[header, &rest[5..]].concat()]
 }
 
-/// The input as header and body, with the version and the checksum that belong to them.
-fn checked(input: &[u8]) -> Option<Vec<u8>> {
+/// Treats the input as a header and a body, and inserts the version and a valid checksum.
+fn with_checksum(input: &[u8]) -> Option<Vec<u8>> {
     let (header, body) = input.split_at_checked(SnapshotHeader::LEN)?;
     let mut bytes = header.to_vec();
     bytes.push(VERSION);
@@ -34,7 +34,7 @@ fn checked(input: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-fn read(bytes: &[u8]) -> bool {
+fn restore(bytes: &[u8]) -> bool {
     let Ok(mut partition) =
         Partition::from_snapshot_row(TopicConfig::default(), MAX_ENTRY_BYTES, bytes)
     else {
@@ -49,9 +49,10 @@ fn read(bytes: &[u8]) -> bool {
         .aborted_in(positions.log_start, positions.log_end);
     partition.view().end_offset_for(0);
     partition.expire_producers(i64::MAX / 2);
-    let written = partition.snapshot().expect("it can be written");
-    let mut again = Partition::from_snapshot_row(TopicConfig::default(), MAX_ENTRY_BYTES, &written)
-        .expect("what was written can be read");
-    assert_eq!(again.snapshot().expect("it can be written"), written);
+    let written = partition.snapshot().expect("encode snapshot");
+    let mut restored =
+        Partition::from_snapshot_row(TopicConfig::default(), MAX_ENTRY_BYTES, &written)
+            .expect("an encoded snapshot can be restored");
+    assert_eq!(restored.snapshot().expect("encode snapshot"), written);
     true
 }

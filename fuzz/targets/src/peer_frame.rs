@@ -1,28 +1,32 @@
-//! Whatever another broker says, reading it does not panic, takes memory only for what came, and what is read can be written again.
+//! Fuzzes inter-broker frames. Decoding must not panic, must allocate only in proportion to the
+//! input, and must round-trip.
 
 use bytes::Bytes;
-use millrace_rpc::hello::{Errand, Hello};
-use millrace_rpc::{Address, Lane, messages};
 use millrace_common::ports::GroupId;
+use millrace_rpc::hello::{DialTarget, Hello};
+use millrace_rpc::{Lane, PeerAddress, messages};
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 
-/// Of an entry without context and data, on the wire.
-const LEAST_ENTRY_BYTES: usize = 25;
+/// The wire size of an entry with no context and no data.
+const MIN_ENTRY_BYTES: usize = 25;
 
 pub fn run(input: &[u8]) -> bool {
     let frame = Bytes::copy_from_slice(input);
-    let read = messages::decode(&frame);
-    if let Ok(read) = &read {
-        let entries: usize = read.iter().map(|(_, message)| message.entries.len()).sum();
-        assert!(entries * LEAST_ENTRY_BYTES <= input.len());
-        let again = messages::decode(&messages::encode(read));
-        assert_eq!(again.as_ref(), Ok(read));
+    let decoded = messages::decode(&frame);
+    if let Ok(decoded) = &decoded {
+        let entries: usize = decoded
+            .iter()
+            .map(|(_, message)| message.entries.len())
+            .sum();
+        assert!(entries * MIN_ENTRY_BYTES <= input.len());
+        let round_tripped = messages::decode(&messages::encode(decoded));
+        assert_eq!(round_tripped.as_ref(), Ok(decoded));
     }
     let hello = Hello::decode(input);
     if let Ok(hello) = &hello {
         assert_eq!(Hello::decode(&hello.encode()).as_ref(), Ok(hello));
     }
-    read.is_ok() || hello.is_ok()
+    decoded.is_ok() || hello.is_ok()
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -38,26 +42,26 @@ pub fn seeds() -> Vec<Vec<u8>> {
     snapshot.data = Bytes::from_static(b"state");
     snapshot.mut_metadata().index = 300;
     snapshot.mut_metadata().set_conf_state(conf_state);
-    let mut shipped = Message::default();
-    shipped.set_msg_type(MessageType::MsgSnapshot);
-    shipped.set_snapshot(snapshot);
+    let mut snapshot_message = Message::default();
+    snapshot_message.set_msg_type(MessageType::MsgSnapshot);
+    snapshot_message.set_snapshot(snapshot);
 
     let hello = Hello {
         cluster_id: "mill".to_owned(),
         broker: 3,
         instance: 1 << 100,
-        about: Bytes::from_static(b"here"),
-        errand: Some(Errand {
-            wanted: 4,
+        broker_info: Bytes::from_static(b"here"),
+        target: Some(DialTarget {
+            target_broker: 4,
             lane: Lane::Bulk,
         }),
-        reached_at: Some(Address {
+        advertised_address: Some(PeerAddress {
             host: "mill".to_owned(),
             port: 9_093,
         }),
     };
     vec![
-        messages::encode(&[(GroupId(9), append), (GroupId(10), shipped)]).to_vec(),
+        messages::encode(&[(GroupId(9), append), (GroupId(10), snapshot_message)]).to_vec(),
         hello.encode(),
     ]
 }

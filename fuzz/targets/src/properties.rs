@@ -1,25 +1,26 @@
-//! Whatever a settings file holds, reading it does not panic; what is read can be written and read again, and a broker is
-//! configured or told what is wrong.
+//! Fuzzes settings files. Parsing must not panic and must round-trip, and loading must yield either
+//! a valid broker config or a list of errors.
 
-use millrace_config::{BrokerConfig, Properties, SettingsFile, Sources, TopicSettings};
+use millrace_config::{BrokerConfig, ConfigSources, Properties, SettingsFile, TopicSettings};
 
 pub fn run(input: &[u8]) -> bool {
     let Ok(properties) = Properties::parse_bytes(input) else {
         return false;
     };
-    let again = Properties::parse(&properties.to_text()).expect("what was written is well formed");
-    assert_eq!(pairs(&again), pairs(&properties));
+    let reparsed =
+        Properties::parse(&properties.to_text()).expect("serialized properties can be parsed");
+    assert_eq!(pairs(&reparsed), pairs(&properties));
 
     let (topic, _) = TopicSettings::from_stored(pairs(&properties));
     let stored: Vec<(&str, &str)> = topic
         .iter()
         .map(|(name, value)| (name as &str, value))
         .collect();
-    let (same, refused) = TopicSettings::from_stored(stored);
-    assert_eq!(refused, []);
-    assert_eq!(same, topic);
+    let (reloaded, rejected) = TopicSettings::from_stored(stored);
+    assert_eq!(rejected, []);
+    assert_eq!(reloaded, topic);
 
-    let sources = Sources {
+    let sources = ConfigSources {
         overrides: vec!["node.id=1".to_owned()],
         environment: Vec::new(),
         file: Some(SettingsFile {
@@ -37,7 +38,8 @@ pub fn run(input: &[u8]) -> bool {
     true
 }
 
-/// The files that come with the broker, and what Java's format allows besides.
+/// Returns the bundled config files, and samples of other syntax that Java's properties format
+/// allows.
 pub fn seeds() -> Vec<Vec<u8>> {
     let texts = [
         include_str!("../../../config/kraft/server.properties"),

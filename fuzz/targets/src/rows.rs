@@ -1,26 +1,27 @@
-//! Whatever the small rows and headers hold, reading them does not panic, and what is read can be written again.
+//! Fuzzes metadata rows, entry headers and snapshot headers. Decoding must not panic and must
+//! round-trip.
 
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_storage::log::Position;
-use millrace_storage::rows::{GroupRow, Run};
+use millrace_storage::rows::{GroupRow, SealedRun};
 use raft::eraftpb::{ConfState, HardState};
 
-/// The version of the rows' format, their first byte.
+/// The row format version, which is the first byte of each row.
 const VERSION: u8 = 1;
 
 pub fn run(input: &[u8]) -> bool {
-    let as_it_is = read(input);
-    let mut checked = vec![VERSION];
-    checked.extend_from_slice(input);
-    checked.extend(crc32c::crc32c(&checked).to_be_bytes());
-    read(&checked) || as_it_is
+    let raw_accepted = decode_all(input);
+    let mut with_checksum = vec![VERSION];
+    with_checksum.extend_from_slice(input);
+    with_checksum.extend(crc32c::crc32c(&with_checksum).to_be_bytes());
+    decode_all(&with_checksum) || raw_accepted
 }
 
-/// Rows without the version and the checksum, which `run` adds; and headers.
+/// Returns an entry header, and rows without the version and checksum, which `run` adds.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let inside = |row: Vec<u8>| row[1..row.len() - 4].to_vec();
+    let strip_envelope = |row: Vec<u8>| row[1..row.len() - 4].to_vec();
     let position = Position {
         segment: 3,
         offset: 4096,
@@ -36,28 +37,28 @@ pub fn seeds() -> Vec<Vec<u8>> {
         generation: 1,
         cleaned_to: Offset(500),
         applied: 9,
-        machine: Bytes::from_static(b"machine"),
+        state_machine: Bytes::from_static(b"machine"),
     };
-    let run = Run {
+    let run = SealedRun {
         generation: 1,
-        base: Offset(1_000),
-        next: Offset(2_000),
+        base_offset: Offset(1_000),
+        next_offset: Offset(2_000),
         bytes: 1 << 20,
         max_timestamp_ms: 1_700_000_000_000,
-        packed: Some(0),
+        packed_family: Some(0),
     };
     let header = EntryHeader {
         kind: EntryKind::Batches,
         base_offset: Offset(1_000),
-        offsets: 10,
+        offset_count: 10,
         max_timestamp_ms: 1_700_000_000_000,
     };
     vec![
-        inside(group.encode()),
-        inside(run.encode()),
-        inside(
-            Run {
-                packed: None,
+        strip_envelope(group.encode()),
+        strip_envelope(run.encode()),
+        strip_envelope(
+            SealedRun {
+                packed_family: None,
                 ..run
             }
             .encode(),
@@ -66,24 +67,27 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-fn read(bytes: &[u8]) -> bool {
-    let mut was_read = false;
+fn decode_all(bytes: &[u8]) -> bool {
+    let mut accepted = false;
     if let Ok(row) = GroupRow::decode(bytes) {
         assert_eq!(GroupRow::decode(&row.encode()), Ok(row));
-        was_read = true;
+        accepted = true;
     }
-    if let Ok(run) = Run::decode(bytes) {
+    if let Ok(run) = SealedRun::decode(bytes) {
         assert_eq!(run.encode(), bytes);
-        was_read = true;
+        accepted = true;
     }
     if let Ok(Some(header)) = EntryHeader::decode(bytes) {
-        // Not the bytes: a number may be written longer than need be.
+        // Compare values instead of bytes, because a number may have a non-minimal encoding.
         assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
-        let _ = header.base_offset.0.checked_add(i64::from(header.offsets));
-        was_read = true;
+        let _ = header
+            .base_offset
+            .0
+            .checked_add(i64::from(header.offset_count));
+        accepted = true;
     }
     if let Some(header) = SnapshotHeader::decode(bytes) {
         assert_eq!(header.encode(), bytes[..SnapshotHeader::LEN]);
     }
-    was_read
+    accepted
 }

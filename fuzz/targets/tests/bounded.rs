@@ -1,5 +1,6 @@
-//! A bounded run of every fuzz target: the same mutated seeds on every run, more with `MILLRACE_TEST_FULL=1`, others with
-//! `MILLRACE_SEED=n`. libFuzzer goes further: `tools/fuzz.sh`.
+//! Runs every fuzz target on a fixed, deterministic set of mutated seeds. `MILLRACE_TEST_FULL=1`
+//! runs more mutations, and `MILLRACE_SEED=n` selects different ones. For coverage-guided fuzzing
+//! with libFuzzer, use `tools/fuzz.sh`.
 
 #[path = "bounded/mutate.rs"]
 mod mutate;
@@ -15,25 +16,25 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const RUNS: usize = 20_000;
 const RUNS_FULL: usize = 1_000_000;
 
-/// A run of `properties` configures a whole broker.
+/// Each run of `properties` loads a full broker config, so it gets this many times fewer runs.
 const COST_OF_PROPERTIES: usize = 40;
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().expect("a number"))
+    Some(text.parse().expect("the environment variable is a number"))
 }
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes any text");
+        write!(text, "{byte:02x}").expect("write to String");
         text
     })
 }
 
-/// Tries every seed as it is, which must be read, and then mutants of them.
+/// Runs the target on each unmodified seed, which must be accepted, and then on mutated seeds.
 fn check(name: &str, cost: usize, run: fn(&[u8]) -> bool, seeds: &[Vec<u8>]) {
-    let seed = number("MILLRACE_SEED").unwrap_or(1);
-    let runs = match number("MILLRACE_TEST_FULL") {
+    let seed = env_number("MILLRACE_SEED").unwrap_or(1);
+    let runs = match env_number("MILLRACE_TEST_FULL") {
         Some(1) => RUNS_FULL,
         _ => RUNS,
     } / cost;
@@ -42,24 +43,27 @@ fn check(name: &str, cost: usize, run: fn(&[u8]) -> bool, seeds: &[Vec<u8>]) {
         seeds.len()
     );
     for input in seeds {
-        assert!(run(input), "{name} does not read {}", hex(input));
+        assert!(run(input), "{name} rejects its seed {}", hex(input));
     }
     let mut mutator = Mutator::new(seed, seeds);
-    let (mut read, mut refused) = (0, 0);
+    let (mut accepted, mut rejected) = (0, 0);
     for count in 0..runs {
         let input = mutator.next();
         match catch_unwind(AssertUnwindSafe(|| run(&input))) {
-            Ok(true) => read += 1,
-            Ok(false) => refused += 1,
+            Ok(true) => accepted += 1,
+            Ok(false) => rejected += 1,
             Err(_) => panic!("{name}, seed {seed}, run {count}: {}", hex(&input)),
         }
     }
-    println!("{name}: {read} read, {refused} refused");
-    // Mutants that are all alike would prove nothing.
-    assert!(read >= runs / 100, "only {read} of {runs} were read");
+    println!("{name}: {accepted} accepted, {rejected} rejected");
+    // The mutations must produce both accepted and rejected inputs, or the run proves little.
     assert!(
-        refused >= runs / 100,
-        "only {refused} of {runs} were refused"
+        accepted >= runs / 100,
+        "only {accepted} of {runs} inputs were accepted"
+    );
+    assert!(
+        rejected >= runs / 100,
+        "only {rejected} of {runs} inputs were rejected"
     );
 }
 
@@ -71,17 +75,18 @@ macro_rules! targets {
         })*
 
         #[test]
-        fn every_target_of_libfuzzer_is_here() {
-            // Of this run: a build that is taken from a cache may have been made elsewhere.
-            let here = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs this");
-            let folder = format!("{here}/../fuzz_targets");
-            let mut there: Vec<_> = std::fs::read_dir(folder)
-                .expect("the folder is there")
-                .map(|entry| entry.expect("it can be listed").path())
-                .map(|path| path.file_stem().expect("a name").display().to_string())
+        fn every_libfuzzer_target_is_covered() {
+            // Read the variable at runtime, because a cached build may have been compiled in
+            // another directory.
+            let manifest_dir = std::env::var("CARGO_MANIFEST_DIR").expect("the test runs under cargo");
+            let dir = format!("{manifest_dir}/../fuzz_targets");
+            let mut found: Vec<_> = std::fs::read_dir(dir)
+                .expect("read directory")
+                .map(|entry| entry.expect("read directory entry").path())
+                .map(|path| path.file_stem().expect("file has a name").display().to_string())
                 .collect();
-            there.sort();
-            assert_eq!(there, [$(stringify!($target)),*]);
+            found.sort();
+            assert_eq!(found, [$(stringify!($target)),*]);
         }
     };
 }

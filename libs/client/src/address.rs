@@ -1,4 +1,4 @@
-//! `host:port`, as in `bootstrap.servers`.
+//! Broker addresses of the form `host:port`, as used in `bootstrap.servers`.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ impl Address {
         Address { host, port }
     }
 
-    /// `host:port`, `[v6]:port`, or either after a listener's name and `://`.
+    /// Parses `host:port` or `[ipv6]:port`, optionally prefixed with `LISTENER_NAME://`.
     pub fn parse(text: &str) -> Result<Address, InvalidAddress> {
         let invalid = || InvalidAddress(text.to_owned());
         let trimmed = text.trim();
@@ -32,7 +32,7 @@ impl Address {
         Ok(Address::new(host, port))
     }
 
-    /// A list separated by commas; at least one.
+    /// Parses a comma-separated list of at least one address.
     pub fn parse_list(text: &str) -> Result<Vec<Address>, InvalidAddress> {
         let parts = text
             .split(',')
@@ -56,7 +56,7 @@ impl fmt::Display for Address {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is no address: write host:port, as in localhost:9092")]
+#[error("invalid address \"{0}\": expected host:port, such as localhost:9092")]
 pub struct InvalidAddress(pub String);
 
 #[cfg(test)]
@@ -64,11 +64,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_and_ports_are_read_as_kafka_writes_them() {
-        let check = |text: &str, host: &str, port: u16, shown: &str| {
+    fn parses_kafka_address_formats() {
+        let check = |text: &str, host: &str, port: u16, displayed: &str| {
             let address = Address::parse(text).expect("an address");
             assert_eq!(address, Address::new(host, port));
-            assert_eq!(address.to_string(), shown);
+            assert_eq!(address.to_string(), displayed);
         };
         check("localhost:9092", "localhost", 9092, "localhost:9092");
         check(" [::1]:9092", "::1", 9092, "[::1]:9092");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_at_least_one_address() {
+    fn list_requires_at_least_one_address() {
         assert_eq!(Address::parse_list("a:1, b:2,").expect("two").len(), 2);
         assert!(Address::parse_list(" , ").is_err());
         assert!(Address::parse_list("a:1,b").is_err());

@@ -1,4 +1,4 @@
-//! The cluster's connections, and what is known of it.
+//! The cluster client: broker connections, the metadata cache and the retry loop.
 
 use crate::address::Address;
 use crate::connection::Connection;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-/// A handle: clones share connections and metadata.
+/// A handle to a Kafka cluster. Clones share connections and cached metadata.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -23,29 +23,31 @@ pub struct Client {
 struct Shared {
     config: ClientConfig,
     metadata: Mutex<Arc<Metadata>>,
-    /// Of the topics asked for by name. At most one for each name that was asked for.
+    /// The latest error for each topic that was requested by name. Bounded by the number of
+    /// distinct names requested.
     topic_errors: Mutex<BTreeMap<String, Error>>,
-    /// By broker. Held while connecting, so that a broker is connected to once; never while a request is unanswered.
-    brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<Slot>>>,
-    /// To whichever bootstrap server answered.
-    bootstrap: Slot,
+    /// Connections by broker ID. A slot is locked while connecting, so that each broker gets only
+    /// one connection. No lock is held while a request is in flight.
+    brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<ConnectionSlot>>>,
+    /// The connection to the first reachable bootstrap server.
+    bootstrap: ConnectionSlot,
 }
 
 #[derive(Debug, Default)]
-struct Slot {
+struct ConnectionSlot {
     connection: tokio::sync::Mutex<Option<(Address, Connection)>>,
 }
 
-/// Which topics to ask about.
+/// Selects the topics to include in a Metadata request.
 #[derive(Clone, Copy, Debug)]
-pub enum Topics<'a> {
+pub enum TopicSelection<'a> {
     None,
     All,
     Named(&'a [&'a str]),
 }
 
 impl Client {
-    /// Nothing is connected before it is needed.
+    /// Creates a client. Connections are opened lazily.
     pub fn new(config: ClientConfig) -> Client {
         Client {
             shared: Arc::new(Shared {
@@ -53,7 +55,7 @@ impl Client {
                 metadata: Mutex::default(),
                 topic_errors: Mutex::default(),
                 brokers: tokio::sync::Mutex::default(),
-                bootstrap: Slot::default(),
+                bootstrap: ConnectionSlot::default(),
             }),
         }
     }
@@ -62,35 +64,35 @@ impl Client {
         &self.shared.config
     }
 
-    /// What was learned last.
+    /// Returns the cached metadata.
     pub fn metadata(&self) -> Arc<Metadata> {
         let metadata = self.shared.metadata.lock();
         Arc::clone(&metadata.unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Asks the cluster for its brokers and the given topics, once, and remembers the answer.
+    /// Fetches metadata for the brokers and the given topics and updates the cache. Does not retry.
     pub async fn refresh(
         &self,
-        topics: Topics<'_>,
-        may_create: bool,
+        topics: TopicSelection<'_>,
+        allow_auto_create: bool,
     ) -> Result<Arc<Metadata>, Error> {
-        let connection = self.any().await?;
-        let version = connection.version_of::<MetadataRequest>(i16::MAX)?;
-        let request = metadata_request(topics, may_create, version);
+        let connection = self.any_broker().await?;
+        let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
+        let request = metadata_request(topics, allow_auto_create, version);
         let response = connection.send_version(version, &request).await?;
         Error::check(response.error_code, None)?;
-        let newer = Metadata::of(&response)?;
-        let mut known = self
+        let newer = Metadata::from_response(&response)?;
+        let mut cached = self
             .shared
             .metadata
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let mut merged = match topics {
-            Topics::All => newer,
-            Topics::None | Topics::Named(_) => known.merged(newer),
+            TopicSelection::All => newer,
+            TopicSelection::None | TopicSelection::Named(_) => cached.merged(newer),
         };
-        // What was deleted must not be remembered with a leader.
-        if let Topics::Named(names) = topics {
+        // Evict topics that returned an error, so that a deleted topic keeps no cached leader.
+        if let TopicSelection::Named(names) = topics {
             let errors = self.shared.topic_errors.lock();
             let mut errors = errors.unwrap_or_else(PoisonError::into_inner);
             for name in names {
@@ -104,11 +106,11 @@ impl Client {
                 };
             }
         }
-        *known = Arc::new(merged);
-        Ok(Arc::clone(&known))
+        *cached = Arc::new(merged);
+        Ok(Arc::clone(&cached))
     }
 
-    /// What the last refresh said was wrong with a topic.
+    /// Returns the error that the last metadata refresh reported for a topic, if any.
     pub fn last_topic_error(&self, topic: &str) -> Option<Error> {
         let errors = self.shared.topic_errors.lock();
         errors
@@ -117,21 +119,22 @@ impl Client {
             .cloned()
     }
 
-    /// Topics as the cluster describes them now, each with its own error.
-    pub async fn topics(&self, topics: Topics<'_>) -> Result<Vec<Topic>, Error> {
+    /// Fetches current topic metadata, bypassing the cache. Each topic has its own error code.
+    pub async fn topics(&self, topics: TopicSelection<'_>) -> Result<Vec<Topic>, Error> {
         self.retry("listing topics", async || {
-            let connection = self.any().await?;
-            let version = connection.version_of::<MetadataRequest>(i16::MAX)?;
+            let connection = self.any_broker().await?;
+            let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
             let request = metadata_request(topics, false, version);
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, None)?;
-            Ok(response.topics.iter().map(Topic::of).collect())
+            Ok(response.topics.iter().map(Topic::from_response).collect())
         })
         .await
     }
 
-    /// A connection to any broker: one that is open, or else the first bootstrap server or known broker that answers.
-    pub async fn any(&self) -> Result<Connection, Error> {
+    /// Returns a connection to any broker. Reuses the open one if possible, and otherwise connects
+    /// to the first reachable bootstrap server or known broker.
+    pub async fn any_broker(&self) -> Result<Connection, Error> {
         let mut slot = self.shared.bootstrap.connection.lock().await;
         if let Some((_, connection)) = slot.as_ref().filter(|(_, open)| !open.is_closed()) {
             return Ok(connection.clone());
@@ -151,7 +154,7 @@ impl Client {
         Err(last_error)
     }
 
-    /// A connection to a broker of the cluster, made when there is none.
+    /// Returns a connection to the given broker, opening one if needed.
     pub async fn broker(&self, id: i32) -> Result<Connection, Error> {
         let metadata = self.metadata();
         let broker = metadata.brokers.get(&id).ok_or(Error::UnknownBroker(id))?;
@@ -171,85 +174,102 @@ impl Client {
         Ok(connection)
     }
 
-    /// Sends a request to any broker, again and elsewhere while connecting fails, until `api_timeout`.
-    pub async fn ask_any<R: Request>(&self, what: &str, request: &R) -> Result<R::Response, Error> {
-        self.retry(what, async || self.any().await?.send(request).await)
-            .await
+    /// Sends a request to any broker. Retries connection failures, possibly on another broker,
+    /// until `api_timeout` expires.
+    pub async fn send_to_any<R: Request>(
+        &self,
+        operation_name: &str,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        self.retry(operation_name, async || {
+            self.any_broker().await?.send(request).await
+        })
+        .await
     }
 
-    /// Sends a request to one broker, likewise.
-    pub async fn ask_broker<R: Request>(
+    /// Sends a request to the given broker. Retries connection failures until `api_timeout`
+    /// expires.
+    pub async fn send_to_broker<R: Request>(
         &self,
-        what: &str,
+        operation_name: &str,
         id: i32,
         request: &R,
     ) -> Result<R::Response, Error> {
-        self.retry(what, async || self.broker(id).await?.send(request).await)
-            .await
+        self.retry(operation_name, async || {
+            self.broker(id).await?.send(request).await
+        })
+        .await
     }
 
-    /// Tries `operation` until it succeeds, fails for good, or `api_timeout` is over. What is learned to be stale in between
-    /// is asked for anew.
+    /// Retries `operation` until it succeeds, fails with a non-retriable error, or `api_timeout`
+    /// expires. Refreshes metadata between attempts if the error suggests that it is stale.
     pub async fn retry<T>(
         &self,
-        what: &str,
+        operation_name: &str,
         mut operation: impl AsyncFnMut() -> Result<T, Error>,
     ) -> Result<T, Error> {
         let config = &self.shared.config;
-        let give_up = Instant::now() + config.api_timeout;
+        let deadline = Instant::now() + config.api_timeout;
         let mut warned_at: Option<Instant> = None;
         for attempt in 0.. {
             let error = match operation().await {
-                Ok(done) => return Ok(done),
+                Ok(value) => return Ok(value),
                 Err(error) => error,
             };
             let backoff = config.backoff(attempt);
-            if !error.is_retriable() || Instant::now() + backoff >= give_up {
+            if !error.is_retriable() || Instant::now() + backoff >= deadline {
                 return Err(error);
             }
             if let Error::Connect { .. } = error
                 && warned_at.is_none_or(|at| at.elapsed() > Duration::from_secs(5))
             {
                 warned_at = Some(Instant::now());
-                warn!("{error}; trying again");
+                warn!("{error}; retrying");
             }
             sleep(backoff).await;
-            if error.needs_metadata() {
-                // Its own failure will be that of the next try.
-                let _ = self.refresh(Topics::None, false).await;
+            if error.needs_metadata_refresh() {
+                // If the refresh fails, the next attempt will report the same failure.
+                let _ = self.refresh(TopicSelection::None, false).await;
             }
         }
         Err(Error::TimedOut {
-            what: what.to_owned(),
+            operation: operation_name.to_owned(),
             after: config.api_timeout,
         })
     }
 }
 
-fn metadata_request(topics: Topics<'_>, may_create: bool, version: i16) -> MetadataRequest {
+fn metadata_request(
+    topics: TopicSelection<'_>,
+    allow_auto_create: bool,
+    version: i16,
+) -> MetadataRequest {
     let topics: Option<Vec<MetadataRequestTopic>> = match topics {
-        // Version 0 has no null: there an empty list means all, and none cannot be asked for.
-        Topics::All if version == 0 => Some(Vec::new()),
-        Topics::All => None,
-        Topics::None => Some(Vec::new()),
-        Topics::Named(names) => Some(names.iter().map(|name| requested(name)).collect()),
+        // Version 0 has no null list: an empty list means all topics, and there is no way to
+        // request none.
+        TopicSelection::All if version == 0 => Some(Vec::new()),
+        TopicSelection::All => None,
+        TopicSelection::None => Some(Vec::new()),
+        TopicSelection::Named(names) => {
+            Some(names.iter().map(|name| request_topic(name)).collect())
+        }
     };
     let mut request = MetadataRequest::default();
     request.topics = topics;
-    // Below version 4 there is no choice, and the field must stay at its default.
+    // The field does not exist before version 4 and must keep its default there.
     if version >= 4 {
-        request.allow_auto_topic_creation = may_create;
+        request.allow_auto_topic_creation = allow_auto_create;
     }
     request
 }
 
-fn requested(name: &str) -> MetadataRequestTopic {
+fn request_topic(name: &str) -> MetadataRequestTopic {
     let mut topic = MetadataRequestTopic::default();
     topic.name = Some(topic_name(name));
     topic
 }
 
-/// The protocol's type for a topic's name.
+/// Converts a topic name to its protocol type.
 pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }

@@ -1,4 +1,4 @@
-//! How a client behaves, under the names that Kafka's Java clients give it.
+//! Client configuration, using the setting names of Kafka's Java clients.
 
 use crate::Error;
 use crate::address::Address;
@@ -9,17 +9,17 @@ use std::time::Duration;
 pub struct ClientConfig {
     pub bootstrap: Vec<Address>,
     pub client_id: String,
-    /// How long one request may be unanswered before its connection is given up (`request.timeout.ms`).
+    /// How long to wait for a response before closing the connection (`request.timeout.ms`).
     pub request_timeout: Duration,
-    /// How long an operation may take with all its retries (`default.api.timeout.ms`).
+    /// The time limit for an operation, including all its retries (`default.api.timeout.ms`).
     pub api_timeout: Duration,
-    /// How long connecting may take (`socket.connection.setup.timeout.ms`).
+    /// The time limit for establishing a connection (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
     pub retry_backoff: Duration,
     pub retry_backoff_max: Duration,
-    /// The age at which metadata is asked for anew (`metadata.max.age.ms`).
+    /// The age at which cached metadata is refreshed (`metadata.max.age.ms`).
     pub metadata_max_age: Duration,
-    /// Of an answer; a broker that claims more is disconnected.
+    /// The maximum response size. The connection is closed if a broker announces a larger frame.
     pub max_frame_bytes: usize,
 }
 
@@ -43,8 +43,8 @@ impl ClientConfig {
         self
     }
 
-    /// Takes from a file of Java's client settings what this client has; what would change the meaning of a connection and
-    /// is not served (TLS, SASL) is refused by name.
+    /// Applies the Java client settings that this client supports and ignores the others. A
+    /// `security.protocol` that needs TLS or SASL is rejected, because ignoring it would be unsafe.
     pub fn apply(&mut self, properties: &Properties) -> Result<(), Error> {
         if let Some(servers) = properties.get("bootstrap.servers") {
             self.bootstrap =
@@ -54,7 +54,7 @@ impl ClientConfig {
             && !protocol.trim().eq_ignore_ascii_case("PLAINTEXT")
         {
             return Err(Error::Invalid(format!(
-                "security.protocol={protocol} is not served yet: only PLAINTEXT is"
+                "security.protocol={protocol} is not supported yet: use PLAINTEXT"
             )));
         }
         if let Some(client_id) = properties.get("client.id") {
@@ -78,7 +78,8 @@ impl ClientConfig {
         Ok(())
     }
 
-    /// The wait before try `attempt` + 1, doubling, with a fifth of jitter so that clients do not return together.
+    /// Returns the delay before attempt `attempt + 1`: exponential backoff with 20% jitter, so that
+    /// clients do not retry in lockstep.
     pub(crate) fn backoff(&self, attempt: u32) -> Duration {
         let doubled = self.retry_backoff.saturating_mul(1 << attempt.min(16));
         let capped = doubled.min(self.retry_backoff_max.max(self.retry_backoff));
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn javas_names_set_the_fields() {
+    fn applies_java_setting_names() {
         let mut config = config();
         let text = "bootstrap.servers=a:1,b:2\nclient.id=x\nrequest.timeout.ms=5\nunknown=1\n";
         config.apply(&Properties::parse(text)).expect("settings");
@@ -105,16 +106,16 @@ mod tests {
     }
 
     #[test]
-    fn a_protocol_that_is_not_served_is_refused() {
+    fn unsupported_security_protocol_is_rejected() {
         let text = "security.protocol=SASL_SSL";
-        let refused = config()
+        let error = config()
             .apply(&Properties::parse(text))
-            .expect_err("refused");
-        assert!(refused.to_string().contains("security.protocol=SASL_SSL"));
+            .expect_err("the protocol is rejected");
+        assert!(error.to_string().contains("security.protocol=SASL_SSL"));
     }
 
     #[test]
-    fn the_backoff_doubles_up_to_its_limit() {
+    fn backoff_doubles_up_to_the_maximum() {
         let config = config();
         for (attempt, ms) in [(0, 100.0), (2, 400.0), (4, 1000.0), (40, 1000.0)] {
             let backoff = config.backoff(attempt).as_secs_f64() * 1000.0;

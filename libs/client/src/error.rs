@@ -1,4 +1,4 @@
-//! What can go wrong between asking and being answered.
+//! The client's error type.
 
 use millrace_wire::{ApiKey, ErrorCode};
 use std::time::Duration;
@@ -7,13 +7,13 @@ use std::time::Duration;
 pub enum Error {
     #[error("cannot connect to {address}: {reason}")]
     Connect { address: String, reason: String },
-    #[error("the connection to {address} ended: {reason}")]
+    #[error("connection to {address} lost: {reason}")]
     Disconnected { address: String, reason: String },
-    #[error("{what} was not done within {} ms", .after.as_millis())]
-    TimedOut { what: String, after: Duration },
-    #[error("{address} speaks no version of {api} that this client does")]
+    #[error("{operation} timed out after {} ms", .after.as_millis())]
+    TimedOut { operation: String, after: Duration },
+    #[error("{address} supports no version of {api} that this client supports")]
     Unsupported { address: String, api: ApiKey },
-    #[error("{address} sent a frame of {bytes} bytes; {limit} are allowed")]
+    #[error("{address} sent a frame of {bytes} bytes, which exceeds the limit of {limit} bytes")]
     FrameTooLarge {
         address: String,
         bytes: i64,
@@ -23,22 +23,23 @@ pub enum Error {
     Wire(#[from] millrace_wire::Error),
     #[error(transparent)]
     Group(#[from] millrace_wire::consumer_protocol::Error),
-    /// The broker's answer. `message` is its own words, or those that Kafka has for the code.
+    /// An error code from a broker. `message` is the broker's error message, or the default message
+    /// for the code.
     #[error("{message}")]
     Kafka { code: ErrorCode, message: String },
-    #[error("broker {0} is not known to the cluster")]
+    #[error("broker {0} is not in the cluster metadata")]
     UnknownBroker(i32),
     #[error("{0}")]
     Records(String),
     #[error("{0}")]
     Invalid(String),
-    #[error("the client was closed before this was done")]
+    #[error("the client was closed before the operation completed")]
     Closed,
 }
 
 impl Error {
-    /// The error of an answer: with `message` when the broker gave one.
-    pub fn of(code: ErrorCode, message: Option<&str>) -> Error {
+    /// Creates an error from a response's error code, using `message` if the broker sent one.
+    pub fn from_code(code: ErrorCode, message: Option<&str>) -> Error {
         let message = message.filter(|message| !message.is_empty());
         Error::Kafka {
             code,
@@ -46,11 +47,11 @@ impl Error {
         }
     }
 
-    /// `Ok` when the code says that nothing went wrong.
+    /// Converts a response's error code to a `Result`.
     pub fn check(code: i16, message: Option<&str>) -> Result<(), Error> {
         match ErrorCode::from(code) {
             ErrorCode::None => Ok(()),
-            code => Err(Error::of(code, message)),
+            code => Err(Error::from_code(code, message)),
         }
     }
 
@@ -61,7 +62,7 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed a moment later, perhaps at another broker.
+    /// Returns whether the same request may succeed later, possibly on another broker.
     pub fn is_retriable(&self) -> bool {
         match self {
             Error::Connect { .. } | Error::Disconnected { .. } | Error::TimedOut { .. } => true,
@@ -77,8 +78,8 @@ impl Error {
         }
     }
 
-    /// Whether what the client knows of leaders and brokers may be the cause.
-    pub fn needs_metadata(&self) -> bool {
+    /// Returns whether stale leader or broker metadata may have caused the error.
+    pub fn needs_metadata_refresh(&self) -> bool {
         match self {
             Error::Connect { .. } | Error::Disconnected { .. } | Error::UnknownBroker(_) => true,
             Error::Kafka { code, .. } => matches!(

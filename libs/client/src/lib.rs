@@ -1,15 +1,15 @@
-//! A small asynchronous Kafka client, for the tools, the operator and tests.
+//! A small asynchronous Kafka client, used by the command-line tools, the operator and tests.
 //!
-//! - [`Client`]: connections to a cluster's brokers, versions negotiated with each, and what its brokers say of its topics
-//!   ([`Metadata`]);
-//! - [`admin`]: one function for each thing an administrator asks, on [`Client`];
-//! - [`producer`]: batches, compression, retries in order, idempotence;
-//! - [`consumer`]: partitions assigned by hand, from a position, with `read_committed`, or shared by a group;
-//! - [`connection`]: one connection, its requests pipelined and answered in order;
-//! - [`properties`]: the settings that Kafka's tools take, in files and as options.
+//! - [`Client`]: broker connections, API version negotiation and cached cluster [`Metadata`].
+//! - [`admin`]: administrative operations, as methods on [`Client`].
+//! - [`producer`]: batching, compression, ordered retries and idempotence.
+//! - [`consumer`]: manual assignment or consumer groups, with seeking and `read_committed`.
+//! - [`connection`]: a single connection with pipelined requests and in-order responses.
+//! - [`properties`]: client settings in the form Kafka's tools accept, from files or options.
 //!
-//! **Invariant:** every queue, frame and wait is bounded: a broker that lies or says nothing costs a bounded amount of memory
-//! and time. Nothing here knows the broker's code; it is reached through the protocol only.
+//! **Invariant:** every queue, frame and wait is bounded, so a misbehaving or unresponsive broker
+//! costs only a bounded amount of memory and time. This crate does not depend on the broker's code
+//! and talks to it only through the Kafka protocol.
 
 pub mod address;
 pub mod admin;
@@ -23,7 +23,7 @@ pub mod producer;
 pub mod properties;
 mod versions;
 
-pub use client::{Client, Topics};
+pub use client::{Client, TopicSelection};
 pub use config::ClientConfig;
 pub use error::Error;
 pub use metadata::{Broker, Metadata, Partition, Topic, TopicPartition};

@@ -1,4 +1,4 @@
-//! What the brokers say of themselves and their topics, as one unchanging picture.
+//! An immutable snapshot of cluster metadata: brokers, topics and partitions.
 
 use crate::Error;
 use crate::address::Address;
@@ -22,20 +22,20 @@ impl TopicPartition {
         TopicPartition { topic, partition }
     }
 
-    /// All that members of a group are told of.
-    pub fn each(partitions: Partitions) -> impl Iterator<Item = TopicPartition> {
+    /// Flattens the consumer protocol's per-topic partition sets.
+    pub fn flatten(partitions: Partitions) -> impl Iterator<Item = TopicPartition> {
         let topics = partitions.into_iter();
         topics.flat_map(|(topic, partitions)| {
             let partitions = partitions.into_iter();
-            partitions.map(move |at| TopicPartition::new(Arc::clone(&topic), at))
+            partitions.map(move |partition| TopicPartition::new(Arc::clone(&topic), partition))
         })
     }
 
-    /// As members of a group are told.
+    /// Groups partitions by topic, as the consumer protocol represents them.
     pub fn by_topic(partitions: impl IntoIterator<Item = TopicPartition>) -> Partitions {
         let mut topics = Partitions::new();
-        for at in partitions {
-            topics.entry(at.topic).or_default().insert(at.partition);
+        for tp in partitions {
+            topics.entry(tp.topic).or_default().insert(tp.partition);
         }
         topics
     }
@@ -58,13 +58,14 @@ pub struct Broker {
 pub struct Partition {
     pub id: i32,
     pub error: ErrorCode,
-    /// `None` while there is none.
+    /// `None` while the partition has no leader.
     pub leader: Option<i32>,
     pub leader_epoch: i32,
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub offline: Vec<i32>,
-    /// Replicas that may lead although they are not in sync (KIP-966); `None` where the answer does not say.
+    /// Replicas that are eligible to lead although they are not in the ISR (KIP-966). `None` if the
+    /// response does not include them.
     pub eligible_leaders: Option<Vec<i32>>,
     pub last_known_eligible_leaders: Option<Vec<i32>>,
 }
@@ -75,12 +76,12 @@ pub struct Topic {
     pub id: Uuid,
     pub error: ErrorCode,
     pub is_internal: bool,
-    /// In ascending order of their ids.
+    /// Sorted by partition ID.
     pub partitions: Vec<Partition>,
 }
 
 impl Topic {
-    pub(crate) fn of(topic: &MetadataResponseTopic) -> Topic {
+    pub(crate) fn from_response(topic: &MetadataResponseTopic) -> Topic {
         let ids =
             |brokers: &[crate::wire::messages::BrokerId]| brokers.iter().map(|id| id.0).collect();
         let partitions = topic.partitions.iter().map(|partition| Partition {
@@ -109,7 +110,7 @@ impl Topic {
         }
     }
 
-    /// `Err` when the broker says that the topic cannot be used.
+    /// Returns the error that the broker reported for this topic, if any.
     pub fn check(&self) -> Result<(), Error> {
         Error::check(self.error.code(), None)
     }
@@ -124,11 +125,15 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    pub(crate) fn of(response: &MetadataResponse) -> Result<Metadata, Error> {
+    pub(crate) fn from_response(response: &MetadataResponse) -> Result<Metadata, Error> {
         let mut brokers = BTreeMap::new();
         for broker in &response.brokers {
-            let port = u16::try_from(broker.port)
-                .map_err(|_| Error::Records(format!("a broker's port is {}", broker.port)))?;
+            let port = u16::try_from(broker.port).map_err(|_| {
+                Error::Records(format!(
+                    "invalid broker port {} in the metadata response",
+                    broker.port
+                ))
+            })?;
             let id = broker.node_id.0;
             let broker = Broker {
                 id,
@@ -137,7 +142,7 @@ impl Metadata {
             };
             brokers.insert(id, broker);
         }
-        let topics = response.topics.iter().map(Topic::of);
+        let topics = response.topics.iter().map(Topic::from_response);
         Ok(Metadata {
             cluster_id: response.cluster_id.as_ref().map(|id| id.to_string()),
             controller: Some(response.controller_id.0).filter(|&id| id >= 0),
@@ -148,17 +153,18 @@ impl Metadata {
 
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&Partition> {
         let partitions = &self.topics.get(topic)?.partitions;
-        let at = partitions
+        let index = partitions
             .binary_search_by_key(&partition, |known| known.id)
             .ok()?;
-        partitions.get(at)
+        partitions.get(index)
     }
 
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
         self.partition(topic, partition)?.leader
     }
 
-    /// The picture after `newer` was learned: its brokers and topics; topics that it does not speak of stay.
+    /// Returns this snapshot updated with `newer`. Brokers are replaced, and topics that `newer`
+    /// does not mention are kept.
     pub(crate) fn merged(&self, newer: Metadata) -> Metadata {
         let mut topics = self.topics.clone();
         topics.extend(newer.topics);

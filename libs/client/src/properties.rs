@@ -1,4 +1,5 @@
-//! The settings that Kafka's tools are given, in files and as options, and how their values are read.
+//! Client settings as Kafka's tools accept them, from files and command-line options, with typed
+//! accessors.
 
 use crate::Error;
 use crate::wire::properties as format;
@@ -6,7 +7,7 @@ use std::fs::File;
 use std::path::Path;
 use std::str::FromStr;
 
-/// Entries in their order; of a name given twice the last counts.
+/// An ordered list of settings. If a name appears twice, the last value wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties(format::Properties);
 
@@ -16,14 +17,14 @@ impl Properties {
     }
 
     pub fn read(path: &Path) -> Result<Properties, Error> {
-        let unreadable =
+        let read_error =
             |reason: String| Error::Invalid(format!("cannot read {}: {reason}", path.display()));
         let bytes = File::open(path)
             .and_then(format::read_bounded)
-            .map_err(|error| unreadable(error.to_string()))?;
+            .map_err(|error| read_error(error.to_string()))?;
         match format::Properties::parse_bytes_lossy(&bytes) {
             Ok(properties) => Ok(Properties(properties)),
-            Err(error) => Err(unreadable(error.to_string())),
+            Err(error) => Err(read_error(error.to_string())),
         }
     }
 
@@ -31,11 +32,12 @@ impl Properties {
         self.0.set(name, value);
     }
 
-    /// `name=value`, as options give it. Without `=` it is an error; with nothing after it the value is empty.
+    /// Sets a property from a `name=value` option. A missing `=` is an error, but the value may be
+    /// empty.
     pub fn set_pair(&mut self, pair: &str) -> Result<(), Error> {
         let Some((name, value)) = pair.split_once('=') else {
             return Err(Error::Invalid(format!(
-                "\"{pair}\" is no setting: write name=value"
+                "invalid setting \"{pair}\": expected name=value"
             )));
         };
         self.set(name.trim(), value);
@@ -59,7 +61,7 @@ impl Properties {
         match text.trim().parse() {
             Ok(number) => Ok(Some(number)),
             Err(_) => Err(Error::Invalid(format!(
-                "{name}={text} is no number in its range"
+                "{name}={text}: expected a number within the setting's range"
             ))),
         }
     }
@@ -70,7 +72,7 @@ impl Properties {
             Some(text) if text == "true" => Ok(Some(true)),
             Some(text) if text == "false" => Ok(Some(false)),
             Some(text) => Err(Error::Invalid(format!(
-                "{name}={text}: write true or false"
+                "{name}={text}: expected true or false"
             ))),
         }
     }
@@ -90,21 +92,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_with_a_broken_escape_is_read_all_the_same() {
+    fn file_with_invalid_escape_is_still_parsed() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), b"a=1\n\\u12=x\nb=\xe9\n").expect("written");
-        let properties = Properties::read(file.path()).expect("it is read");
+        let properties = Properties::read(file.path()).expect("the file is parsed");
         assert_eq!(properties.get("a"), Some("1"));
         assert_eq!(properties.get("b"), Some("\u{e9}"));
     }
 
     #[test]
-    fn numbers_and_booleans_say_what_is_wrong_with_them() {
+    fn invalid_numbers_and_booleans_have_descriptive_errors() {
         let properties = Properties::parse("n=12x\nb=yes\n");
-        let number = properties.number::<i32>("n").expect_err("no number");
-        assert_eq!(number.to_string(), "n=12x is no number in its range");
-        let boolean = properties.boolean("b").expect_err("no boolean");
-        assert_eq!(boolean.to_string(), "b=yes: write true or false");
+        let number = properties.number::<i32>("n").expect_err("not a number");
+        assert_eq!(
+            number.to_string(),
+            "n=12x: expected a number within the setting's range"
+        );
+        let boolean = properties.boolean("b").expect_err("not a boolean");
+        assert_eq!(boolean.to_string(), "b=yes: expected true or false");
         assert_eq!(properties.number::<i32>("absent").expect("absent"), None);
     }
 }

@@ -1,19 +1,20 @@
-//! Which versions of each api a broker speaks, and which of them to use.
+//! The API versions that a broker supports, and version selection.
 
 use crate::wire::messages::ApiVersionsResponse;
 use millrace_wire::ApiKey;
 use std::collections::BTreeMap;
 
-/// Both bounds are inclusive, as Kafka's answers have them.
+/// The version range of each API that a broker supports. Both bounds are inclusive, as in the
+/// ApiVersions response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Versions {
     ranges: BTreeMap<i16, (i16, i16)>,
-    /// Finalized features with their greatest level.
+    /// The maximum level of each finalized feature.
     pub features: BTreeMap<String, i16>,
 }
 
 impl Versions {
-    pub fn of(response: &ApiVersionsResponse) -> Versions {
+    pub fn from_response(response: &ApiVersionsResponse) -> Versions {
         let ranges = response.api_keys.iter();
         let features = response.finalized_features.iter();
         Versions {
@@ -26,14 +27,14 @@ impl Versions {
         }
     }
 
-    /// Every api that the broker named, known to us or not.
+    /// Returns `(key, min, max)` for every API the broker listed, including APIs unknown to us.
     pub fn iter(&self) -> impl Iterator<Item = (i16, i16, i16)> + '_ {
         self.ranges
             .iter()
             .map(|(&key, &(min, max))| (key, min, max))
     }
 
-    /// The newest version that the broker and we speak, not above `cap`.
+    /// Returns the highest version that both the broker and this client support, at most `cap`.
     pub fn choose(&self, api: ApiKey, cap: i16) -> Option<i16> {
         let &(min, max) = self.ranges.get(&i16::from(api))?;
         let ours = api.versions();
@@ -54,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_common_version_is_used() {
+    fn highest_common_version_is_chosen() {
         let check = |min, max, cap, expected| {
             let chosen = versions(ApiKey::Produce, min, max).choose(ApiKey::Produce, cap);
             assert_eq!(chosen, expected, "{min} to {max}, at most {cap}");

@@ -1,4 +1,5 @@
-//! One connection against a broker that is made up here: what it gets wrong must end in an error, and in time.
+//! Tests of one connection against a fake broker. Every kind of misbehavior must produce a timely
+//! error.
 
 use bytes::Bytes;
 use millrace_client::address::Address;
@@ -12,19 +13,19 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A request as the made-up broker sees it.
-struct Asked {
+/// The header of a request that the fake broker received.
+struct ReceivedRequest {
     api: ApiKey,
     version: i16,
     correlation_id: i32,
 }
 
-async fn read_request(stream: &mut TcpStream) -> Option<Asked> {
+async fn read_request(stream: &mut TcpStream) -> Option<ReceivedRequest> {
     let length = stream.read_i32().await.ok()?;
     let mut body = vec![0; usize::try_from(length).expect("a length")];
     stream.read_exact(&mut body).await.ok()?;
     let header = frame::decode_request_header(&mut Bytes::from(body)).expect("a header");
-    Some(Asked {
+    Some(ReceivedRequest {
         api: ApiKey::try_from(header.api_key).expect("an api"),
         version: header.api_version,
         correlation_id: header.correlation_id,
@@ -41,24 +42,25 @@ fn versions() -> ApiVersionsResponse {
     response
 }
 
-/// Answers ApiVersions as Kafka does: an unknown version with error 35, in version 0.
+/// Responds to ApiVersions as Kafka does: an unknown version gets `UNSUPPORTED_VERSION` (35) in a
+/// version 0 response.
 async fn negotiate(stream: &mut TcpStream) {
-    while let Some(asked) = read_request(stream).await {
-        assert_eq!(asked.api, ApiKey::ApiVersions);
+    while let Some(received) = read_request(stream).await {
+        assert_eq!(received.api, ApiKey::ApiVersions);
         let mut response = versions();
-        let is_known = asked.version <= 3;
-        let version = if is_known { asked.version } else { 0 };
+        let is_known = received.version <= 3;
+        let version = if is_known { received.version } else { 0 };
         if !is_known {
             response.error_code = ErrorCode::UnsupportedVersion.code();
         }
-        let answer = encode_response(
+        let encoded = encode_response(
             ApiKey::ApiVersions,
             version,
-            asked.correlation_id,
+            received.correlation_id,
             &response,
         );
         stream
-            .write_all(&answer.expect("an answer"))
+            .write_all(&encoded.expect("an encoded response"))
             .await
             .expect("written");
         if is_known {
@@ -70,11 +72,11 @@ async fn negotiate(stream: &mut TcpStream) {
 fn metadata(correlation_id: i32, version: i16) -> Vec<u8> {
     let response = MetadataResponse::default();
     encode_response(ApiKey::Metadata, version, correlation_id, &response)
-        .expect("an answer")
+        .expect("an encoded response")
         .to_vec()
 }
 
-/// A connection to a broker that negotiates and then does what `then` does.
+/// Connects to a fake broker that negotiates versions and then runs `then`.
 async fn connected<F: Future<Output = ()> + Send + 'static>(
     timeout: Duration,
     then: impl FnOnce(TcpStream) -> F + Send + 'static,
@@ -95,64 +97,64 @@ async fn connected<F: Future<Output = ()> + Send + 'static>(
         .expect("connected")
 }
 
-const LONG: Duration = Duration::from_secs(30);
+const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn an_unknown_version_of_api_versions_is_asked_again_with_a_known_one() {
-    let connection = connected(LONG, |_| async {}).await;
+async fn api_versions_is_retried_with_a_supported_version() {
+    let connection = connected(LONG_TIMEOUT, |_| async {}).await;
     assert_eq!(
         connection
-            .version_of::<MetadataRequest>(i16::MAX)
+            .negotiated_version::<MetadataRequest>(i16::MAX)
             .expect("a version"),
         12
     );
 }
 
 #[tokio::test]
-async fn requests_are_pipelined_and_answered_in_their_order() {
-    let connection = connected(LONG, |mut stream| async move {
-        let mut asked = Vec::new();
+async fn pipelined_requests_get_responses_in_order() {
+    let connection = connected(LONG_TIMEOUT, |mut stream| async move {
+        let mut received = Vec::new();
         for _ in 0..3 {
-            asked.push(read_request(&mut stream).await.expect("a request"));
+            received.push(read_request(&mut stream).await.expect("a request"));
         }
-        let mut answers = Vec::new();
-        for asked in asked {
-            answers.extend(metadata(asked.correlation_id, asked.version));
+        let mut responses = Vec::new();
+        for received in received {
+            responses.extend(metadata(received.correlation_id, received.version));
         }
-        // In pieces that respect no frame.
-        for piece in answers.chunks(7) {
+        // Write in chunks that do not align with frame boundaries.
+        for piece in responses.chunks(7) {
             stream.write_all(piece).await.expect("written");
         }
     })
     .await;
     let request = MetadataRequest::default();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for _ in 0..3 {
-        answers.push(connection.enqueue(12, &request).await.expect("sent"));
+        responses.push(connection.enqueue(12, &request).await.expect("sent"));
     }
-    for answer in answers {
-        answer.response().await.expect("an answer");
+    for pending in responses {
+        pending.response().await.expect("a response");
     }
 }
 
-async fn fails(connection: &Connection) -> Error {
+async fn send_expecting_error(connection: &Connection) -> Error {
     connection
         .send(&MetadataRequest::default())
         .await
-        .expect_err("no answer")
+        .expect_err("the request fails")
 }
 
 #[tokio::test]
-async fn a_frame_beyond_the_limit_ends_the_connection() {
+async fn oversized_frame_closes_the_connection() {
     for length in [i32::MAX, -1, (1 << 20) + 1] {
-        let connection = connected(LONG, move |mut stream| async move {
+        let connection = connected(LONG_TIMEOUT, move |mut stream| async move {
             read_request(&mut stream).await;
             stream.write_i32(length).await.expect("written");
-            // Kept open: the client must not wait for it to close.
-            tokio::time::sleep(LONG).await;
+            // Keep the socket open: the client must fail without waiting for it to close.
+            tokio::time::sleep(LONG_TIMEOUT).await;
         })
         .await;
-        let error = fails(&connection).await;
+        let error = send_expecting_error(&connection).await;
         assert!(
             matches!(error, Error::FrameTooLarge { bytes, .. } if bytes == i64::from(length)),
             "{error}"
@@ -162,74 +164,80 @@ async fn a_frame_beyond_the_limit_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn an_answer_to_another_request_ends_the_connection() {
-    let connection = connected(LONG, |mut stream| async move {
-        let asked = read_request(&mut stream).await.expect("a request");
-        let answer = metadata(asked.correlation_id + 1, asked.version);
-        stream.write_all(&answer).await.expect("written");
-        tokio::time::sleep(LONG).await;
+async fn wrong_correlation_id_closes_the_connection() {
+    let connection = connected(LONG_TIMEOUT, |mut stream| async move {
+        let received = read_request(&mut stream).await.expect("a request");
+        let response = metadata(received.correlation_id + 1, received.version);
+        stream.write_all(&response).await.expect("written");
+        tokio::time::sleep(LONG_TIMEOUT).await;
     })
     .await;
     assert!(matches!(
-        fails(&connection).await,
+        send_expecting_error(&connection).await,
         Error::Disconnected { .. }
     ));
 }
 
 #[tokio::test]
-async fn silence_ends_after_the_request_timeout_for_all_that_wait() {
+async fn request_timeout_fails_all_in_flight_requests() {
     let connection = connected(Duration::from_millis(200), |mut stream| async move {
         while read_request(&mut stream).await.is_some() {}
     })
     .await;
-    let began = Instant::now();
-    let (first, second) = tokio::join!(fails(&connection), fails(&connection));
+    let started = Instant::now();
+    let (first, second) = tokio::join!(
+        send_expecting_error(&connection),
+        send_expecting_error(&connection)
+    );
     assert!(
         first.is_retriable() && second.is_retriable(),
         "{first}, {second}"
     );
-    assert!(began.elapsed() < Duration::from_secs(10));
+    assert!(started.elapsed() < Duration::from_secs(10));
     assert!(connection.is_closed());
 }
 
 #[tokio::test]
-async fn a_broker_that_hangs_up_fails_what_waits_at_once() {
-    let connection = connected(LONG, |mut stream| async move {
+async fn disconnect_fails_in_flight_requests_immediately() {
+    let connection = connected(LONG_TIMEOUT, |mut stream| async move {
         read_request(&mut stream).await;
     })
     .await;
     assert!(matches!(
-        fails(&connection).await,
+        send_expecting_error(&connection).await,
         Error::Disconnected { .. }
     ));
 }
 
 #[tokio::test]
-async fn garbage_is_an_error_of_its_request() {
-    let connection = connected(LONG, |mut stream| async move {
-        let asked = read_request(&mut stream).await.expect("a request");
-        let mut answer = metadata(asked.correlation_id, asked.version);
-        // The count of brokers: many more than there are bytes.
-        answer[13] = 0xff;
-        answer.truncate(14);
-        let length = u32::try_from(answer.len() - 4).expect("a length");
-        answer[..4].copy_from_slice(&length.to_be_bytes());
-        stream.write_all(&answer).await.expect("written");
-        tokio::time::sleep(LONG).await;
+async fn malformed_response_fails_its_request() {
+    let connection = connected(LONG_TIMEOUT, |mut stream| async move {
+        let received = read_request(&mut stream).await.expect("a request");
+        let mut response = metadata(received.correlation_id, received.version);
+        // Set the broker count far higher than the remaining bytes allow.
+        response[13] = 0xff;
+        response.truncate(14);
+        let length = u32::try_from(response.len() - 4).expect("a length");
+        response[..4].copy_from_slice(&length.to_be_bytes());
+        stream.write_all(&response).await.expect("written");
+        tokio::time::sleep(LONG_TIMEOUT).await;
     })
     .await;
-    let error = fails(&connection).await;
+    let error = send_expecting_error(&connection).await;
     assert!(matches!(error, Error::Wire(_)), "{error}");
 }
 
 #[tokio::test]
-async fn nobody_listening_is_an_error_when_the_api_timeout_is_over() {
+async fn unreachable_broker_fails_after_the_api_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();
     drop(listener);
     let mut config = ClientConfig::new(vec![Address::new("127.0.0.1", port)]);
     config.api_timeout = Duration::from_millis(500);
     let client = Client::new(config);
-    let error = client.list_topics().await.expect_err("nobody is there");
+    let error = client
+        .list_topics()
+        .await
+        .expect_err("no broker is listening");
     assert!(matches!(error, Error::Connect { .. }), "{error}");
 }

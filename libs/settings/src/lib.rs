@@ -1,9 +1,12 @@
-//! What is known of each of Kafka's settings, the broker's, the topics' and the groups': kinds, defaults, valid values and what
-//! comes of them here. [`table`] is the one place for it. The broker obeys it, and the operator refuses manifests by it.
+//! Definitions of all broker, topic and group settings: their types, defaults, valid values and
+//! level of support in Millrace.
+//!
+//! [`table`] is the single source of truth. The broker validates its configuration against it, and
+//! the operator validates manifests against it.
 
 pub mod setting;
 pub mod table;
 pub mod value;
 
-pub use setting::{Importance, Scope, Served, Setting, Synonym, Valid};
-pub use value::{Invalid, Kind, Value};
+pub use setting::{Importance, Scope, Setting, Support, Synonym, Validator};
+pub use value::{ConfigType, InvalidValue, Value};

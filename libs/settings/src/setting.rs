@@ -1,27 +1,27 @@
-//! What a setting is: a row of the tables.
+//! The definition of a setting, which is one row of the settings tables.
 
-use super::value::Kind;
+use super::value::ConfigType;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Setting {
-    /// Kafka's own, or one that starts with `millrace.`.
+    /// Kafka's name for the setting, or a name that starts with `millrace.`.
     pub name: &'static str,
-    pub kind: Kind,
-    /// As it would be written; `None` where Kafka has null or demands a value.
+    pub kind: ConfigType,
+    /// The default as text, or `None` if the setting is null by default or required.
     pub default: Option<&'static str>,
-    pub valid: Valid,
+    pub valid: Validator,
     pub importance: Importance,
     pub scope: Scope,
-    pub served: Served,
-    /// A topic's or a group's setting's defaults among the broker's settings, first the one that wins.
+    pub support: Support,
+    /// For a topic or group setting, the broker settings it falls back to, in order of precedence.
     pub synonyms: &'static [Synonym],
     pub doc: &'static str,
 }
 
-/// Which values of its kind a setting takes.
+/// A constraint on a setting's values, in addition to its type.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Valid {
+pub enum Validator {
     Any,
     AtLeast(i64),
     Between(i64, i64),
@@ -30,7 +30,7 @@ pub enum Valid {
     Within(f64, f64),
     OneOf(&'static [&'static str]),
     OneOfAnyCase(&'static [&'static str]),
-    /// Each item of a list.
+    /// The allowed values for each item of a list.
     Items(&'static [&'static str]),
     NonEmpty,
     /// `*`, or `partition:broker,partition:broker,...`
@@ -46,15 +46,15 @@ pub enum Importance {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Of a broker, read when it starts.
+    /// A static broker setting, read at startup.
     ReadOnly,
-    /// As `ReadOnly`, and Kafka lists it nowhere.
+    /// Like `ReadOnly`, but Kafka does not list or document it.
     Internal,
-    /// Of a broker, and may be changed while it runs.
+    /// A broker setting that can be changed at runtime, for one broker at a time.
     PerBroker,
-    /// The same, and all brokers may be given one value at once.
+    /// Like `PerBroker`, but it can also be given a default for all brokers.
     ClusterWide,
-    /// As `ClusterWide`, and only while it runs.
+    /// Like `ClusterWide`, but meant to be set only at runtime.
     DynamicOnly,
     Topic,
     Group,
@@ -68,23 +68,23 @@ impl Scope {
         )
     }
 
-    /// Kafka lists it whether it is set or not.
+    /// Returns true if Kafka lists the setting even when it is unset.
     pub fn is_listed(self) -> bool {
         !matches!(self, Scope::Internal | Scope::DynamicOnly)
     }
 }
 
-/// What comes of a setting here.
+/// How Millrace treats a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Served {
-    Served,
-    /// Taken with a warning: why it has no effect.
-    Accepted(&'static str),
-    /// A value other than the default is an error: why, and what to use.
-    Refused(&'static str),
+pub enum Support {
+    Supported,
+    /// Accepted with a warning. Holds the reason why the setting has no effect.
+    Ignored(&'static str),
+    /// Any value other than the default is an error. Holds the reason and the alternative.
+    Rejected(&'static str),
 }
 
-/// A broker's setting that a topic's or a group's falls back to, and by what its number is multiplied.
+/// A broker setting that a topic or group setting falls back to, with a unit conversion factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Synonym {
     pub name: &'static str,
@@ -92,34 +92,36 @@ pub struct Synonym {
 }
 
 impl Setting {
-    /// Its value is shown to nobody.
+    /// Returns true if the value must never be displayed.
     pub fn is_sensitive(&self) -> bool {
-        self.kind == Kind::Password
+        self.kind == ConfigType::Password
     }
 
-    /// The environment variable that sets it: `num.partitions` is `MILLRACE_NUM_PARTITIONS`. The product's own settings
-    /// carry the prefix already.
+    /// Returns the setting's environment variable, such as `MILLRACE_NUM_PARTITIONS` for
+    /// `num.partitions`. The prefix is not repeated for `millrace.*` settings.
     pub fn variable(&self) -> String {
         let name = self.name.strip_prefix("millrace.").unwrap_or(self.name);
         format!("MILLRACE_{}", name.replace('.', "_").to_uppercase())
     }
 }
 
-impl fmt::Display for Valid {
-    /// In Kafka's notation, as in `[1,...]`.
+impl fmt::Display for Validator {
+    /// Formats the constraint in Kafka's notation, such as `[1,...]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Valid::Any => f.write_str("any"),
-            Valid::AtLeast(min) => write!(f, "[{min},...]"),
-            Valid::Between(min, max) => write!(f, "[{min},...,{max}]"),
-            Valid::BetweenOr(min, max, or) => write!(f, "[{min},...,{max}] or {or}"),
-            Valid::Within(min, max) => write!(f, "[{min},...,{max}]"),
-            Valid::OneOf(options) | Valid::Items(options) => write!(f, "[{}]", options.join(", ")),
-            Valid::OneOfAnyCase(options) => {
+            Validator::Any => f.write_str("any"),
+            Validator::AtLeast(min) => write!(f, "[{min},...]"),
+            Validator::Between(min, max) => write!(f, "[{min},...,{max}]"),
+            Validator::BetweenOr(min, max, or) => write!(f, "[{min},...,{max}] or {or}"),
+            Validator::Within(min, max) => write!(f, "[{min},...,{max}]"),
+            Validator::OneOf(options) | Validator::Items(options) => {
+                write!(f, "[{}]", options.join(", "))
+            }
+            Validator::OneOfAnyCase(options) => {
                 write!(f, "(case insensitive) [{}]", options.join(", "))
             }
-            Valid::NonEmpty => f.write_str("non-empty string"),
-            Valid::Replicas => f.write_str("* or partition:broker,partition:broker,..."),
+            Validator::NonEmpty => f.write_str("non-empty string"),
+            Validator::Replicas => f.write_str("* or partition:broker,partition:broker,..."),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Values: from text and back, with Kafka's rules and Kafka's words for what is wrong.
+//! Parsing, validation and formatting of setting values, following Kafka's rules.
 
-use super::setting::{Setting, Valid};
+use super::setting::{Setting, Validator};
 use std::fmt;
 
-/// Kafka's types of settings.
+/// The type of a setting, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ConfigType {
     Boolean,
     Int,
     Short,
@@ -17,33 +17,33 @@ pub enum Kind {
     Password,
 }
 
-impl Kind {
-    /// The number that DescribeConfigs gives it.
+impl ConfigType {
+    /// Returns the type's ID in DescribeConfigs responses.
     pub fn id(self) -> i8 {
         match self {
-            Kind::Boolean => 1,
-            Kind::String => 2,
-            Kind::Int => 3,
-            Kind::Short => 4,
-            Kind::Long => 5,
-            Kind::Double => 6,
-            Kind::List => 7,
-            Kind::Class => 8,
-            Kind::Password => 9,
+            ConfigType::Boolean => 1,
+            ConfigType::String => 2,
+            ConfigType::Int => 3,
+            ConfigType::Short => 4,
+            ConfigType::Long => 5,
+            ConfigType::Double => 6,
+            ConfigType::List => 7,
+            ConfigType::Class => 8,
+            ConfigType::Password => 9,
         }
     }
 
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Boolean => "BOOLEAN",
-            Kind::Int => "INT",
-            Kind::Short => "SHORT",
-            Kind::Long => "LONG",
-            Kind::Double => "DOUBLE",
-            Kind::String => "STRING",
-            Kind::List => "LIST",
-            Kind::Class => "CLASS",
-            Kind::Password => "PASSWORD",
+            ConfigType::Boolean => "BOOLEAN",
+            ConfigType::Int => "INT",
+            ConfigType::Short => "SHORT",
+            ConfigType::Long => "LONG",
+            ConfigType::Double => "DOUBLE",
+            ConfigType::String => "STRING",
+            ConfigType::List => "LIST",
+            ConfigType::Class => "CLASS",
+            ConfigType::Password => "PASSWORD",
         }
     }
 }
@@ -51,7 +51,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Boolean(bool),
-    /// Int, Short and Long; within the bounds of its kind.
+    /// An Int, Short or Long, within the range of its type.
     Number(i64),
     Double(f64),
     /// String, Class and Password.
@@ -60,7 +60,7 @@ pub enum Value {
 }
 
 impl fmt::Display for Value {
-    /// As Kafka writes it back.
+    /// Formats the value as Kafka does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Boolean(value) => write!(f, "{value}"),
@@ -72,7 +72,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Java turns to an exponent outside of 10^-3 to 10^7.
+/// Formats a double as Java does, with an exponent outside the range 10^-3 to 10^7.
 fn java_double(value: f64) -> String {
     let magnitude = value.abs();
     if magnitude == 0.0 || (1e-3..1e7).contains(&magnitude) {
@@ -85,57 +85,59 @@ fn java_double(value: f64) -> String {
     }
 }
 
-/// What is wrong with a value. The words are Kafka's: clients show and compare them.
+/// An invalid value. Clients display the message, and scripts match its `Invalid value` prefix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Invalid {
-    #[error("Invalid value {value} for configuration {name}: {reason}")]
+pub enum InvalidValue {
+    #[error("Invalid value {value} for {name}: {reason}")]
     Value {
         name: &'static str,
         value: String,
         reason: String,
     },
-    #[error("Configuration '{name}' values must not be empty.")]
+    #[error("Invalid value for {name}: list items must not be empty")]
     EmptyItem { name: &'static str },
 }
 
 impl Setting {
-    pub fn parse(&self, text: &str) -> Result<Value, Invalid> {
+    pub fn parse(&self, text: &str) -> Result<Value, InvalidValue> {
         let text = text.trim();
         let value = self
-            .typed(text)
+            .parse_type(text)
             .map_err(|reason| self.invalid(text, reason))?;
         self.check(&value, text)?;
         Ok(value)
     }
 
-    /// The default, already parsed. Each row's default is checked by a test.
+    /// Returns the parsed default. A test checks that every default is valid.
     pub fn default_value(&self) -> Option<Value> {
         let text = self.default?;
-        self.typed(text).ok()
+        self.parse_type(text).ok()
     }
 
-    fn typed(&self, text: &str) -> Result<Value, String> {
+    fn parse_type(&self, text: &str) -> Result<Value, String> {
         let number = |min: i64, max: i64| match text.parse::<i64>() {
             Ok(value) if (min..=max).contains(&value) => Ok(Value::Number(value)),
-            _ => Err(format!("Not a number of type {}", self.kind.name())),
+            _ => Err(format!("expected a number of type {}", self.kind.name())),
         };
         match self.kind {
-            Kind::Boolean if text.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
-            Kind::Boolean if text.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
-            Kind::Boolean => Err("Expected value to be either true or false".to_owned()),
-            Kind::Int => number(i32::MIN.into(), i32::MAX.into()),
-            Kind::Short => number(i16::MIN.into(), i16::MAX.into()),
-            Kind::Long => number(i64::MIN, i64::MAX),
-            Kind::Double => match text.parse::<f64>() {
+            ConfigType::Boolean if text.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
+            ConfigType::Boolean if text.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
+            ConfigType::Boolean => Err("expected a boolean".to_owned()),
+            ConfigType::Int => number(i32::MIN.into(), i32::MAX.into()),
+            ConfigType::Short => number(i16::MIN.into(), i16::MAX.into()),
+            ConfigType::Long => number(i64::MIN, i64::MAX),
+            ConfigType::Double => match text.parse::<f64>() {
                 Ok(value) if value.is_finite() => Ok(Value::Double(value)),
-                _ => Err("Not a number of type DOUBLE".to_owned()),
+                _ => Err("expected a number of type DOUBLE".to_owned()),
             },
-            Kind::String | Kind::Class | Kind::Password => Ok(Value::Text(text.to_owned())),
-            Kind::List if text.is_empty() => Ok(Value::List(Vec::new())),
-            Kind::List => {
+            ConfigType::String | ConfigType::Class | ConfigType::Password => {
+                Ok(Value::Text(text.to_owned()))
+            }
+            ConfigType::List if text.is_empty() => Ok(Value::List(Vec::new())),
+            ConfigType::List => {
                 let mut items: Vec<String> = Vec::new();
                 for item in text.split(',').map(str::trim) {
-                    // Kafka keeps the first of duplicates, too.
+                    // Like Kafka, keep only the first of any duplicates.
                     if !items.iter().any(|other| other == item) {
                         items.push(item.to_owned());
                     }
@@ -145,51 +147,48 @@ impl Setting {
         }
     }
 
-    fn check(&self, value: &Value, text: &str) -> Result<(), Invalid> {
-        let refuse = |reason: String| Err(self.invalid(text, reason));
+    fn check(&self, value: &Value, text: &str) -> Result<(), InvalidValue> {
+        let reject = |reason: String| Err(self.invalid(text, reason));
         match (self.valid, value) {
             (_, Value::List(items)) if items.iter().any(String::is_empty) => {
-                Err(Invalid::EmptyItem { name: self.name })
+                Err(InvalidValue::EmptyItem { name: self.name })
             }
-            (Valid::AtLeast(min), Value::Number(n)) if *n < min => refuse(at_least(min)),
-            (Valid::Between(min, _), Value::Number(n)) if *n < min => refuse(at_least(min)),
-            (Valid::Between(_, max), Value::Number(n)) if *n > max => refuse(at_most(max)),
-            (Valid::BetweenOr(min, max, or), Value::Number(n))
+            (Validator::AtLeast(min), Value::Number(n)) if *n < min => reject(at_least(min)),
+            (Validator::Between(min, _), Value::Number(n)) if *n < min => reject(at_least(min)),
+            (Validator::Between(_, max), Value::Number(n)) if *n > max => reject(at_most(max)),
+            (Validator::BetweenOr(min, max, or), Value::Number(n))
                 if *n != or && !(min..=max).contains(n) =>
             {
-                refuse(format!(
-                    "Value must be between {min} and {max} or equal to {or}"
-                ))
+                reject(format!("expected {min} to {max}, or {or}"))
             }
-            (Valid::Within(min, _), Value::Double(n)) if *n < min => refuse(at_least(min)),
-            (Valid::Within(_, max), Value::Double(n)) if *n > max => refuse(at_most(max)),
-            (Valid::OneOf(options), Value::Text(text)) if !options.contains(&text.as_str()) => {
-                refuse(one_of(options))
+            (Validator::Within(min, _), Value::Double(n)) if *n < min => reject(at_least(min)),
+            (Validator::Within(_, max), Value::Double(n)) if *n > max => reject(at_most(max)),
+            (Validator::OneOf(options), Value::Text(text)) if !options.contains(&text.as_str()) => {
+                reject(one_of(options))
             }
-            (Valid::OneOfAnyCase(options), Value::Text(text))
+            (Validator::OneOfAnyCase(options), Value::Text(text))
                 if !options.iter().any(|o| o.eq_ignore_ascii_case(text)) =>
             {
-                refuse(format!(
-                    "String must be one of (case insensitive): {}",
+                reject(format!(
+                    "expected one of {}, in any case",
                     options.join(", ")
                 ))
             }
-            (Valid::Items(options), Value::List(items)) => {
+            (Validator::Items(options), Value::List(items)) => {
                 match items.iter().find(|item| !options.contains(&item.as_str())) {
                     Some(item) => Err(self.invalid(item, one_of(options))),
                     None => Ok(()),
                 }
             }
-            (Valid::NonEmpty, Value::Text(text)) if text.is_empty() => {
-                refuse("String must be non-empty".to_owned())
+            (Validator::NonEmpty, Value::Text(text)) if text.is_empty() => {
+                reject("must not be empty".to_owned())
             }
-            (Valid::Replicas, Value::List(items)) if !are_replicas(items) => {
+            (Validator::Replicas, Value::List(items)) if !is_replica_list(items) => {
                 let text = format!("[{}]", items.join(", "));
                 Err(self.invalid(
                     &text,
                     format!(
-                        "{} must be the literal '*' or a list of replicas in the following format: \
-                         [partitionId]:[brokerId],[partitionId]:[brokerId],...",
+                        "{} takes either * or a comma-separated list of partition:broker pairs, such as 0:1,1:2",
                         self.name
                     ),
                 ))
@@ -198,13 +197,13 @@ impl Setting {
         }
     }
 
-    fn invalid(&self, text: &str, reason: String) -> Invalid {
+    fn invalid(&self, text: &str, reason: String) -> InvalidValue {
         let value = if self.is_sensitive() {
             "[hidden]".to_owned()
         } else {
             text.to_owned()
         };
-        Invalid::Value {
+        InvalidValue::Value {
             name: self.name,
             value,
             reason,
@@ -213,18 +212,18 @@ impl Setting {
 }
 
 fn at_least(min: impl fmt::Display) -> String {
-    format!("Value must be at least {min}")
+    format!("the minimum is {min}")
 }
 
 fn at_most(max: impl fmt::Display) -> String {
-    format!("Value must be no more than {max}")
+    format!("the maximum is {max}")
 }
 
 fn one_of(options: &[&str]) -> String {
-    format!("String must be one of: {}", options.join(", "))
+    format!("expected one of {}", options.join(", "))
 }
 
-fn are_replicas(items: &[String]) -> bool {
+fn is_replica_list(items: &[String]) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let is_pair = |item: &String| {
         let pair = item.split_once(':');

@@ -1,4 +1,4 @@
-//! `ApiKey`, one line for each api, and `for_each_api`.
+//! Generates the `ApiKey` enum and the `for_each_api` macro.
 
 use crate::table::{Api, Versions};
 use std::fmt::Write;
@@ -7,7 +7,7 @@ pub fn generate(apis: &[Api]) -> String {
     let mut code = String::from("api_keys! {\n");
     for api in apis {
         let Versions { first, last } = api.stable;
-        // No version is flexible where the first flexible one is past the last.
+        // `i16::MAX` means that the API has no flexible version.
         let flexible = match api.request.flexible() {
             Versions::NONE => i16::MAX,
             versions => versions.first,
@@ -16,13 +16,13 @@ pub fn generate(apis: &[Api]) -> String {
         assert_eq!(
             api.request.flexible(),
             api.response.flexible(),
-            "{name}: one first flexible version for both directions"
+            "{name}: request and response must have the same flexible versions"
         );
         add!(code, "    {name} = {key}, {first}, {last}, {flexible};");
     }
     code.push_str("}\n");
     code.push_str(
-        "/// Calls a macro with every api that has a version and its request: `{ Produce ProduceRequest, ... }`.\n\
+        "/// Calls a macro with every supported API and its request type: `{ Produce ProduceRequest, ... }`.\n\
          #[macro_export]\n\
          macro_rules! for_each_api { ($callback:ident) => { $callback! {\n",
     );

@@ -1,32 +1,33 @@
-//! The tables of the checker: every message's structures as constants (`src/check/schema.rs` has their types).
+//! Generates the checker's tables, which describe every message as constants. Their types are in
+//! `src/check/schema.rs`.
 
 use crate::names::snake;
 use crate::table::{Api, Field, Message, Struct, Versions};
 use std::fmt::Write;
 
-/// Structures nest as deep as this at most, which bounds the checker's recursion.
+/// The maximum nesting depth of structures, which bounds the checker's recursion.
 const MAX_DEPTH: usize = 8;
 
-/// What the generated code calls its tables, and where the messages are.
-pub struct Names {
+/// The names of the generated tables, and the path of the module that defines the messages.
+pub struct TableNames {
     requests: &'static str,
     responses: &'static str,
     messages: &'static str,
 }
 
-pub const APIS: Names = Names {
+pub const APIS: TableNames = TableNames {
     requests: "REQUESTS",
     responses: "RESPONSES",
     messages: "crate::messages",
 };
 
-pub const GROUP_RECORDS: Names = Names {
+pub const GROUP_RECORDS: TableNames = TableNames {
     requests: "KEYS",
     responses: "VALUES",
     messages: "crate::group_records",
 };
 
-pub fn generate(apis: &[Api], names: &Names) -> String {
+pub fn generate(apis: &[Api], names: &TableNames) -> String {
     let mut code = String::new();
     for message in apis.iter().flat_map(|api| [&api.request, &api.response]) {
         message_code(&mut code, message, names.messages);
@@ -54,7 +55,7 @@ pub fn generate(apis: &[Api], names: &Names) -> String {
 fn message_code(code: &mut String, message: &Message, messages: &str) {
     let module = snake(&message.name);
     let upper = module.to_uppercase();
-    bound(message, &message.fields, 0);
+    assert_bounded(message, &message.fields, 0);
     for structure in &message.structs {
         let Struct { name, fields } = structure;
         let fields = fields_code(message, fields);
@@ -74,18 +75,23 @@ fn message_code(code: &mut String, message: &Message, messages: &str) {
     add!(code, "static {upper}: &[Field] = {fields};");
 }
 
-/// Shows that structures nest in each other for a while only, and that elements of arrays have at least a byte.
-fn bound(message: &Message, fields: &[Field], depth: usize) {
-    assert!(depth < MAX_DEPTH, "{} nests too deep", message.name);
+/// Asserts that structures nest less than `MAX_DEPTH` deep and that every array element takes at
+/// least one byte.
+fn assert_bounded(message: &Message, fields: &[Field], depth: usize) {
+    assert!(depth < MAX_DEPTH, "{} is nested too deeply", message.name);
     for field in fields {
         let Some(structure) = structure_of(message, field) else {
             continue;
         };
-        bound(message, &structure.fields, depth + 1);
+        assert_bounded(message, &structure.fields, depth + 1);
         let versions = field.versions.intersect(message.versions());
         for version in versions.first..=versions.last {
             let min_bytes = min_bytes(message, structure, version);
-            assert!(min_bytes > 0, "{}: elements of no bytes", field.name);
+            assert!(
+                min_bytes > 0,
+                "{}: elements must take at least one byte",
+                field.name
+            );
         }
     }
 }
@@ -118,7 +124,7 @@ fn fields_code(message: &Message, fields: &[Field]) -> String {
             versions(field.null),
             field.tag,
         )
-        .expect("into a string");
+        .expect("writing to a String cannot fail");
     }
     code.push(']');
     code
@@ -131,10 +137,10 @@ pub fn first_flexible(message: &Message) -> i16 {
     }
 }
 
-/// The bytes that a value of this structure has at least: what bounds the length of an array of it.
+/// Returns the minimum encoded size of the structure, which bounds the length of an array of it.
 fn min_bytes(message: &Message, structure: &Struct, version: i16) -> usize {
     let is_flexible = version >= first_flexible(message);
-    let of_field = |field: &Field| {
+    let field_min_bytes = |field: &Field| {
         let is_nullable = contains(field.null, version);
         match primitive_bytes(&field.item) {
             _ if !contains(field.versions, version) || field.tag.is_some() => 0,
@@ -146,13 +152,13 @@ fn min_bytes(message: &Message, structure: &Struct, version: i16) -> usize {
                 _ if is_nullable => 1,
                 name => {
                     let inner = structure_of(message, field);
-                    let inner = inner.unwrap_or_else(|| panic!("no structure {name}"));
+                    let inner = inner.unwrap_or_else(|| panic!("structure {name} is not defined"));
                     min_bytes(message, inner, version)
                 }
             },
         }
     };
-    let fields: usize = structure.fields.iter().map(of_field).sum();
+    let fields: usize = structure.fields.iter().map(field_min_bytes).sum();
     fields + usize::from(is_flexible)
 }
 

@@ -1,26 +1,28 @@
-//! The module `messages`: what of it is taken from crate `kafka-protocol`, and code for what is not.
+//! Generates the `messages` module: re-exports from the `kafka-protocol` crate where possible, and
+//! our own message types otherwise.
 
 use crate::checker::first_flexible;
 use crate::names::snake;
 use crate::table::{Api, Field, Message, Versions};
 use std::fmt::Write;
 
-/// The keys that kafka-protocol 0.18 lacks or has in an older version, if only in one direction. The test against Kafka's own
-/// bytes shows when one is missing here.
-const OURS: [i16; 19] = [
+/// The API keys whose request or response kafka-protocol 0.18 lacks or has only in an older
+/// version. The golden test against Kafka's bytes fails if a key is missing here.
+const GENERATED_API_KEYS: [i16; 19] = [
     2, 8, 9, 18, 27, 28, 35, 42, 63, 78, 79, 80, 85, 87, 88, 89, 90, 93, 94,
 ];
 
 pub fn generate(apis: &[Api]) -> String {
     let mut code = String::new();
     for api in apis {
-        // An api without a version has no messages, in the crate neither; its checker never asks for structures.
+        // A removed API has no versions and no message types, here or in kafka-protocol. Its
+        // checker table refers to no structures.
         if api.stable == Versions::NONE {
             continue;
         }
         for message in [&api.request, &api.response] {
             let (module, name) = (snake(&message.name), &message.name);
-            if OURS.contains(&api.key) {
+            if GENERATED_API_KEYS.contains(&api.key) {
                 add!(code, "pub mod {module} {{");
                 add!(code, "use crate::own::prelude::*;");
                 message_code(&mut code, message);
@@ -38,7 +40,7 @@ pub fn generate(apis: &[Api]) -> String {
     code
 }
 
-/// The structures of a message, and how its versions are written.
+/// Generates a message's structs and the `form` function that says which versions are flexible.
 pub fn message_code(code: &mut String, message: &Message) {
     for structure in &message.structs {
         structure_code(code, message, &structure.name, &structure.fields);
@@ -52,14 +54,14 @@ pub fn message_code(code: &mut String, message: &Message) {
     );
 }
 
-/// What a message is to its api.
+/// Generates the `HeaderVersion` and `Request` impls that tie a message to its API.
 fn api_code(code: &mut String, api: &Api, message: &Message) {
     let Message { name, .. } = message;
     let is_request = std::ptr::eq(message, &api.request);
     let (request, key) = (&api.request.name, api.key);
     let header = match (is_request, key) {
         (true, _) => "1 + i16::from(form(version).is_flexible())",
-        // The answer to ApiVersions has header version 0 always.
+        // The ApiVersions response always uses header version 0.
         (false, 18) => "{ let _ = version; 0 }",
         (false, _) => "i16::from(form(version).is_flexible())",
     };
@@ -80,12 +82,12 @@ fn api_code(code: &mut String, api: &Api, message: &Message) {
 
 fn structure_code(code: &mut String, message: &Message, name: &str, fields: &[Field]) {
     let Versions { first, last } = message.versions();
-    add!(code, "/// Of versions {first} to {last}.");
+    add!(code, "/// Valid in versions {first} to {last}.");
     add!(code, "#[non_exhaustive]");
     add!(code, "#[derive(Clone, Debug, PartialEq)]");
     add!(code, "pub struct {name} {{");
     for field in fields {
-        add!(code, "/// {}", in_words(field, message));
+        add!(code, "/// {}", field_doc(field, message));
         add!(code, "pub {}: {},", snake(&field.name), rust_type(field));
     }
     add!(code, "/// Tagged fields that Kafka 4.4 does not know.");
@@ -149,10 +151,10 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
         let write = format!("self.{name}.write(out, form)?;");
         match (condition(field, message), field.is_ignorable) {
             (None, _) => add!(code, "{write}"),
-            (Some(is_there), true) => add!(code, "if {is_there} {{ {write} }}"),
-            (Some(is_there), false) => add!(
+            (Some(is_present), true) => add!(code, "if {is_present} {{ {write} }}"),
+            (Some(is_present), false) => add!(
                 code,
-                "if {is_there} {{ {write} }} else {{ absent(&self.{name}, &{}, {name:?})?; }}",
+                "if {is_present} {{ {write} }} else {{ absent(&self.{name}, &{}, {name:?})?; }}",
                 default(field)
             ),
         }
@@ -160,12 +162,12 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
     let mut tagged: Vec<&Field> = fields.iter().filter(|field| field.tag.is_some()).collect();
     tagged.sort_by_key(|field| field.tag);
     for field in &tagged {
-        if let (Some(is_there), false) = (condition(field, message), field.is_ignorable) {
+        if let (Some(is_present), false) = (condition(field, message), field.is_ignorable) {
             let name = snake(&field.name);
             let default = default(field);
             add!(
                 code,
-                "let is_there = {is_there}; if !is_there {{ absent(&self.{name}, &{default}, {name:?})?; }}"
+                "let is_present = {is_present}; if !is_present {{ absent(&self.{name}, &{default}, {name:?})?; }}"
             );
         }
     }
@@ -177,11 +179,11 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
     }
     for field in tagged {
         let (name, default) = (snake(&field.name), default(field));
-        let is_there = condition(field, message).map_or(String::new(), |is| format!("{is} && "));
+        let is_present = condition(field, message).map_or(String::new(), |is| format!("{is} && "));
         let tag = field.tag.unwrap_or_default();
         add!(
             code,
-            "if {is_there}is_set(&self.{name}, &{default}) {{ tagged.add({tag}, &self.{name}, form)?; }}"
+            "if {is_present}is_set(&self.{name}, &{default}) {{ tagged.add({tag}, &self.{name}, form)?; }}"
         );
     }
     add!(code, "tagged.write(&self.unknown_tagged_fields, out)?;");
@@ -199,7 +201,7 @@ fn read_code(code: &mut String, message: &Message, fields: &[Field]) {
         let read = format!("read.{name} = Value::read(buf, form)?;");
         match condition(field, message) {
             None => add!(code, "{read}"),
-            Some(is_there) => add!(code, "if {is_there} {{ {read} }}"),
+            Some(is_present) => add!(code, "if {is_present} {{ {read} }}"),
         }
     }
     add!(code, "if form.is_flexible() {{");
@@ -218,17 +220,18 @@ fn read_code(code: &mut String, message: &Message, fields: &[Field]) {
     for field in fields {
         let Some(tag) = field.tag else { continue };
         let name = snake(&field.name);
-        let is_there = condition(field, message).map_or(String::new(), |is| format!("if {is} "));
+        let is_present = condition(field, message).map_or(String::new(), |is| format!("if {is} "));
         add!(
             code,
-            "{tag} {is_there}=> {{ read.{name} = Value::read(buf, form)?; Ok(true) }}"
+            "{tag} {is_present}=> {{ read.{name} = Value::read(buf, form)?; Ok(true) }}"
         );
     }
     add!(code, "_ => Ok(false), }})?;");
     add!(code, "}} let _ = version; Ok(read) }}");
 }
 
-/// When the field is there, if not in every version of the message.
+/// Returns the version condition under which the field is present, or `None` if it is present in
+/// every version of the message.
 fn condition(field: &Field, message: &Message) -> Option<String> {
     let all = message.versions();
     let Versions { first, last } = field.versions.intersect(all);
@@ -240,20 +243,21 @@ fn condition(field: &Field, message: &Message) -> Option<String> {
     }
 }
 
-fn in_words(field: &Field, message: &Message) -> String {
+fn field_doc(field: &Field, message: &Message) -> String {
     let Versions { first, last } = field.versions.intersect(message.versions());
-    let mut words = match first == last {
+    let mut doc = match first == last {
         true => format!("Version {first}"),
         false => format!("Versions {first} to {last}"),
     };
     let null = field.null.intersect(message.versions());
     if null != Versions::NONE {
-        write!(words, "; null in {} to {}", null.first, null.last).expect("into a string");
+        write!(doc, "; null in {} to {}", null.first, null.last)
+            .expect("writing to a String cannot fail");
     }
     if let Some(tag) = field.tag {
-        write!(words, "; tag {tag}").expect("into a string");
+        write!(doc, "; tag {tag}").expect("writing to a String cannot fail");
     }
-    words
+    doc
 }
 
 fn is_nullable(field: &Field) -> bool {
@@ -281,13 +285,13 @@ fn rust_type(field: &Field) -> String {
         ("bytes" | "records", None) => "Bytes",
         (structure, None) => structure,
     };
-    let whole = match field.is_array {
+    let full_type = match field.is_array {
         true => format!("Vec<{item}>"),
         false => item.to_string(),
     };
     match is_nullable(field) {
-        true => format!("Option<{whole}>"),
-        false => whole,
+        true => format!("Option<{full_type}>"),
+        false => full_type,
     }
 }
 
@@ -304,7 +308,7 @@ fn default(field: &Field) -> String {
         Some(value) => {
             assert!(
                 field.item != "string" && field.item != "uuid",
-                "{}: a default that needs more than is here",
+                "{}: the generator does not support string or uuid defaults",
                 field.name
             );
             value.to_string()

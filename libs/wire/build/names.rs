@@ -1,6 +1,6 @@
-//! Kafka's names as Rust writes them, in the way of crate `kafka-protocol`.
+//! Converts Kafka's names to Rust names, following the `kafka-protocol` crate.
 
-/// `ListOffsetsRequest` as `list_offsets_request`.
+/// Converts a name to snake case: `ListOffsetsRequest` becomes `list_offsets_request`.
 pub fn snake(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut snake = String::new();

@@ -1,4 +1,5 @@
-//! The module `group_records`: keys and values as structures, and `GroupRecord`, which is either with its type.
+//! Generates the `group_records` module: a struct for each key and value, and the `GroupRecord`
+//! enum that pairs them by record type.
 
 use crate::messages::message_code;
 use crate::names::snake;

@@ -1,6 +1,7 @@
-//! Reads the table of messages. Its notation is explained at its head.
+//! Parses a schema table. The header comment of each file in `schema/` explains the notation.
 
-/// From the first version to the last, both included; `last` is `i16::MAX` when the table says `3+`. Empty when last < first.
+/// An inclusive range of versions. `last` is `i16::MAX` for an open range such as `3+`. The range
+/// is empty if `last < first`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     pub first: i16,
@@ -52,7 +53,7 @@ pub struct Message {
     pub versions: Option<Versions>,
     pub flexible: Option<Versions>,
     pub fields: Vec<Field>,
-    /// Structures by name: those used once, too.
+    /// All nested structures, both named and declared inline.
     pub structs: Vec<Struct>,
 }
 
@@ -74,7 +75,7 @@ pub struct Struct {
 #[derive(Clone)]
 pub struct Field {
     pub name: String,
-    /// Without the `[]` of an array.
+    /// The type name, without the `[]` prefix of an array.
     pub item: String,
     pub is_array: bool,
     pub versions: Versions,
@@ -85,7 +86,8 @@ pub struct Field {
     pub entity: Option<String>,
 }
 
-/// How a table calls its pairs of messages, and how their names end.
+/// The keywords that a table uses. `pair` introduces a pair of messages; `request` and `response`
+/// hold the keyword and the type name suffix of each message.
 pub struct Notation {
     pub pair: &'static str,
     pub request: (&'static str, &'static str),
@@ -98,7 +100,7 @@ pub const APIS: Notation = Notation {
     response: ("response", "Response"),
 };
 
-/// The key of a record stands where an api has its request, the value where it has its response.
+/// In the record table, the key takes the place of the request and the value that of the response.
 pub const RECORDS: Notation = Notation {
     pair: "record",
     request: ("key", "Key"),
@@ -122,21 +124,21 @@ pub fn parse(text: &str, notation: &Notation) -> Result<Vec<Api>, String> {
         rest = after;
         let pair = notation.pair;
         let [word, key, name, stable] = line.words[..] else {
-            return Err(line.error(&format!("not `{pair} KEY NAME VERSIONS`")));
+            return Err(line.error(&format!("expected `{pair} KEY NAME VERSIONS`")));
         };
         if word != pair {
-            return Err(line.error(&format!("not `{pair}`")));
+            return Err(line.error(&format!("expected `{pair}`")));
         }
         let mut message = |(kind, suffix): (&str, &str)| {
             let Some((line, after)) = rest.split_first() else {
                 return Err(format!("{pair} {name} has no {kind}"));
             };
             let [word, versions, flexible] = line.words[..] else {
-                return Err(line.error("not `KIND VERSIONS flexible=VERSIONS`"));
+                return Err(line.error("expected `KIND VERSIONS flexible=VERSIONS`"));
             };
             let flexible = flexible.strip_prefix("flexible=");
             if word != kind || flexible.is_none() {
-                return Err(line.error(&format!("not a {kind}")));
+                return Err(line.error(&format!("expected `{kind} VERSIONS flexible=VERSIONS`")));
             }
             let mut message = Message {
                 name: format!("{name}{suffix}"),
@@ -151,7 +153,10 @@ pub fn parse(text: &str, notation: &Notation) -> Result<Vec<Api>, String> {
         let request = message(notation.request)?;
         let response = message(notation.response)?;
         apis.push(Api {
-            key: line.located(key.parse().map_err(|_| "not a key".to_string()))?,
+            key: line.located(
+                key.parse()
+                    .map_err(|_| "the key must be an integer".to_string()),
+            )?,
             name: name.to_string(),
             stable: line.located(Versions::parse(stable))?,
             request,
@@ -168,16 +173,17 @@ struct Line<'a> {
 }
 
 impl Line<'_> {
-    fn error(&self, what: &str) -> String {
-        format!("line {}: {what}", self.number)
+    fn error(&self, reason: &str) -> String {
+        format!("line {}: {reason}", self.number)
     }
 
     fn located<T>(&self, result: Result<T, String>) -> Result<T, String> {
-        result.map_err(|what| self.error(&what))
+        result.map_err(|reason| self.error(&reason))
     }
 }
 
-/// The lines of this depth from the front of `rest`, with what is indented below them.
+/// Consumes the lines at this depth from the front of `rest`, together with the lines nested under
+/// them.
 fn fields(
     rest: &mut &[Line],
     depth: usize,
@@ -212,7 +218,7 @@ fn fields(
 
 fn field(words: &[&str]) -> Result<Field, String> {
     let [name, kind, versions, rest @ ..] = words else {
-        return Err("not `FIELD TYPE VERSIONS`".to_string());
+        return Err("expected `FIELD TYPE VERSIONS`".to_string());
     };
     let mut field = Field {
         name: name.to_string(),
@@ -231,17 +237,20 @@ fn field(words: &[&str]) -> Result<Field, String> {
                 field.null = Versions::parse(versions)?.intersect(field.versions)
             }
             Some(("tag", tag)) => {
-                let (number, tagged) = tag.split_once(':').ok_or("a tag without versions")?;
-                // A field that is tagged only in some of its versions needs more than is here.
+                let (number, tagged) = tag
+                    .split_once(':')
+                    .ok_or("expected `tag=NUMBER:VERSIONS`")?;
+                // The generator does not support fields that are tagged in only some of their
+                // versions.
                 if Versions::parse(tagged)? != field.versions {
-                    return Err("its tagged versions are not its versions".to_string());
+                    return Err("a tagged field must be tagged in all of its versions".to_string());
                 }
-                field.tag = Some(number.parse().map_err(|_| "not a tag")?);
+                field.tag = Some(number.parse().map_err(|_| "the tag must be an integer")?);
             }
             Some(("default", value)) => field.default = Some(value.to_string()),
             Some(("entity", entity)) => field.entity = Some(entity.to_string()),
             None if *word == "ignorable" => field.is_ignorable = true,
-            _ => return Err(format!("{word:?} is not known")),
+            _ => return Err(format!("unknown field attribute {word:?}")),
         }
     }
     Ok(field)

@@ -1,4 +1,4 @@
-//! The apis of Kafka 4.4 and their versions.
+//! The APIs of Kafka 4.4 and their versions.
 
 use crate::Error;
 use std::fmt;
@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 
 macro_rules! api_keys {
     ($($name:ident = $key:literal, $first:literal, $last:literal, $flexible:literal;)*) => {
-        /// Every api of Kafka 4.4. The four that Kafka 4.0 removed (4 to 7) are here without a version.
+        /// Every API of Kafka 4.4. The four that Kafka 4.0 removed (keys 4 to 7) are listed with an
+        /// empty version range.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ApiKey {
@@ -14,7 +15,7 @@ macro_rules! api_keys {
         }
 
         impl ApiKey {
-            /// In ascending order of their keys, which are their positions, too.
+            /// All APIs in key order. An API's key is also its index in this slice.
             pub const ALL: &[ApiKey] = &[$(ApiKey::$name,)*];
 
             pub fn name(self) -> &'static str {
@@ -35,7 +36,7 @@ macro_rules! api_keys {
                 }
             }
 
-            /// The valid versions that Kafka 4.4 calls stable.
+            /// Returns the versions that Kafka 4.4 supports and marks as stable.
             pub fn versions(self) -> RangeInclusive<i16> {
                 match self {
                     $(ApiKey::$name => RangeInclusive::new($first, $last),)*
@@ -54,17 +55,19 @@ macro_rules! api_keys {
 include!(concat!(env!("OUT_DIR"), "/api_keys.rs"));
 
 impl ApiKey {
-    /// Whether this version has compact lengths and tagged fields (KIP-482).
+    /// Returns whether this version uses compact lengths and tagged fields (KIP-482).
     pub fn is_flexible(self, version: i16) -> bool {
         version >= self.first_flexible_version()
     }
 
-    /// Defined for every version, known or not: a header must be read before its version can be refused.
+    /// Returns the request header version. It is defined even for unsupported API versions, because
+    /// the header must be read before the request can be rejected.
     pub fn request_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 
-    /// The answer to ApiVersions has header version 0 always: a client reads it before it knows what the broker speaks.
+    /// Returns the response header version. ApiVersions always uses version 0, because a client
+    /// reads that response before it knows which versions the broker supports.
     pub fn response_header_version(self, version: i16) -> i16 {
         i16::from(self != ApiKey::ApiVersions && self.is_flexible(version))
     }
@@ -98,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_is_its_position() {
+    fn api_key_equals_its_index() {
         assert_eq!(ApiKey::ALL.len(), 95);
         for (at, &key) in ApiKey::ALL.iter().enumerate() {
             assert_eq!(key as usize, at);
@@ -113,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_kafka_removed_has_no_version() {
+    fn only_removed_apis_have_no_versions() {
         for &key in ApiKey::ALL {
             let removed = (4..=7).contains(&(key as i16));
             assert_eq!(key.versions().is_empty(), removed, "{key}");
@@ -121,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_follow_flexibility_but_for_the_answer_to_api_versions() {
+    fn flexible_versions_use_flexible_headers_except_api_versions_response() {
         assert_eq!(ApiKey::Produce.versions(), 3..=13);
         assert_eq!(ApiKey::Produce.request_header_version(8), 1);
         assert_eq!(ApiKey::Produce.request_header_version(9), 2);
@@ -137,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_kafka_calls_unstable_are_left_out() {
+    fn unstable_versions_are_excluded() {
         assert_eq!(ApiKey::InitProducerId.versions(), 0..=5);
     }
 }

@@ -1,4 +1,4 @@
-//! Writes record batches: for log compaction, transaction markers, tests and benchmarks.
+//! Builds record batches for log compaction, transaction markers, tests and benchmarks.
 
 use crate::batch::{
     Attributes, BatchHeader, HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE,
@@ -8,7 +8,7 @@ use crate::compression::{self, Compression};
 use crate::record::{Headers, Record};
 use bytes::{Bytes, BytesMut};
 
-/// All of a batch but its records.
+/// The header fields of the batch to build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchSettings {
     pub base_offset: i64,
@@ -16,16 +16,18 @@ pub struct BatchSettings {
     pub compression: Compression,
     pub is_transactional: bool,
     pub is_control: bool,
-    /// The broker's time, which then stands for every record's.
+    /// If set, the batch uses LogAppendTime and this timestamp applies to every record.
     pub log_append_time_ms: Option<i64>,
-    /// Takes the base timestamp's place (KIP-534).
+    /// If set, this is stored in place of the base timestamp (KIP-534).
     pub delete_horizon_ms: Option<i64>,
-    /// Instead of the largest of the records': a batch that lost all of them keeps its own.
+    /// Overrides the largest record timestamp. A batch emptied by compaction keeps its max
+    /// timestamp.
     pub max_timestamp_ms: Option<i64>,
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub base_sequence: i32,
-    /// Instead of the last record's offset delta: a batch that lost its last records keeps its offsets.
+    /// Overrides the last record's offset delta. A batch keeps its offset range when compaction
+    /// removes its last records.
     pub last_offset_delta: Option<i32>,
 }
 
@@ -49,8 +51,8 @@ impl Default for BatchSettings {
 }
 
 impl BatchSettings {
-    /// What a batch keeps when log compaction writes it anew.
-    pub fn of(header: &BatchHeader) -> Result<BatchSettings, crate::batch::Error> {
+    /// Returns the settings that a batch keeps when log compaction rewrites it.
+    pub fn from_header(header: &BatchHeader) -> Result<BatchSettings, crate::batch::Error> {
         Ok(BatchSettings {
             base_offset: header.base_offset,
             leader_epoch: header.leader_epoch,
@@ -87,36 +89,40 @@ impl BatchSettings {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("record {index} has offset delta {found}, the one before it {previous}")]
+    #[error(
+        "record {index} has offset delta {found}, which is not above the previous delta {previous}"
+    )]
     OffsetNotAscending {
         index: u32,
         found: i32,
         previous: i32,
     },
-    #[error("the last offset delta {last_offset_delta} is below the last record's, {found}")]
+    #[error(
+        "last offset delta {last_offset_delta} is below the last record's offset delta {found}"
+    )]
     LastOffsetTooSmall { last_offset_delta: i32, found: i32 },
     #[error("a batch without records needs a last offset delta")]
     NoOffsets,
-    #[error("the batch at offset {base_offset} would end beyond the last offset there is")]
-    BeyondLastOffset { base_offset: i64 },
-    #[error("a batch of {bytes} bytes and {records} records exceeds what its header can say")]
+    #[error("the batch at offset {base_offset} would overflow the maximum offset")]
+    OffsetOverflow { base_offset: i64 },
+    #[error("a batch of {bytes} bytes and {records} records is too large for the batch header")]
     TooLarge { bytes: usize, records: u32 },
     #[error(transparent)]
     Compression(#[from] compression::Error),
 }
 
-/// Records go in by ascending offset, the batch comes out of [`BatchBuilder::build`], which also reports the first fault of
-/// what went in.
+/// Builds one record batch. Records must be added in ascending offset order. Adding never fails;
+/// [`BatchBuilder::build`] returns the first error instead.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     settings: BatchSettings,
-    /// Room for the header, then the records.
+    /// Space reserved for the header, followed by the encoded records.
     bytes: BytesMut,
     base_timestamp_ms: Option<i64>,
     max_timestamp_ms: i64,
     last_offset_delta: i32,
     record_count: u32,
-    fault: Option<Error>,
+    first_error: Option<Error>,
 }
 
 impl BatchBuilder {
@@ -128,16 +134,16 @@ impl BatchBuilder {
             max_timestamp_ms: NO_TIMESTAMP,
             last_offset_delta: -1,
             record_count: 0,
-            fault: None,
+            first_error: None,
         }
     }
 
-    /// Makes room for so many bytes of records.
+    /// Reserves capacity for `bytes` more bytes of records.
     pub fn reserve(&mut self, bytes: usize) {
         self.bytes.reserve(bytes);
     }
 
-    /// Adds a record at the offset after the last.
+    /// Adds a record at the next offset.
     pub fn push(
         &mut self,
         timestamp_ms: i64,
@@ -154,10 +160,11 @@ impl BatchBuilder {
         self.push_record(timestamp_ms, record)
     }
 
-    /// Adds `record` at its offset delta, which may leave a gap; its timestamp delta follows from `timestamp_ms`.
+    /// Adds `record` at its own offset delta, which may leave a gap. Its timestamp delta is
+    /// computed from `timestamp_ms`.
     pub fn push_record(&mut self, timestamp_ms: i64, record: Record) -> &mut BatchBuilder {
         if record.offset_delta <= self.last_offset_delta {
-            self.fault.get_or_insert(Error::OffsetNotAscending {
+            self.first_error.get_or_insert(Error::OffsetNotAscending {
                 index: self.record_count,
                 found: record.offset_delta,
                 previous: self.last_offset_delta,
@@ -183,12 +190,13 @@ impl BatchBuilder {
         self.record_count
     }
 
-    /// Bytes of the batch so far, before compression.
+    /// Returns the current size of the batch, before compression.
     pub fn size_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// With what was not known when the first record came; a delete horizon had to be.
+    /// Builds the batch with settings that were not known when the builder was created. The
+    /// original delete horizon is kept, because the records' timestamp deltas are relative to it.
     pub fn build_with(mut self, settings: BatchSettings) -> Result<Bytes, Error> {
         self.settings = BatchSettings {
             delete_horizon_ms: self.settings.delete_horizon_ms,
@@ -198,8 +206,8 @@ impl BatchBuilder {
     }
 
     pub fn build(self) -> Result<Bytes, Error> {
-        if let Some(fault) = self.fault {
-            return Err(fault);
+        if let Some(error) = self.first_error {
+            return Err(error);
         }
         let settings = self.settings;
         let last_offset_delta = settings.last_offset_delta.unwrap_or(self.last_offset_delta);
@@ -215,13 +223,13 @@ impl BatchBuilder {
         let base_offset = settings.base_offset;
         let offsets = i64::from(last_offset_delta) + 1;
         if base_offset.checked_add(offsets).is_none() {
-            return Err(Error::BeyondLastOffset { base_offset });
+            return Err(Error::OffsetOverflow { base_offset });
         }
         let mut bytes = self.bytes;
         if settings.compression != Compression::None && self.record_count > 0 {
-            let packed = compression::compress(settings.compression, &bytes[HEADER_BYTES..])?;
+            let compressed = compression::compress(settings.compression, &bytes[HEADER_BYTES..])?;
             bytes.truncate(HEADER_BYTES);
-            bytes.extend_from_slice(&packed);
+            bytes.extend_from_slice(&compressed);
         }
         if i32::try_from(bytes.len()).is_err() || i32::try_from(self.record_count).is_err() {
             return Err(Error::TooLarge {

@@ -1,11 +1,12 @@
-//! From frames to messages and back. Nothing is decoded that the checker has not passed.
+//! Encodes and decodes requests and responses. Every message is validated by the checker before it
+//! is decoded.
 
 use crate::messages::traits::{Decodable, Encodable, Request};
-use crate::{ApiKey, Error, Parts, check, frame, varint};
+use crate::{ApiKey, Error, FrameParts, check, frame, varint};
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Reads the body of a request, whose header is already gone ([`frame::decode_request_header`]). What the message keeps
-/// (strings, bytes, records) shares the memory of `body`.
+/// Decodes a request body whose header was already consumed by [`frame::decode_request_header`].
+/// The message's strings, bytes and records share the memory of `body`.
 pub fn decode_request<R: Request>(body: &mut Bytes, version: i16) -> Result<R, Error> {
     let api = api_of::<R>(version)?;
     let request_bytes = check::request(api, version, body)?;
@@ -13,7 +14,7 @@ pub fn decode_request<R: Request>(body: &mut Bytes, version: i16) -> Result<R, E
     decode(body, api.request_name(), version)
 }
 
-/// Reads the body of an answer, whose header is already gone ([`frame::decode_response_header`]).
+/// Decodes a response body whose header was already consumed by [`frame::decode_response_header`].
 pub fn decode_response<R: Request>(body: &mut Bytes, version: i16) -> Result<R::Response, Error> {
     let api = api_of::<R>(version)?;
     check::response(api, version, body)?;
@@ -39,11 +40,14 @@ fn decode<M: Decodable>(body: &mut Bytes, message: &'static str, version: i16) -
         version,
         reason: error.to_string(),
     })?;
-    debug_assert!(body.is_empty(), "{message} version {version} left bytes");
+    debug_assert!(
+        body.is_empty(),
+        "{message} version {version} left undecoded bytes"
+    );
     Ok(decoded)
 }
 
-/// A whole frame: its length, its header and the request.
+/// Encodes a complete request frame: length, header and body.
 pub fn encode_request<R: Request>(
     correlation_id: i32,
     client_id: Option<&str>,
@@ -61,7 +65,8 @@ pub fn encode_request<R: Request>(
     Ok(frame)
 }
 
-/// A whole frame: its length, its header and the answer, which must be that of `api`.
+/// Encodes a complete response frame: length, header and body. `response` must be the response type
+/// of `api`.
 pub fn encode_response<M: Encodable>(
     api: ApiKey,
     version: i16,
@@ -75,14 +80,16 @@ pub fn encode_response<M: Encodable>(
     Ok(frame)
 }
 
-/// The same of an answer whose bytes or records, all of them, were taken out and left empty, not null: they are sent from where they are.
-pub fn encode_response_around<M: Encodable>(
+/// Encodes a response frame without copying its payloads. The caller must have replaced every bytes
+/// or records field of `response` with an empty (not null) value, and passes the original values in
+/// order as `payloads`.
+pub fn encode_response_zero_copy<M: Encodable>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
     response: &M,
-    taken: Vec<Bytes>,
-) -> Result<Parts, Error> {
+    payloads: Vec<Bytes>,
+) -> Result<FrameParts, Error> {
     let unwritable = |reason: &str| Error::Unwritable {
         api,
         version,
@@ -90,47 +97,50 @@ pub fn encode_response_around<M: Encodable>(
     };
     let frame = encode_response(api, version, correlation_id, response)?;
     let body_start = frame::LENGTH_BYTES + frame::response_header_bytes(api, version);
-    let places = check::places_of_bytes(api, version, &frame[body_start..])?;
-    if places.len() != taken.len() {
-        return Err(unwritable("other bytes were taken out than it has"));
+    let positions = check::bytes_field_positions(api, version, &frame[body_start..])?;
+    if positions.len() != payloads.len() {
+        return Err(unwritable(
+            "the number of payloads differs from the number of bytes fields",
+        ));
     }
     let is_flexible = api.is_flexible(version);
     let empty_bytes = if is_flexible { 1 } else { 4 };
-    // What stands between, with the lengths of what was taken out.
-    let mut between = BytesMut::with_capacity(frame.len() + 4 * taken.len());
-    let mut ends = Vec::with_capacity(taken.len());
+    // `framing` holds everything except the payloads, including their real length prefixes.
+    let mut framing = BytesMut::with_capacity(frame.len() + 4 * payloads.len());
+    let mut ends = Vec::with_capacity(payloads.len());
     let mut at = 0;
-    for (place, bytes) in places.into_iter().zip(&taken) {
-        let place = body_start + place;
-        between.put_slice(&frame[at..place]);
+    for (position, bytes) in positions.into_iter().zip(&payloads) {
+        let position = body_start + position;
+        framing.put_slice(&frame[at..position]);
         match is_flexible {
-            true => varint::put_unsigned(&mut between, bytes.len() as u64 + 1),
-            false => between.put_i32(bytes.len() as i32),
+            true => varint::put_unsigned(&mut framing, bytes.len() as u64 + 1),
+            false => framing.put_i32(bytes.len() as i32),
         }
-        ends.push(between.len());
-        at = place + empty_bytes;
+        ends.push(framing.len());
+        at = position + empty_bytes;
     }
-    between.put_slice(&frame[at..]);
-    let taken_bytes: usize = taken.iter().map(Bytes::len).sum();
-    let length = between.len() - frame::LENGTH_BYTES + taken_bytes;
+    framing.put_slice(&frame[at..]);
+    let payload_bytes: usize = payloads.iter().map(Bytes::len).sum();
+    let length = framing.len() - frame::LENGTH_BYTES + payload_bytes;
     let length = i32::try_from(length).map_err(|_| unwritable("the frame is too long"))?;
-    between[..frame::LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
-    let between = between.freeze();
-    let mut parts = Parts::default();
+    framing[..frame::LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+    let framing = framing.freeze();
+    let mut parts = FrameParts::default();
     let mut at = 0;
-    for (end, bytes) in ends.into_iter().zip(taken) {
-        // The length of one that is empty stands with what follows it.
+    for (end, bytes) in ends.into_iter().zip(payloads) {
+        // An empty payload needs no part of its own, so its length prefix joins the next slice.
         if !bytes.is_empty() {
-            parts.push(between.slice(at..end));
+            parts.push(framing.slice(at..end));
             parts.push(bytes);
             at = end;
         }
     }
-    parts.push(between.slice(at..));
+    parts.push(framing.slice(at..));
     Ok(parts)
 }
 
-/// Sizes the message, begins its frame with `begin`, and writes it there. Returns where the body starts.
+/// Computes the message's size, starts a frame with `begin` and encodes the message into it.
+/// Returns the frame and the position of the body.
 fn encode<M: Encodable>(
     api: ApiKey,
     version: i16,
@@ -147,7 +157,7 @@ fn encode<M: Encodable>(
         .map_err(|error| unwritable(error.to_string()))?;
     let mut frame = begin(body_bytes).ok_or_else(|| {
         unwritable(format!(
-            "a length does not fit: the client id has at most {} bytes, the frame {}",
+            "a length is too large: the limits are {} bytes for the client id and {} for the frame",
             i16::MAX,
             i32::MAX
         ))
@@ -157,9 +167,10 @@ fn encode<M: Encodable>(
         .encode(&mut frame, version)
         .map_err(|error| unwritable(error.to_string()))?;
     let written = frame.len() - body_start;
-    // The frame's length is already written, so that a wrong one would shift whatever follows it on the connection.
+    // The frame length is already written. If it were wrong, the peer would misread everything that
+    // follows on the connection.
     if written != body_bytes {
-        let reason = format!("it has {written} bytes instead of {body_bytes}");
+        let reason = format!("encoded {written} bytes, but the computed size was {body_bytes}");
         return Err(unwritable(reason));
     }
     Ok((frame, body_start))

@@ -1,30 +1,30 @@
-//! What members of a consumer group tell one another through its coordinator: Kafka's `ConsumerProtocolSubscription` and
-//! `ConsumerProtocolAssignment`, versions 0 to 3.
+//! The payloads that members of a classic consumer group exchange through the coordinator: Kafka's
+//! `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, versions 0 to 3.
 //!
-//! A version above 3 begins as 3 does, and is read so, as Java reads it.
+//! Later versions only append fields, so they are decoded as version 3, as the Java client does.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What the members' protocol type is called.
+/// The protocol type of consumer groups.
 pub const PROTOCOL_TYPE: &str = "consumer";
 
-/// The newest version of both.
+/// The latest version of both the subscription and the assignment.
 pub const VERSION: i16 = 3;
 
-/// Partitions by the names of their topics.
+/// Partition indexes by topic name.
 pub type Partitions = BTreeMap<Arc<str>, BTreeSet<i32>>;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("a group member's {what} is cut short")]
-    Torn { what: &'static str },
-    #[error("a group member's {what} has version {version}; 0 is the first")]
+    #[error("a group member's {what} is truncated")]
+    Truncated { what: &'static str },
+    #[error("a group member's {what} has invalid negative version {version}")]
     Version { what: &'static str, version: i16 },
     #[error("a group member's {what} is not UTF-8")]
     NotUtf8 { what: &'static str },
-    #[error("{count} topics or partitions are too many")]
+    #[error("too many topics or partitions to encode: {count}")]
     TooMany { count: usize },
     #[error("a name of {bytes} bytes is too long")]
     LongName { bytes: usize },
@@ -32,7 +32,7 @@ pub enum Error {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
-    /// In which it was written: a member understands no newer assignment.
+    /// The version that the member wrote. The member cannot read an assignment of a newer version.
     pub version: i16,
     pub topics: Vec<String>,
     pub user_data: Option<Bytes>,
@@ -61,19 +61,19 @@ pub struct Assignment {
 }
 
 impl Subscription {
-    /// In the newest version.
+    /// Encodes the subscription in the latest version.
     pub fn encode(&self) -> Result<Bytes, Error> {
         let mut bytes = BytesMut::new();
         bytes.put_i16(VERSION);
         put_count(&mut bytes, self.topics.len())?;
         for topic in &self.topics {
-            put_text(&mut bytes, topic)?;
+            put_string(&mut bytes, topic)?;
         }
         put_user_data(&mut bytes, self.user_data.as_ref())?;
         put_partitions(&mut bytes, &self.owned)?;
         bytes.put_i32(self.generation.unwrap_or(-1));
         match &self.rack {
-            Some(rack) => put_text(&mut bytes, rack)?,
+            Some(rack) => put_string(&mut bytes, rack)?,
             None => bytes.put_i16(-1),
         }
         Ok(bytes.freeze())
@@ -86,7 +86,7 @@ impl Subscription {
         };
         let version = reader.version()?;
         let count = reader.count(2)?;
-        let topics = (0..count).map(|_| reader.text());
+        let topics = (0..count).map(|_| reader.string());
         let mut subscription = Subscription {
             version,
             topics: topics.collect::<Result<_, Error>>()?,
@@ -97,18 +97,19 @@ impl Subscription {
             subscription.owned = reader.partitions()?;
         }
         if version >= 2 {
-            let generation = reader.bytes.try_get_i32().map_err(|_| reader.torn())?;
+            let generation = reader.bytes.try_get_i32().map_err(|_| reader.truncated())?;
             subscription.generation = Some(generation).filter(|&generation| generation >= 0);
         }
         if version >= 3 {
-            subscription.rack = reader.nullable_text()?;
+            subscription.rack = reader.nullable_string()?;
         }
         Ok(subscription)
     }
 }
 
 impl Assignment {
-    /// In a version that the member understands, which all are alike but for their number.
+    /// Encodes the assignment in a version that the member can read. All versions have the same
+    /// layout and differ only in the version number.
     pub fn encode(&self, version: i16) -> Result<Bytes, Error> {
         let mut bytes = BytesMut::new();
         bytes.put_i16(version.min(VERSION));
@@ -117,7 +118,7 @@ impl Assignment {
         Ok(bytes.freeze())
     }
 
-    /// No bytes at all are what a member has that was given nothing.
+    /// Decodes an assignment. Empty input means that the member was assigned no partitions.
     pub fn decode(bytes: Bytes) -> Result<Assignment, Error> {
         if bytes.is_empty() {
             return Ok(Assignment::default());
@@ -140,12 +141,12 @@ struct Reader {
 }
 
 impl Reader {
-    fn torn(&self) -> Error {
-        Error::Torn { what: self.what }
+    fn truncated(&self) -> Error {
+        Error::Truncated { what: self.what }
     }
 
     fn version(&mut self) -> Result<i16, Error> {
-        match self.bytes.try_get_i16().map_err(|_| self.torn())? {
+        match self.bytes.try_get_i16().map_err(|_| self.truncated())? {
             version @ 0.. => Ok(version),
             version => Err(Error::Version {
                 what: self.what,
@@ -154,40 +155,41 @@ impl Reader {
         }
     }
 
-    /// Of items of at least `least` bytes each, all of which must still be there.
-    fn count(&mut self, least: usize) -> Result<usize, Error> {
-        let count = self.bytes.try_get_i32().map_err(|_| self.torn())?;
-        let count = usize::try_from(count.max(0)).map_err(|_| self.torn())?;
-        match count.checked_mul(least) {
+    /// Reads an array length and checks that the remaining bytes can hold that many items of at
+    /// least `min_item_bytes` each.
+    fn count(&mut self, min_item_bytes: usize) -> Result<usize, Error> {
+        let count = self.bytes.try_get_i32().map_err(|_| self.truncated())?;
+        let count = usize::try_from(count.max(0)).map_err(|_| self.truncated())?;
+        match count.checked_mul(min_item_bytes) {
             Some(needed) if needed <= self.bytes.remaining() => Ok(count),
-            _ => Err(self.torn()),
+            _ => Err(self.truncated()),
         }
     }
 
-    fn nullable_text(&mut self) -> Result<Option<String>, Error> {
-        let length = self.bytes.try_get_i16().map_err(|_| self.torn())?;
+    fn nullable_string(&mut self) -> Result<Option<String>, Error> {
+        let length = self.bytes.try_get_i16().map_err(|_| self.truncated())?;
         let Ok(length) = usize::try_from(length) else {
             return Ok(None);
         };
         if length > self.bytes.remaining() {
-            return Err(self.torn());
+            return Err(self.truncated());
         }
         let text = String::from_utf8(self.bytes.split_to(length).to_vec());
         text.map(Some)
             .map_err(|_| Error::NotUtf8 { what: self.what })
     }
 
-    fn text(&mut self) -> Result<String, Error> {
-        self.nullable_text()?.ok_or_else(|| self.torn())
+    fn string(&mut self) -> Result<String, Error> {
+        self.nullable_string()?.ok_or_else(|| self.truncated())
     }
 
     fn user_data(&mut self) -> Result<Option<Bytes>, Error> {
-        let length = self.bytes.try_get_i32().map_err(|_| self.torn())?;
+        let length = self.bytes.try_get_i32().map_err(|_| self.truncated())?;
         let Ok(length) = usize::try_from(length) else {
             return Ok(None);
         };
         if length > self.bytes.remaining() {
-            return Err(self.torn());
+            return Err(self.truncated());
         }
         Ok(Some(self.bytes.split_to(length)))
     }
@@ -196,11 +198,11 @@ impl Reader {
         let topics = self.count(6)?;
         let mut partitions = Partitions::new();
         for _ in 0..topics {
-            let topic: Arc<str> = Arc::from(self.text()?);
+            let topic: Arc<str> = Arc::from(self.string()?);
             for _ in 0..self.count(4)? {
-                let partition = self.bytes.try_get_i32().map_err(|_| self.torn())?;
-                let of_topic = partitions.entry(Arc::clone(&topic)).or_default();
-                of_topic.insert(partition);
+                let partition = self.bytes.try_get_i32().map_err(|_| self.truncated())?;
+                let topic_partitions = partitions.entry(Arc::clone(&topic)).or_default();
+                topic_partitions.insert(partition);
             }
         }
         Ok(partitions)
@@ -213,7 +215,7 @@ fn put_count(bytes: &mut BytesMut, count: usize) -> Result<(), Error> {
     Ok(())
 }
 
-fn put_text(bytes: &mut BytesMut, text: &str) -> Result<(), Error> {
+fn put_string(bytes: &mut BytesMut, text: &str) -> Result<(), Error> {
     let length = i16::try_from(text.len()).map_err(|_| Error::LongName { bytes: text.len() })?;
     bytes.put_i16(length);
     bytes.put_slice(text.as_bytes());
@@ -234,7 +236,7 @@ fn put_user_data(bytes: &mut BytesMut, data: Option<&Bytes>) -> Result<(), Error
 fn put_partitions(bytes: &mut BytesMut, partitions: &Partitions) -> Result<(), Error> {
     put_count(bytes, partitions.len())?;
     for (topic, ids) in partitions {
-        put_text(bytes, topic)?;
+        put_string(bytes, topic)?;
         put_count(bytes, ids.len())?;
         ids.iter().for_each(|id| bytes.put_i32(*id));
     }
@@ -258,7 +260,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_subscription_survives_the_wire(
+        fn subscription_round_trips(
             topics in proptest::collection::vec("[a-zé]{0,9}", 0..5),
             user_data in user_data(),
             owned in partitions(),
@@ -274,7 +276,7 @@ mod tests {
         }
 
         #[test]
-        fn an_assignment_survives_the_wire(partitions in partitions(), user_data in user_data()) {
+        fn assignment_round_trips(partitions in partitions(), user_data in user_data()) {
             let assignment = Assignment { partitions, user_data };
             let bytes = assignment.encode(VERSION).expect("encoded");
             prop_assert_eq!(Assignment::decode(bytes.clone()).expect("decoded"), assignment);
@@ -284,14 +286,14 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_break_the_readers(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = Subscription::decode(Bytes::from(bytes.clone()));
             let _ = Assignment::decode(Bytes::from(bytes));
         }
     }
 
     #[test]
-    fn the_first_version_has_topics_and_user_data_only() {
+    fn version_0_has_only_topics_and_user_data() {
         let bytes = Bytes::from_static(b"\0\0\0\0\0\x01\0\x01a\xff\xff\xff\xff");
         let subscription = Subscription::decode(bytes).expect("decoded");
         assert_eq!(subscription.topics, ["a"]);
@@ -299,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_is_read_as_the_last_known() {
+    fn newer_version_is_decoded_as_the_latest_known() {
         let partitions = Partitions::from([("a".into(), [4].into())]);
         let written = Assignment {
             partitions: partitions.clone(),
@@ -314,17 +316,17 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_cannot_be_there_is_refused() {
+    fn impossible_count_or_negative_version_is_rejected() {
         let check = |bytes: &'static [u8], expected: &str| {
-            let refused = Assignment::decode(Bytes::from_static(bytes)).expect_err("refused");
-            assert_eq!(refused.to_string(), expected);
+            let error = Assignment::decode(Bytes::from_static(bytes)).expect_err("rejected");
+            assert_eq!(error.to_string(), expected);
         };
-        let torn = "a group member's assignment is cut short";
-        check(b"\0\x01\x7f\xff\xff\xff", torn);
-        check(b"\0\x01\0\0\0\x01\0\x01a\x7f\xff\xff\xff", torn);
+        let truncated = "a group member's assignment is truncated";
+        check(b"\0\x01\x7f\xff\xff\xff", truncated);
+        check(b"\0\x01\0\0\0\x01\0\x01a\x7f\xff\xff\xff", truncated);
         check(
             b"\xff\xff",
-            "a group member's assignment has version -1; 0 is the first",
+            "a group member's assignment has invalid negative version -1",
         );
     }
 }

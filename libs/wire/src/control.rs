@@ -1,4 +1,4 @@
-//! Control records: what a record of a control batch says in its key and value (KIP-98).
+//! The keys and values of control records, such as transaction markers (KIP-98).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -6,7 +6,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 pub enum ControlType {
     Abort,
     Commit,
-    /// A type of another version or of a topic that is not a partition's log (a KRaft leader change, a snapshot's frame).
+    /// Any other type, such as a KRaft leader change, a snapshot header or footer, or a type from a
+    /// later version.
     Other(i16),
 }
 
@@ -27,7 +28,8 @@ const KEY_LEN: usize = 4;
 const END_MARKER_LEN: usize = 6;
 
 impl ControlType {
-    /// Reads a control record's key. Later versions only append fields, so only a negative version is refused.
+    /// Decodes a control record's key. Later versions only append fields, so only a negative
+    /// version is rejected.
     pub fn decode_key(mut key: &[u8]) -> Result<ControlType, Error> {
         check("key", key, KEY_LEN)?;
         let _version = key.get_i16();
@@ -91,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn markers_have_kafkas_bytes() {
+    fn markers_match_kafka_encoding() {
         assert_eq!(&ControlType::Abort.encode_key()[..], [0, 0, 0, 0]);
         assert_eq!(&ControlType::Commit.encode_key()[..], [0, 0, 0, 1]);
         let marker = EndMarker {
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_a_later_version_is_read_by_its_known_fields() {
+    fn newer_key_version_is_decoded_by_its_known_fields() {
         assert_eq!(
             ControlType::decode_key(&[0, 9, 0, 1, 7, 7]),
             Ok(ControlType::Commit)
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn short_keys_and_negative_versions_are_refused() {
+    fn short_keys_and_negative_versions_are_rejected() {
         for len in 0..KEY_LEN {
             assert!(ControlType::decode_key(&[0; KEY_LEN][..len]).is_err());
         }

@@ -1,50 +1,52 @@
-//! A controller as `kafka-storage format --initial-controllers` names it: `id@host:port:directory-id`.
+//! Parses controllers in the format of `kafka-storage format --initial-controllers`:
+//! `id@host:port:directory-id`.
 
 use crate::uuid::{self, Uuid};
 use std::fmt;
 use std::str::FromStr;
 
-/// Kafka's name for it. Read and written in one form: a host of IPv6 stands in brackets.
+/// A voter of the metadata quorum (the type name is Kafka's). In the text form, an IPv6 host is
+/// enclosed in brackets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DynamicVoter {
     pub id: i32,
-    /// Without the brackets of an IPv6 address; never empty.
+    /// The host, without IPv6 brackets. Never empty.
     pub host: String,
     pub port: u16,
-    /// Of the directory that holds its replica of the metadata.
+    /// The id of the log directory that holds the voter's metadata replica.
     pub directory_id: Uuid,
 }
 
-/// Why a text names no controller, in Kafka's words where Kafka has any.
+/// The reason why a controller or a list of controllers cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    #[error("No voters given.")]
+    #[error("The list of controllers is empty.")]
     NoVoters,
-    #[error("Node id {0} was specified more than once.")]
-    Twice(i32),
-    #[error("No @ found in dynamic voter string.")]
+    #[error("Node {0} is listed twice.")]
+    DuplicateNodeId(i32),
+    #[error("A controller must have the form id@host:port:directory-id, but the @ is missing.")]
     NoAt,
-    #[error("Invalid @ at beginning of dynamic voter string.")]
-    AtAtBeginning,
-    #[error("Failed to parse node id in dynamic voter string.")]
+    #[error("The node id before the @ is missing.")]
+    NoNodeId,
+    #[error("The node id must be an integer.")]
     NodeId,
-    #[error("Invalid negative node id {0} in dynamic voter string.")]
+    #[error("The node id is {0}, but must not be negative.")]
     NegativeNodeId(i32),
-    #[error("No hostname found after node id.")]
+    #[error("The host after the @ is missing.")]
     NoHost,
-    #[error("Hostname began with left bracket, but no right bracket was found.")]
+    #[error("The IPv6 host is missing its closing bracket.")]
     NoRightBracket,
-    #[error("No colon following hostname could be found.")]
+    #[error("The host must be followed by :port:directory-id.")]
     NoColonAfterHost,
-    #[error("Port section must start with a colon.")]
+    #[error("The closing bracket must be followed by a colon and the port.")]
     NoColonBeforePort,
-    #[error("No colon following port could be found.")]
+    #[error("The port must be followed by :directory-id.")]
     NoColonAfterPort,
-    #[error("Failed to parse port in dynamic voter string.")]
+    #[error("The port must be an integer.")]
     Port,
-    #[error("Invalid port {0} in dynamic voter string.")]
+    #[error("The port is {0}, but must be between 0 and 65535.")]
     PortRange(i64),
-    #[error("Failed to parse directory ID in dynamic voter string. {0}")]
+    #[error("The directory id is invalid: {0}.")]
     DirectoryId(uuid::ParseError),
 }
 
@@ -54,7 +56,7 @@ impl FromStr for DynamicVoter {
     fn from_str(text: &str) -> Result<DynamicVoter, ParseError> {
         let (id, rest) = text.trim().split_once('@').ok_or(ParseError::NoAt)?;
         if id.is_empty() {
-            return Err(ParseError::AtAtBeginning);
+            return Err(ParseError::NoNodeId);
         }
         let id: i32 = id.parse().map_err(|_| ParseError::NodeId)?;
         if id < 0 {
@@ -71,7 +73,7 @@ impl FromStr for DynamicVoter {
             None if rest.is_empty() => return Err(ParseError::NoHost),
             None => rest.split_once(':').ok_or(ParseError::NoColonAfterHost)?,
         };
-        // Kafka takes an empty one, which nobody could connect to.
+        // Kafka accepts an empty host, but it would be impossible to connect to.
         if host.is_empty() {
             return Err(ParseError::NoHost);
         }
@@ -96,7 +98,7 @@ impl fmt::Display for DynamicVoter {
     }
 }
 
-/// A list with commas, in which every node stands once.
+/// Parses a comma-separated list of voters. Each node id may appear only once.
 pub fn parse_list(text: &str) -> Result<Vec<DynamicVoter>, ParseError> {
     if text.trim().is_empty() {
         return Err(ParseError::NoVoters);
@@ -105,7 +107,7 @@ pub fn parse_list(text: &str) -> Result<Vec<DynamicVoter>, ParseError> {
     for item in text.split(',') {
         let voter: DynamicVoter = item.parse()?;
         if voters.iter().any(|other| other.id == voter.id) {
-            return Err(ParseError::Twice(voter.id));
+            return Err(ParseError::DuplicateNodeId(voter.id));
         }
         voters.push(voter);
     }
@@ -138,60 +140,60 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(voters in prop::collection::vec(voter(), 1..6)) {
+        fn voter_list_round_trips(voters in prop::collection::vec(voter(), 1..6)) {
             prop_assume!((1..voters.len()).all(|at| voters[..at].iter().all(|other| other.id != voters[at].id)));
             prop_assert_eq!(parse_list(&list_to_text(&voters)), Ok(voters));
         }
 
         #[test]
-        fn no_text_is_too_strange(text in "\\PC{0,60}") {
+        fn arbitrary_text_never_panics(text in "\\PC{0,60}") {
             let _ = parse_list(&text);
         }
     }
 
     #[test]
-    fn what_names_no_controller_is_refused_in_kafka_s_words() {
+    fn malformed_voter_is_rejected_with_a_reason() {
         let check = |text: &str, expected: &str| {
-            let refused = parse_list(&text.replace("DIR", DIRECTORY)).expect_err("refused");
-            assert_eq!(refused.to_string(), expected, "{text}");
+            let error = parse_list(&text.replace("DIR", DIRECTORY)).expect_err("rejected");
+            assert_eq!(error.to_string(), expected, "{text}");
         };
-        check("", "No voters given.");
-        check("1", "No @ found in dynamic voter string.");
+        check("", "The list of controllers is empty.");
         check(
-            "@h:1:DIR",
-            "Invalid @ at beginning of dynamic voter string.",
+            "1",
+            "A controller must have the form id@host:port:directory-id, but the @ is missing.",
         );
-        check(
-            "x@h:1:DIR",
-            "Failed to parse node id in dynamic voter string.",
-        );
-        check(
-            "-1@h:1:DIR",
-            "Invalid negative node id -1 in dynamic voter string.",
-        );
-        check("1@", "No hostname found after node id.");
-        check("1@:1:DIR", "No hostname found after node id.");
-        check("1@h", "No colon following hostname could be found.");
-        check("1@h:9093", "No colon following port could be found.");
-        check("1@h:x:DIR", "Failed to parse port in dynamic voter string.");
+        check("@h:1:DIR", "The node id before the @ is missing.");
+        check("x@h:1:DIR", "The node id must be an integer.");
+        check("-1@h:1:DIR", "The node id is -1, but must not be negative.");
+        check("1@", "The host after the @ is missing.");
+        check("1@:1:DIR", "The host after the @ is missing.");
+        check("1@h", "The host must be followed by :port:directory-id.");
+        check("1@h:9093", "The port must be followed by :directory-id.");
+        check("1@h:x:DIR", "The port must be an integer.");
         check(
             "1@h:99999:DIR",
-            "Invalid port 99999 in dynamic voter string.",
+            "The port is 99999, but must be between 0 and 65535.",
         );
-        check("1@h:-1:DIR", "Invalid port -1 in dynamic voter string.");
+        check(
+            "1@h:-1:DIR",
+            "The port is -1, but must be between 0 and 65535.",
+        );
         check(
             "1@[::1:1:DIR",
-            "Hostname began with left bracket, but no right bracket was found.",
+            "The IPv6 host is missing its closing bracket.",
         );
-        check("1@[::1]1:DIR", "Port section must start with a colon.");
+        check(
+            "1@[::1]1:DIR",
+            "The closing bracket must be followed by a colon and the port.",
+        );
         check(
             "1@h:1:xx",
-            "Failed to parse directory ID in dynamic voter string. Input string `xx` decoded as 1 bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID",
+            "The directory id is invalid: `xx` is not a base64 UUID: it decodes to 1 bytes instead of 16.",
         );
+        check("1@h:1:DIR,1@i:1:DIR", "Node 1 is listed twice.");
         check(
-            "1@h:1:DIR,1@i:1:DIR",
-            "Node id 1 was specified more than once.",
+            "1@h:1:DIR,",
+            "A controller must have the form id@host:port:directory-id, but the @ is missing.",
         );
-        check("1@h:1:DIR,", "No @ found in dynamic voter string.");
     }
 }

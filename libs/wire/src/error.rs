@@ -1,17 +1,17 @@
-//! What can be wrong with a frame, a header or a message.
+//! Errors from encoding and decoding frames, headers and messages.
 
 use crate::ApiKey;
-use crate::check::Problem;
+use crate::check::FieldError;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("api key {0} is not known: Kafka 4.4 has 0 to 94")]
+    #[error("unknown API key {0}: Kafka 4.4 defines keys 0 to 94")]
     UnknownApiKey(i16),
-    #[error("{api} has no version {version}: it has {:?}", .api.versions())]
+    #[error("{api} version {version} is not supported: supported versions are {:?}", .api.versions())]
     UnsupportedVersion { api: ApiKey, version: i16 },
-    #[error("{message} has no version {version}: it has 0 to {last}")]
+    #[error("{message} version {version} is not supported: supported versions are 0 to {last}")]
     UnknownRecordVersion {
-        /// As the schema names it: `OffsetCommitValue`.
+        /// The schema name, such as `OffsetCommitValue`.
         message: &'static str,
         version: i16,
         last: i16,
@@ -19,32 +19,34 @@ pub enum Error {
     #[error("header: {field} {problem}")]
     Header {
         field: &'static str,
-        problem: Problem,
+        problem: FieldError,
     },
     #[error("{message} version {version}: {field} {problem}, at byte {at_byte} of the body")]
     Malformed {
-        /// As the schema names it: `MetadataRequest`.
+        /// The schema name, such as `MetadataRequest`.
         message: &'static str,
         version: i16,
         field: &'static str,
         at_byte: usize,
-        problem: Problem,
+        problem: FieldError,
     },
-    /// The checker let it pass and the decoder did not: a fault of ours, never of the allocator.
+    /// The checker accepted the message but the decoder failed. This indicates a bug in this crate,
+    /// not an allocation failure.
     #[error("{message} version {version} cannot be read: {reason}")]
     Unreadable {
         message: &'static str,
         version: i16,
         reason: String,
     },
-    /// A field is set that this version lacks, or something is longer than its length can say.
+    /// A field is set that does not exist in this version, or a value is too long for its length
+    /// prefix.
     #[error("{api} version {version} cannot be written: {reason}")]
     Unwritable {
         api: ApiKey,
         version: i16,
         reason: String,
     },
-    /// Something is longer than its length can say.
+    /// A value is too long for its length prefix.
     #[error("{message} version {version} cannot be written: {reason}")]
     UnwritableRecord {
         message: &'static str,

@@ -1,10 +1,11 @@
-//! The error codes of Kafka 4.4, with the names, the messages and the retriability that its clients know (`Errors`).
+//! The error codes of Kafka 4.4. Numbers, names and retriability match the Java client's `Errors`;
+//! the default messages are Millrace's own.
 
 use std::fmt;
 
 macro_rules! error_codes {
     ($($variant:ident = $code:literal, $name:literal, $kind:ident, $message:literal;)*) => {
-        /// A code of Kafka's. Codes that 4.4 does not know are kept as [`ErrorCode::Other`].
+        /// A Kafka error code. Codes unknown to Kafka 4.4 are preserved as [`ErrorCode::Other`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum ErrorCode {
@@ -13,7 +14,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// Every code that Kafka 4.4 knows, in ascending order.
+            /// All codes defined in Kafka 4.4, in ascending order.
             pub const ALL: &[ErrorCode] = &[$(ErrorCode::$variant,)*];
 
             pub fn code(self) -> i16 {
@@ -23,7 +24,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// As Kafka prints it: `UNKNOWN_TOPIC_OR_PARTITION`.
+            /// Returns Kafka's name for the code, such as `UNKNOWN_TOPIC_OR_PARTITION`.
             pub fn name(self) -> &'static str {
                 match self {
                     $(ErrorCode::$variant => $name,)*
@@ -31,15 +32,15 @@ macro_rules! error_codes {
                 }
             }
 
-            /// What Kafka puts into an answer's error message when it has nothing more precise to say.
+            /// Returns the default error message, used when there is no more specific one.
             pub fn message(self) -> &'static str {
                 match self {
                     $(ErrorCode::$variant => $message,)*
-                    ErrorCode::Other(_) => "The error code is not known to this version.",
+                    ErrorCode::Other(_) => "This version of Millrace does not recognize the error code.",
                 }
             }
 
-            /// Whether a client may send the same request again and hope.
+            /// Returns whether the same request may succeed if the client retries it.
             pub fn is_retriable(self) -> bool {
                 match self {
                     $(ErrorCode::$variant => error_codes!(@ $kind),)*
@@ -83,144 +84,144 @@ impl fmt::Display for ErrorCode {
 }
 
 error_codes! {
-    UnknownServerError = -1, "UNKNOWN_SERVER_ERROR", final, "The server experienced an unexpected error when processing the request.";
+    UnknownServerError = -1, "UNKNOWN_SERVER_ERROR", final, "The broker hit an internal error; its log has the details.";
     None = 0, "NONE", final, "";
-    OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE", final, "The requested offset is not within the range of offsets maintained by the server.";
-    CorruptMessage = 2, "CORRUPT_MESSAGE", retriable, "This message has failed its CRC checksum, exceeds the valid size, has a null key for a compacted topic, or is otherwise corrupt.";
-    UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION", retriable, "This server does not host this topic-partition.";
-    InvalidFetchSize = 4, "INVALID_FETCH_SIZE", final, "The requested fetch size is invalid.";
-    LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE", retriable, "There is no leader for this topic-partition as we are in the middle of a leadership election.";
-    NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER", retriable, "For requests intended only for the leader, this error indicates that the broker is not the current leader. For requests intended for any replica, this error indicates that the broker is not a replica of the topic partition.";
-    RequestTimedOut = 7, "REQUEST_TIMED_OUT", retriable, "The request timed out.";
-    BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", final, "The broker is not available.";
-    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", retriable, "The replica is not available for the requested topic-partition. Produce/Fetch requests and other requests intended only for the leader or follower return NOT_LEADER_OR_FOLLOWER if the broker is not a replica of the topic-partition.";
-    MessageTooLarge = 10, "MESSAGE_TOO_LARGE", final, "The request included a message larger than the max message size the server will accept.";
-    StaleControllerEpoch = 11, "STALE_CONTROLLER_EPOCH", final, "The controller moved to another broker.";
-    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE", final, "The metadata field of the offset request was too large.";
-    NetworkException = 13, "NETWORK_EXCEPTION", retriable, "The server disconnected before a response was received.";
-    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS", retriable, "The coordinator is loading and hence can't process requests.";
-    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE", retriable, "The coordinator is not available.";
-    NotCoordinator = 16, "NOT_COORDINATOR", retriable, "This is not the correct coordinator.";
-    InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", final, "The request attempted to perform an operation on an invalid topic.";
-    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", final, "The request included message batch larger than the configured segment size on the server.";
-    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", retriable, "Messages are rejected since there are fewer in-sync replicas than required.";
-    NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", retriable, "Messages are written to the log, but to fewer in-sync replicas than required.";
-    InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS", final, "Produce request specified an invalid value for required acks.";
-    IllegalGeneration = 22, "ILLEGAL_GENERATION", final, "Specified group generation id is not valid.";
-    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL", final, "The group member's supported protocols are incompatible with those of existing members or first group member tried to join with empty protocol type or empty protocol list.";
-    InvalidGroupId = 24, "INVALID_GROUP_ID", final, "The group id is invalid.";
-    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID", final, "The coordinator is not aware of this member.";
-    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", final, "The session timeout is not within the range allowed by the broker (as configured by group.min.session.timeout.ms and group.max.session.timeout.ms).";
-    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", final, "The group is rebalancing, so a rejoin is needed.";
-    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE", final, "The committing offset data size is not valid.";
-    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", final, "Topic authorization failed.";
-    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED", final, "Group authorization failed.";
-    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", final, "Cluster authorization failed.";
-    InvalidTimestamp = 32, "INVALID_TIMESTAMP", final, "The timestamp of the message is out of acceptable range.";
-    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM", final, "The broker does not support the requested SASL mechanism.";
-    IllegalSaslState = 34, "ILLEGAL_SASL_STATE", final, "Request is not valid given the current SASL state.";
-    UnsupportedVersion = 35, "UNSUPPORTED_VERSION", final, "The version of API is not supported.";
-    TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS", final, "Topic with this name already exists.";
-    InvalidPartitions = 37, "INVALID_PARTITIONS", final, "Number of partitions is below 1.";
-    InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR", final, "Replication factor is below 1 or larger than the number of available brokers.";
-    InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT", final, "Replica assignment is invalid.";
-    InvalidConfig = 40, "INVALID_CONFIG", final, "Configuration is invalid.";
-    NotController = 41, "NOT_CONTROLLER", retriable, "This is not the correct controller for this cluster.";
-    InvalidRequest = 42, "INVALID_REQUEST", final, "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";
-    UnsupportedForMessageFormat = 43, "UNSUPPORTED_FOR_MESSAGE_FORMAT", final, "The message format version on the broker does not support the request.";
-    PolicyViolation = 44, "POLICY_VIOLATION", final, "Request parameters do not satisfy the configured policy.";
-    OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER", final, "The broker received an out of order sequence number.";
-    DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER", final, "The broker received a duplicate sequence number.";
-    InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH", final, "Producer attempted to produce with an old epoch.";
-    InvalidTxnState = 48, "INVALID_TXN_STATE", final, "The producer attempted a transactional operation in an invalid state.";
-    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING", final, "The producer attempted to use a producer id which is not currently assigned to its transactional id.";
-    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT", final, "The transaction timeout is larger than the maximum value allowed by the broker (as configured by transaction.max.timeout.ms).";
-    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS", retriable, "The producer attempted to update a transaction while another concurrent operation on the same transaction was ongoing.";
-    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED", final, "Indicates that the transaction coordinator sending a WriteTxnMarker is no longer the current coordinator for a given producer.";
-    TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", final, "Transactional Id authorization failed.";
-    SecurityDisabled = 54, "SECURITY_DISABLED", final, "Security features are disabled.";
-    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", final, "The broker did not attempt to execute this operation. This may happen for batched RPCs where some operations in the batch failed, causing the broker to respond without trying the rest.";
-    KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", retriable, "Disk error when trying to access log file on the disk.";
-    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", final, "The user-specified log directory is not found in the broker config.";
-    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", final, "SASL Authentication failed.";
-    UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID", final, "This exception is raised by the broker if it could not locate the producer metadata associated with the producerId in question. This could happen if, for instance, the producer's records were deleted because their retention time had elapsed. Once the last records of the producerId are removed, the producer's metadata is removed from the broker, and future appends by the producer will return this exception.";
-    ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", final, "A partition reassignment is in progress.";
-    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED", final, "Delegation Token feature is not enabled.";
-    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND", final, "Delegation Token is not found on server.";
-    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH", final, "Specified Principal is not valid Owner/Renewer.";
-    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", final, "Delegation Token requests are not allowed on PLAINTEXT/1-way SSL channels and on delegation token authenticated channels.";
-    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED", final, "Delegation Token authorization failed.";
-    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED", final, "Delegation Token is expired.";
-    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE", final, "Supplied principalType is not supported.";
-    NonEmptyGroup = 68, "NON_EMPTY_GROUP", final, "The group is not empty.";
-    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND", final, "The group id does not exist.";
-    FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", retriable, "The fetch session ID was not found.";
-    InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", retriable, "The fetch session epoch is invalid.";
-    ListenerNotFound = 72, "LISTENER_NOT_FOUND", retriable, "There is no listener on the leader broker that matches the listener on which metadata request was processed.";
-    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", final, "Topic deletion is disabled.";
-    FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", retriable, "The leader epoch in the request is older than the epoch on the broker.";
-    UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", retriable, "The leader epoch in the request is newer than the epoch on the broker.";
-    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", final, "The requesting client does not support the compression type of given partition.";
-    StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", final, "Broker epoch has changed.";
-    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE", retriable, "The leader high watermark has not caught up from a recent leader election so the offsets cannot be guaranteed to be monotonically increasing.";
-    MemberIdRequired = 79, "MEMBER_ID_REQUIRED", final, "The group member needs to have a valid member id before actually entering a consumer group.";
-    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE", retriable, "The preferred leader was not available.";
-    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED", final, "The group has reached its maximum size.";
-    FencedInstanceId = 82, "FENCED_INSTANCE_ID", final, "The broker rejected this static consumer since another consumer with the same group.instance.id has registered with a different member.id.";
-    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", retriable, "Eligible topic partition leaders are not available.";
-    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED", retriable, "Leader election not needed for topic partition.";
-    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS", final, "No partition reassignment is in progress.";
-    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC", final, "Deleting offsets of a topic is forbidden while the consumer group is actively subscribed to it.";
-    InvalidRecord = 87, "INVALID_RECORD", final, "This record has failed the validation on broker and hence will be rejected.";
-    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT", retriable, "There are unstable offsets that need to be cleared.";
-    ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", retriable, "The throttling quota has been exceeded.";
-    ProducerFenced = 90, "PRODUCER_FENCED", final, "There is a newer producer with the same transactionalId which fences the current one.";
-    ResourceNotFound = 91, "RESOURCE_NOT_FOUND", final, "A request illegally referred to a resource that does not exist.";
-    DuplicateResource = 92, "DUPLICATE_RESOURCE", final, "A request illegally referred to the same resource twice.";
-    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL", final, "Requested credential would not meet criteria for acceptability.";
-    InconsistentVoterSet = 94, "INCONSISTENT_VOTER_SET", final, "Indicates that the either the sender or recipient of a voter-only request is not one of the expected voters.";
-    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", final, "The given update version was invalid.";
-    FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED", final, "Unable to update finalized features due to an unexpected server error.";
-    PrincipalDeserializationFailure = 97, "PRINCIPAL_DESERIALIZATION_FAILURE", final, "Request principal deserialization failed during forwarding. This indicates an internal error on the broker cluster security setup.";
-    SnapshotNotFound = 98, "SNAPSHOT_NOT_FOUND", final, "Requested snapshot was not found.";
-    PositionOutOfRange = 99, "POSITION_OUT_OF_RANGE", final, "Requested position is not greater than or equal to zero, and less than the size of the snapshot.";
-    UnknownTopicId = 100, "UNKNOWN_TOPIC_ID", retriable, "This server does not host this topic ID.";
-    DuplicateBrokerRegistration = 101, "DUPLICATE_BROKER_REGISTRATION", final, "This broker ID is already in use.";
-    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED", final, "The given broker ID was not registered.";
-    InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID", retriable, "The log's topic ID did not match the topic ID in the request.";
-    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", final, "The clusterId in the request does not match that found on the server.";
-    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", final, "The transactionalId could not be found.";
-    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", retriable, "The fetch session encountered inconsistent topic ID usage.";
-    IneligibleReplica = 107, "INELIGIBLE_REPLICA", final, "The new ISR contains at least one ineligible replica.";
-    NewLeaderElected = 108, "NEW_LEADER_ELECTED", final, "The AlterPartition request successfully updated the partition state but the leader has changed.";
-    OffsetMovedToTieredStorage = 109, "OFFSET_MOVED_TO_TIERED_STORAGE", final, "The requested offset is moved to tiered storage.";
-    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH", final, "The member epoch is fenced by the group coordinator. The member must abandon all its partitions and rejoin.";
-    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID", final, "The instance ID is still used by another member in the consumer group. That member must leave first.";
-    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", final, "The assignor or its version range is not supported by the consumer group.";
-    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", final, "The member epoch is stale. The member must retry after receiving its updated member epoch via the ConsumerGroupHeartbeat API.";
-    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", final, "The request was sent to an endpoint of the wrong type.";
-    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", final, "This endpoint type is not supported yet.";
-    UnknownControllerId = 116, "UNKNOWN_CONTROLLER_ID", final, "This controller ID is not known.";
-    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID", final, "Client sent a push telemetry request with an invalid or outdated subscription ID.";
-    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE", final, "Client sent a push telemetry request larger than the maximum size the broker will accept.";
-    InvalidRegistration = 119, "INVALID_REGISTRATION", final, "The controller has considered the broker registration to be invalid.";
-    TransactionAbortable = 120, "TRANSACTION_ABORTABLE", final, "The server encountered an error with the transaction. The client can abort the transaction to continue using this transactional ID.";
-    InvalidRecordState = 121, "INVALID_RECORD_STATE", final, "The record state is invalid. The acknowledgement of delivery could not be completed.";
-    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND", retriable, "The share session was not found.";
-    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH", retriable, "The share session epoch is invalid.";
-    FencedStateEpoch = 124, "FENCED_STATE_EPOCH", final, "The coordinator rejected the request because the state epoch did not match.";
-    InvalidVoterKey = 125, "INVALID_VOTER_KEY", final, "The voter key doesn't match the receiving replica's key.";
-    DuplicateVoter = 126, "DUPLICATE_VOTER", final, "The voter is already part of the set of voters.";
-    VoterNotFound = 127, "VOTER_NOT_FOUND", final, "The voter is not part of the set of voters.";
-    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", final, "The regular expression is not valid.";
-    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", final, "Client metadata is stale. The client should rebootstrap to obtain new metadata.";
-    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY", final, "The supplied topology is invalid.";
-    StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH", final, "The supplied topology epoch is invalid.";
-    StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED", final, "The supplied topology epoch is outdated.";
-    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", retriable, "The limit of share sessions has been reached.";
-    GroupDeletionFailed = 134, "GROUP_DELETION_FAILED", final, "DeleteGroups could not complete; see the error message on the per-group result for details.";
-    StreamsTopologyDescriptionUpdateFailed = 135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", final, "The broker could not process the topology description update; see the error message for details.";
-    ControllerIdNotRegistered = 136, "CONTROLLER_ID_NOT_REGISTERED", final, "The given controller ID was not registered.";
+    OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE", final, "The offset is before the start or past the end of the partition.";
+    CorruptMessage = 2, "CORRUPT_MESSAGE", retriable, "The record batch is malformed or its checksum is wrong.";
+    UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION", retriable, "The topic or partition is unknown to this broker.";
+    InvalidFetchSize = 4, "INVALID_FETCH_SIZE", final, "The fetch asks for an unusable number of bytes.";
+    LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE", retriable, "The partition has no leader right now; retry after the election.";
+    NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER", retriable, "This broker cannot serve the partition; refresh metadata to find its leader.";
+    RequestTimedOut = 7, "REQUEST_TIMED_OUT", retriable, "The operation did not finish before its deadline.";
+    BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", final, "The target broker is down or unreachable.";
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", retriable, "This broker has no usable replica of the partition right now.";
+    MessageTooLarge = 10, "MESSAGE_TOO_LARGE", final, "The record batch exceeds the size limit (max.message.bytes).";
+    StaleControllerEpoch = 11, "STALE_CONTROLLER_EPOCH", final, "The request came from a controller that has been replaced.";
+    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE", final, "The commit's metadata string exceeds offset.metadata.max.bytes.";
+    NetworkException = 13, "NETWORK_EXCEPTION", retriable, "The connection closed while the request was in flight.";
+    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS", retriable, "The coordinator is still restoring its state; retry shortly.";
+    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE", retriable, "No coordinator can serve this request right now; retry shortly.";
+    NotCoordinator = 16, "NOT_COORDINATOR", retriable, "Another broker coordinates this key; look up the coordinator again.";
+    InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", final, "The topic name is illegal, or the topic does not allow this operation.";
+    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", final, "The record batch does not fit into one log segment.";
+    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", retriable, "Nothing was written because the ISR is smaller than min.insync.replicas.";
+    NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", retriable, "The records were appended, but the ISR then fell below min.insync.replicas.";
+    InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS", final, "The acks value must be 0, 1 or -1.";
+    IllegalGeneration = 22, "ILLEGAL_GENERATION", final, "The group has moved to another generation; rejoin it.";
+    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL", final, "The member must offer a protocol type and a protocol that the whole group supports.";
+    InvalidGroupId = 24, "INVALID_GROUP_ID", final, "The group ID is empty or malformed.";
+    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID", final, "The group has no member with this ID; rejoin as a new member.";
+    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", final, "Choose a session timeout between the broker's configured minimum and maximum.";
+    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", final, "A rebalance has started; send JoinGroup again.";
+    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE", final, "The offset commit is too large to store.";
+    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", final, "The client lacks permission for this topic.";
+    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED", final, "The client lacks permission for this group.";
+    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", final, "The client lacks permission for this cluster operation.";
+    InvalidTimestamp = 32, "INVALID_TIMESTAMP", final, "A record's timestamp is too far from the broker's clock.";
+    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM", final, "This SASL mechanism is not enabled on the listener.";
+    IllegalSaslState = 34, "ILLEGAL_SASL_STATE", final, "The request arrived at the wrong step of SASL authentication.";
+    UnsupportedVersion = 35, "UNSUPPORTED_VERSION", final, "The broker does not implement this version of the request.";
+    TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS", final, "The topic name is already taken.";
+    InvalidPartitions = 37, "INVALID_PARTITIONS", final, "The partition count must be positive and can only grow.";
+    InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR", final, "The replication factor must be positive and cannot exceed the broker count.";
+    InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT", final, "Replicas cannot be placed on the brokers as listed.";
+    InvalidConfig = 40, "INVALID_CONFIG", final, "A config name or value was rejected.";
+    NotController = 41, "NOT_CONTROLLER", retriable, "This node is not the active controller; refresh metadata and retry.";
+    InvalidRequest = 42, "INVALID_REQUEST", final, "The request is malformed or its fields contradict each other.";
+    UnsupportedForMessageFormat = 43, "UNSUPPORTED_FOR_MESSAGE_FORMAT", final, "The stored record format cannot represent this request.";
+    PolicyViolation = 44, "POLICY_VIOLATION", final, "A cluster policy forbids this request.";
+    OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER", final, "The batch's sequence number does not follow the producer's previous one.";
+    DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER", final, "A batch with this sequence number was already written.";
+    InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH", final, "The producer's epoch has been superseded.";
+    InvalidTxnState = 48, "INVALID_TXN_STATE", final, "The transaction's current state does not allow this operation.";
+    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING", final, "The producer ID does not belong to this transactional ID.";
+    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT", final, "Choose a transaction timeout no greater than transaction.max.timeout.ms.";
+    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS", retriable, "The transaction is busy with an earlier operation; retry shortly.";
+    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED", final, "The marker came from a transaction coordinator that has been replaced.";
+    TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", final, "The client lacks permission for this transactional ID.";
+    SecurityDisabled = 54, "SECURITY_DISABLED", final, "The request needs a security feature that is turned off.";
+    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", final, "This operation was skipped because another one in the same request failed.";
+    KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", retriable, "The broker cannot read or write the partition's log directory.";
+    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", final, "The path is not one of the broker's log.dirs.";
+    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", final, "The SASL credentials were rejected.";
+    UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID", final, "The partition has no state for this producer ID; it may have expired.";
+    ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", final, "The partition's replicas are still being moved.";
+    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED", final, "Delegation tokens are turned off on this broker.";
+    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND", final, "No such delegation token exists.";
+    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH", final, "Only the token's owner or one of its renewers may do this.";
+    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", final, "Managing delegation tokens needs a connection authenticated by other means.";
+    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED", final, "The client lacks permission for this delegation token.";
+    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED", final, "The delegation token's lifetime has ended.";
+    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE", final, "The broker does not accept this kind of principal.";
+    NonEmptyGroup = 68, "NON_EMPTY_GROUP", final, "The group still has members.";
+    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND", final, "No group with this ID exists.";
+    FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", retriable, "The broker has no such fetch session; start a new one with a full fetch.";
+    InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", retriable, "The fetch is out of sequence for its session; start a new one with a full fetch.";
+    ListenerNotFound = 72, "LISTENER_NOT_FOUND", retriable, "The partition's leader does not expose the listener that this client uses.";
+    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", final, "Topics cannot be deleted while delete.topic.enable is false.";
+    FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", retriable, "The client's leader epoch is out of date; refresh metadata.";
+    UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", retriable, "The broker has not reached the client's leader epoch yet; retry shortly.";
+    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", final, "This request version cannot carry the batch's compression codec.";
+    StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", final, "The broker has registered again since this epoch was issued.";
+    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE", retriable, "The new leader cannot report offsets until its high watermark catches up; retry shortly.";
+    MemberIdRequired = 79, "MEMBER_ID_REQUIRED", final, "Join again with the member ID in this response.";
+    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE", retriable, "The preferred replica is down or out of sync, so it cannot lead.";
+    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED", final, "The group is full and accepts no more members.";
+    FencedInstanceId = 82, "FENCED_INSTANCE_ID", final, "A newer member with the same group.instance.id has replaced this one.";
+    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", retriable, "No replica can take over as leader.";
+    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED", retriable, "The partition already has the leader that this election would choose.";
+    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS", final, "The partition is not being reassigned.";
+    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC", final, "The group is actively subscribed to the topic; stop its consumers first.";
+    InvalidRecord = 87, "INVALID_RECORD", final, "A record in the batch is not acceptable for this topic.";
+    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT", retriable, "A pending commit may still change these offsets; retry shortly.";
+    ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", retriable, "The client is over its quota; retry after the throttle time.";
+    ProducerFenced = 90, "PRODUCER_FENCED", final, "Another producer has taken over this transactional ID.";
+    ResourceNotFound = 91, "RESOURCE_NOT_FOUND", final, "The named resource was not found.";
+    DuplicateResource = 92, "DUPLICATE_RESOURCE", final, "Each resource may appear only once in the request.";
+    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL", final, "The credential does not satisfy the broker's requirements.";
+    InconsistentVoterSet = 94, "INCONSISTENT_VOTER_SET", final, "The two nodes disagree about which nodes are voters.";
+    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", final, "The feature or metadata cannot be changed to this version.";
+    FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED", final, "An internal error prevented the feature update.";
+    PrincipalDeserializationFailure = 97, "PRINCIPAL_DESERIALIZATION_FAILURE", final, "The principal in the forwarded request cannot be decoded.";
+    SnapshotNotFound = 98, "SNAPSHOT_NOT_FOUND", final, "This node has no snapshot with that ID.";
+    PositionOutOfRange = 99, "POSITION_OUT_OF_RANGE", final, "The position lies outside the snapshot.";
+    UnknownTopicId = 100, "UNKNOWN_TOPIC_ID", retriable, "The topic ID is unknown to this broker.";
+    DuplicateBrokerRegistration = 101, "DUPLICATE_BROKER_REGISTRATION", final, "Another running broker is registered with this ID.";
+    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED", final, "The cluster has no broker with this ID.";
+    InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID", retriable, "The partition belongs to a topic with a different ID; refresh metadata.";
+    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", final, "The request was meant for a different cluster.";
+    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", final, "The coordinator has no state for this transactional ID.";
+    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", retriable, "A fetch session cannot switch between topic names and topic IDs.";
+    IneligibleReplica = 107, "INELIGIBLE_REPLICA", final, "A proposed replica is not allowed to join the ISR.";
+    NewLeaderElected = 108, "NEW_LEADER_ELECTED", final, "The partition change was applied, and another replica now leads.";
+    OffsetMovedToTieredStorage = 109, "OFFSET_MOVED_TO_TIERED_STORAGE", final, "The offset is only available from remote storage.";
+    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH", final, "The member's epoch is no longer valid; release all partitions and join again.";
+    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID", final, "The previous member with this instance ID has not left the group yet.";
+    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", final, "The coordinator does not offer this assignor.";
+    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", final, "The member's epoch is behind; retry with the epoch from the next heartbeat.";
+    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", final, "A broker request reached a controller endpoint, or the reverse.";
+    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", final, "The node cannot describe endpoints of this type.";
+    UnknownControllerId = 116, "UNKNOWN_CONTROLLER_ID", final, "The cluster has no controller with this ID.";
+    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID", final, "The telemetry subscription has changed; fetch it again.";
+    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE", final, "The metrics payload exceeds telemetry.max.bytes.";
+    InvalidRegistration = 119, "INVALID_REGISTRATION", final, "The controller rejected the broker's registration.";
+    TransactionAbortable = 120, "TRANSACTION_ABORTABLE", final, "The transaction cannot be committed; abort it and start a new one.";
+    InvalidRecordState = 121, "INVALID_RECORD_STATE", final, "The record cannot be acknowledged in its current delivery state.";
+    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND", retriable, "The broker has no such share session; open a new one.";
+    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH", retriable, "The request is out of sequence for its share session; open a new one.";
+    FencedStateEpoch = 124, "FENCED_STATE_EPOCH", final, "The share partition's state epoch has been superseded.";
+    InvalidVoterKey = 125, "INVALID_VOTER_KEY", final, "The request was addressed to a different voter ID or directory ID.";
+    DuplicateVoter = 126, "DUPLICATE_VOTER", final, "The quorum already has this voter.";
+    VoterNotFound = 127, "VOTER_NOT_FOUND", final, "The quorum has no such voter.";
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", final, "The pattern cannot be compiled as a regular expression.";
+    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", final, "Reconnect through the bootstrap servers and reload metadata.";
+    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY", final, "The Streams topology failed validation.";
+    StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH", final, "The topology epoch does not fit the group's current topology.";
+    StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED", final, "The group has moved to a newer topology epoch.";
+    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", retriable, "The broker has no capacity for another share session.";
+    GroupDeletionFailed = 134, "GROUP_DELETION_FAILED", final, "The group could not be deleted.";
+    StreamsTopologyDescriptionUpdateFailed = 135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", final, "The topology description could not be stored.";
+    ControllerIdNotRegistered = 136, "CONTROLLER_ID_NOT_REGISTERED", final, "No controller has registered with this ID.";
 }
 
 #[cfg(test)]
@@ -228,25 +229,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_is_read_back() {
+    fn every_code_round_trips() {
         for code in i16::MIN..=i16::MAX {
             let error = ErrorCode::from(code);
             assert_eq!(i16::from(error), code);
             assert_eq!(
                 matches!(error, ErrorCode::Other(_)),
-                !(-1..=LAST).contains(&code),
+                !(-1..=MAX_KNOWN_CODE).contains(&code),
                 "{code}"
             );
         }
     }
 
     #[test]
-    fn names_messages_and_retriability_are_kafkas() {
+    fn code_has_name_message_and_retriability() {
         let error = ErrorCode::from(3);
         assert_eq!(error.to_string(), "UNKNOWN_TOPIC_OR_PARTITION");
         assert_eq!(
             error.message(),
-            "This server does not host this topic-partition."
+            "The topic or partition is unknown to this broker."
         );
         assert!(error.is_retriable());
         assert!(!ErrorCode::UnsupportedVersion.is_retriable());
@@ -254,5 +255,5 @@ mod tests {
         assert_eq!(ErrorCode::from(9999).to_string(), "UNKNOWN_CODE(9999)");
     }
 
-    const LAST: i16 = 136;
+    const MAX_KNOWN_CODE: i16 = 136;
 }

@@ -1,36 +1,40 @@
-//! Frames and headers: what stands before the body of a request and of an answer.
+//! Framing, and request and response headers.
 //!
-//! A frame is a length of four bytes and as many bytes. A request's are its header, versions 1 or 2, and its body; an
-//! answer's are the correlation id, for flexible versions tagged fields, and its body.
+//! A frame is a four-byte length followed by that many bytes. A request frame holds a header
+//! (version 1 or 2) and the body. A response frame holds the correlation id, tagged fields if the
+//! version is flexible, and the body.
 
-use crate::check::{Cursor, Problem};
+use crate::check::{Cursor, FieldError};
 use crate::messages::StrBytes;
 use crate::{ApiKey, Error};
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// The length that stands before every frame.
+/// The size of the length prefix of every frame.
 pub const LENGTH_BYTES: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     pub api_key: i16,
-    /// As the client sent it: perhaps none that the api has.
+    /// The version that the client sent, which may be unsupported.
     pub api_version: i16,
     pub correlation_id: i32,
     pub client_id: Option<StrBytes>,
 }
 
-/// Takes the header from the front of a request, whose length of four bytes is already gone; the body remains.
+/// Consumes the header from the front of a request and leaves the body. The length prefix must
+/// already be removed.
 ///
-/// An api key that Kafka 4.4 does not know is an error, since not even the header can then be read. An unknown *version* is
-/// not: the header is read as that of the next known one, so that ApiVersions can be answered with `UNSUPPORTED_VERSION`.
+/// An API key unknown to Kafka 4.4 is an error, because the header format depends on it. An unknown
+/// *version* is not an error: the header is decoded as for the nearest known version, so that the
+/// broker can respond to ApiVersions with `UNSUPPORTED_VERSION`.
 pub fn decode_request_header(request: &mut Bytes) -> Result<RequestHeader, Error> {
     let mut cursor = Cursor::new(request);
     let api_key = cursor.i16().map_err(in_field("the api key"))?;
     let api_version = cursor.i16().map_err(in_field("the api version"))?;
     let api = ApiKey::try_from(api_key)?;
     let correlation_id = cursor.i32().map_err(in_field("the correlation id"))?;
-    // The client id kept its two bytes of length in the flexible header: KIP-511 needed its place to stay.
+    // The client id keeps its two-byte length even in the flexible header, because KIP-511 requires
+    // its encoding to stay the same.
     let client_id = cursor
         .short_string()
         .map_err(in_field("the client id"))?
@@ -44,7 +48,7 @@ pub fn decode_request_header(request: &mut Bytes) -> Result<RequestHeader, Error
     let client_id = client_id
         .map(StrBytes::from_utf8)
         .transpose()
-        .map_err(|_| in_field("the client id")(Problem::NotUtf8))?;
+        .map_err(|_| in_field("the client id")(FieldError::NotUtf8))?;
     let _ = request.split_to(header_bytes);
     Ok(RequestHeader {
         api_key,
@@ -54,7 +58,8 @@ pub fn decode_request_header(request: &mut Bytes) -> Result<RequestHeader, Error
     })
 }
 
-/// Takes the header from the front of an answer, whose length of four bytes is already gone, and returns the correlation id.
+/// Consumes the header from the front of a response and returns the correlation id. The length
+/// prefix must already be removed.
 pub fn decode_response_header(
     response: &mut Bytes,
     api: ApiKey,
@@ -72,11 +77,12 @@ pub fn decode_response_header(
     Ok(correlation_id)
 }
 
-fn in_field(field: &'static str) -> impl FnOnce(Problem) -> Error {
+fn in_field(field: &'static str) -> impl FnOnce(FieldError) -> Error {
     move |problem| Error::Header { field, problem }
 }
 
-/// An empty frame with room for exactly `body_bytes` after a request's header; `None` when its length would overflow.
+/// Starts a request frame: writes the length and header, and reserves exactly `body_bytes` more.
+/// Returns `None` if a length would overflow.
 pub(crate) fn begin_request(
     api: ApiKey,
     version: i16,
@@ -99,7 +105,8 @@ pub(crate) fn begin_request(
     Some(frame)
 }
 
-/// An empty frame with room for exactly `body_bytes` after an answer's header; `None` when its length would overflow.
+/// Starts a response frame: writes the length and header, and reserves exactly `body_bytes` more.
+/// Returns `None` if the length would overflow.
 pub(crate) fn begin_response(
     api: ApiKey,
     version: i16,

@@ -1,9 +1,8 @@
-//! What a group coordinator keeps in `__consumer_offsets`, byte for byte as Kafka does, so that tools that read the topic
-//! read ours.
+//! The records that the group coordinator stores in `__consumer_offsets`. The encoding is identical
+//! to Kafka's, so existing tools can read the topic.
 //!
-//! A record's key begins with two bytes that say what it is about, its value with two that say the value's version; a record
-//! without a value (a tombstone) says that what the key names is no more. The schemas are in
-//! `schema/group-records-4.4.txt`.
+//! A key starts with a two-byte record type and a value with a two-byte version. A record without a
+//! value (a tombstone) deletes its key. The schemas are in `schema/group-records-4.4.txt`.
 
 use crate::messages::traits::{Decodable, Encodable};
 use crate::{Error, check};
@@ -13,7 +12,7 @@ pub use generated::*;
 
 macro_rules! group_records {
     ($($at:literal $name:ident = $kind:literal, $last:literal: $key:ident $value:ident;)*) => {
-        /// A record, or with no value the end of what its key names.
+        /// A `__consumer_offsets` record. A value of `None` is a tombstone.
         #[derive(Clone, Debug, PartialEq)]
         #[allow(clippy::large_enum_variant)]
         pub enum GroupRecord {
@@ -21,7 +20,8 @@ macro_rules! group_records {
         }
 
         impl GroupRecord {
-            /// Reads a record; `None` is one of a kind that Kafka 4.4 does not know, which is passed over, as Kafka does.
+            /// Decodes a record. Returns `None` for a record type unknown to Kafka 4.4, which the
+            /// caller skips, as Kafka does.
             pub fn decode(mut key: Bytes, value: Option<Bytes>) -> Result<Option<GroupRecord>, Error> {
                 let kind = number(&mut key, "a record's key")?;
                 match kind {
@@ -41,7 +41,7 @@ macro_rules! group_records {
                 }
             }
 
-            /// Key and value.
+            /// Returns the encoded key and value.
             pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), Error> {
                 match self {
                     $(GroupRecord::$name(key, value) => {
@@ -57,7 +57,8 @@ macro_rules! group_records {
 }
 
 impl GroupRecord {
-    /// As Kafka 4.4 writes them: the newest version that older brokers can read, unless the value needs more.
+    /// Returns the value version that Kafka 4.4 would write: the newest one that older brokers can
+    /// read, unless a field that is set requires another.
     fn value_version(&self) -> i16 {
         match self {
             GroupRecord::OffsetCommit(_, Some(value)) if value.expire_timestamp != -1 => 1,
@@ -68,7 +69,7 @@ impl GroupRecord {
     }
 }
 
-/// The two bytes that keys and values begin with.
+/// Reads the two-byte prefix: the record type of a key, or the version of a value.
 fn number(bytes: &mut Bytes, message: &'static str) -> Result<i16, Error> {
     match bytes.len() {
         2.. => Ok(bytes.get_i16()),
@@ -77,7 +78,7 @@ fn number(bytes: &mut Bytes, message: &'static str) -> Result<i16, Error> {
             version: -1,
             field: "its version",
             at_byte: 0,
-            problem: check::Problem::Truncated {
+            problem: check::FieldError::Truncated {
                 needed: 2,
                 remaining,
             },
@@ -100,13 +101,13 @@ fn decode<M: Decodable>(
 }
 
 fn encode<M: Encodable>(
-    begin: i16,
+    prefix: i16,
     body: &M,
     version: i16,
     message: &'static str,
 ) -> Result<Bytes, Error> {
     let mut bytes = BytesMut::new();
-    bytes.put_i16(begin);
+    bytes.put_i16(prefix);
     let written = body.encode(&mut bytes, version);
     written.map_err(|error| Error::UnwritableRecord {
         message,
@@ -116,7 +117,7 @@ fn encode<M: Encodable>(
     Ok(bytes.freeze())
 }
 
-// A generated default says every field, though for some structures it could be derived.
+// The generator always writes `Default` impls in full, even where they could be derived.
 #[allow(clippy::derivable_impls)]
 mod generated {
     use super::*;
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_is_written_as_kafka_writes_it() {
+    fn offset_commit_matches_kafka_encoding() {
         let value = OffsetCommitValue::default()
             .with_offset(7)
             .with_leader_epoch(2)
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_written_is_read_again() {
+    fn record_round_trips() {
         let plain = OffsetCommitValue::default().with_offset(7);
         let values = [
             None,
@@ -173,13 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_that_is_not_known_is_passed_over() {
+    fn unknown_record_type_is_skipped() {
         let key = Bytes::from_static(b"\x03\xe7rest");
         assert_eq!(GroupRecord::decode(key, None).unwrap(), None);
     }
 
     #[test]
-    fn bytes_that_are_no_record_are_refused_by_name() {
+    fn malformed_record_is_rejected_with_a_descriptive_error() {
         let (key, _) = offset(None).encode().unwrap();
         let cut = GroupRecord::decode(key.slice(..5), None).unwrap_err();
         assert!(cut.to_string().contains("OffsetCommitKey"), "{cut}");

@@ -1,21 +1,27 @@
-//! Kafka's bytes: no state, no I/O but that of [`meta_properties`], nothing of ours below it.
+//! Kafka's wire and file formats. This crate is stateless, does no I/O except in
+//! [`meta_properties`], and depends on no other Millrace crate.
 //!
-//! - [`batch`]: one record batch (message format v2), its header, how it is cut out of a stream and patched in place;
-//! - [`record`]: the records inside an uncompressed batch, and [`control`] the keys and values of control records;
-//! - [`compression`]: the four codecs, decompression always under a limit;
-//! - [`builder`]: writes batches;
-//! - [`frame`]: frames and their headers; [`ApiKey`] and [`ErrorCode`];
-//! - [`messages`]: every request and answer, read with [`decode_request`] and written with [`encode_response`]. What Kafka's
-//!   schemas say is in `schema/kafka-4.4.txt` (from `tools/kafka-schema.py`), and `build.rs` makes code of it;
-//! - [`group_records`]: what is kept in `__consumer_offsets`, made of `schema/group-records-4.4.txt`;
-//! - [`consumer_protocol`]: what members of a classic group of consumers tell one another;
-//! - [`check`]: verifies a message's bytes against Kafka's schema before they are decoded;
-//! - [`properties`]: Java's format for files of settings; [`meta_properties`]: whose a directory is, and
-//!   [`dynamic_voter`] the controllers named in it; [`uuid`]: ids as text.
+//! - [`batch`]: record batches (message format v2): headers, splitting and in-place updates.
+//! - [`record`]: the records inside an uncompressed batch.
+//! - [`control`]: the keys and values of control records.
+//! - [`compression`]: the four codecs. Decompression always has a size limit.
+//! - [`builder`]: builds record batches.
+//! - [`frame`]: framing and headers. See also [`ApiKey`] and [`ErrorCode`].
+//! - [`messages`]: every request and response, used with [`decode_request`] and
+//!   [`encode_response`]. `build.rs` generates the code from `schema/kafka-4.4.txt`, which
+//!   `tools/kafka-schema.py` extracts from Kafka's schemas.
+//! - [`group_records`]: the records of `__consumer_offsets`, generated from
+//!   `schema/group-records-4.4.txt`.
+//! - [`consumer_protocol`]: the subscriptions and assignments of classic consumer groups.
+//! - [`check`]: validates a message's bytes against Kafka's schema before they are decoded.
+//! - [`properties`]: Java's `.properties` file format.
+//! - [`meta_properties`]: the file that ties a log directory to a cluster and a broker.
+//! - [`dynamic_voter`]: the text form of the initial controllers.
+//! - [`uuid`]: the text form of Kafka's UUIDs.
 //!
-//! **Invariant:** every length is checked against the bytes that remain before it is used, and nothing is allocated by a
-//! count that came from outside. Batches pass through the broker byte for byte; only log compaction and a topic's own codec
-//! write them anew.
+//! **Invariant:** every length is checked against the remaining bytes before it is used, and no
+//! allocation is sized by an unchecked count from the input. Batches pass through the broker byte
+//! for byte. Only log compaction and a topic-level compression codec rewrite them.
 
 mod api_key;
 pub mod batch;
@@ -36,18 +42,18 @@ mod own;
 mod parts;
 pub mod properties;
 pub mod record;
+mod scan;
 pub mod uuid;
 mod varint;
-mod walk;
 
 pub use api_key::ApiKey;
 pub use batch::{Batch, BatchHeader};
 pub use builder::{BatchBuilder, BatchSettings};
 pub use codec::{
-    decode_request, decode_response, encode_request, encode_response, encode_response_around,
+    decode_request, decode_response, encode_request, encode_response, encode_response_zero_copy,
 };
 pub use compression::Compression;
 pub use error::Error;
 pub use error_code::ErrorCode;
-pub use parts::Parts;
+pub use parts::FrameParts;
 pub use record::{Headers, Record};

@@ -1,5 +1,5 @@
-//! Every request and answer of Kafka 4.4, as structures that crate `kafka-protocol` defines or, where it lacks them or has
-//! an older version, as our own of the same shape.
+//! Every request and response of Kafka 4.4. Most types come from the `kafka-protocol` crate. Those
+//! that it lacks, or has only in an older version, are generated with the same shape.
 
 pub use kafka_protocol::messages::{BrokerId, GroupId, ProducerId, TopicName, TransactionalId};
 pub use kafka_protocol::protocol::StrBytes;
@@ -7,7 +7,7 @@ pub use uuid::Uuid;
 
 pub use generated::*;
 
-// A generated default says every field, though for some structures it could be derived.
+// The generator always writes `Default` impls in full, even where they could be derived.
 #[allow(clippy::derivable_impls)]
 mod generated {
     use super::*;
@@ -15,7 +15,7 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/messages.rs"));
 }
 
-/// What every message implements.
+/// The traits that messages implement.
 pub mod traits {
     pub use kafka_protocol::protocol::{
         Decodable, Encodable, HeaderVersion, Message, Request, VersionRange,

@@ -1,18 +1,18 @@
-//! A frame in the parts that it is sent from, so that records are not copied into it.
+//! A frame held as a list of buffers, so that records can be sent without copying them.
 
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-/// Read as one buffer; its parts can be written to a socket together.
+/// A chain of buffers that reads as one [`Buf`] and supports vectored writes.
 #[derive(Clone, Debug, Default)]
-pub struct Parts {
-    /// None of them is empty.
+pub struct FrameParts {
+    /// No part is empty.
     parts: VecDeque<Bytes>,
     remaining: usize,
 }
 
-impl Parts {
+impl FrameParts {
     pub fn push(&mut self, part: Bytes) {
         if !part.is_empty() {
             self.remaining += part.len();
@@ -20,21 +20,21 @@ impl Parts {
         }
     }
 
-    pub fn append(&mut self, mut behind: Parts) {
-        self.remaining += behind.remaining;
-        self.parts.append(&mut behind.parts);
+    pub fn append(&mut self, mut other: FrameParts) {
+        self.remaining += other.remaining;
+        self.parts.append(&mut other.parts);
     }
 }
 
-impl From<BytesMut> for Parts {
-    fn from(bytes: BytesMut) -> Parts {
-        let mut parts = Parts::default();
+impl From<BytesMut> for FrameParts {
+    fn from(bytes: BytesMut) -> FrameParts {
+        let mut parts = FrameParts::default();
         parts.push(bytes.freeze());
         parts
     }
 }
 
-impl Buf for Parts {
+impl Buf for FrameParts {
     fn remaining(&self) -> usize {
         self.remaining
     }
@@ -53,7 +53,7 @@ impl Buf for Parts {
     fn advance(&mut self, mut bytes: usize) {
         assert!(
             bytes <= self.remaining,
-            "{bytes} of {} bytes",
+            "cannot advance by {bytes} bytes: only {} remain",
             self.remaining
         );
         self.remaining -= bytes;

@@ -1,14 +1,15 @@
-//! Java's `.properties` format, as `java.util.Properties` reads it, with the line of each entry kept for errors.
+//! Java's `.properties` format, parsed as `java.util.Properties` does. Each entry keeps its line
+//! number for error messages.
 //!
-//! The broker reads its settings with [`Properties::parse`], which refuses what Java would refuse or mangle. Tools that are
-//! handed somebody else's file take what can be understood of it, with [`Properties::parse_lossy`].
+//! The broker uses [`Properties::parse`], which rejects input that Java would reject or corrupt.
+//! Tools that read files written for other programs use [`Properties::parse_lossy`].
 
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::io::{self, Read};
 
-/// A file beyond this is no settings file.
+/// The maximum size of a properties file.
 pub const MAX_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +18,7 @@ pub enum Error {
     BadEscape { line: usize },
     #[error("line {line}: \\u{unit:04x} is one half of a surrogate pair; write both halves")]
     LoneSurrogate { line: usize, unit: u16 },
-    #[error("{bytes} bytes are too many for a settings file; {MAX_BYTES} are allowed")]
+    #[error("settings file is too large: {bytes} bytes exceed the limit of {MAX_BYTES}")]
     TooLarge { bytes: usize },
 }
 
@@ -25,11 +26,11 @@ pub enum Error {
 pub struct Entry {
     pub name: String,
     pub value: String,
-    /// Where the entry starts; the first line is 1.
+    /// The line on which the entry starts, counted from 1.
     pub line: usize,
 }
 
-/// Entries in the order of the file, one a name: of duplicates the last wins.
+/// The entries in file order, one per name. If a name is repeated, the last entry wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
     entries: Vec<Entry>,
@@ -43,19 +44,22 @@ impl Properties {
         Properties::collect(text, Err)
     }
 
-    /// With U+FFFD in the place of each escape that [`Properties::parse`] refuses.
+    /// Like [`Properties::parse`], but replaces each invalid escape with U+FFFD.
     pub fn parse_lossy(text: &str) -> Properties {
         let replaced = |_| Ok::<_, Infallible>(char::REPLACEMENT_CHARACTER);
         let Ok(properties) = Properties::collect(text, replaced);
         properties
     }
 
-    /// The entries of `text`, with what `bad` makes of escapes that spell no character.
-    fn collect<E>(text: &str, bad: impl Fn(Error) -> Result<char, E>) -> Result<Properties, E> {
+    /// Parses `text`. `on_bad_escape` either supplies a replacement for an invalid escape or fails.
+    fn collect<E>(
+        text: &str,
+        on_bad_escape: impl Fn(Error) -> Result<char, E>,
+    ) -> Result<Properties, E> {
         let mut positions = std::collections::HashMap::new();
         let mut entries: Vec<Option<Entry>> = Vec::new();
         for logical in LogicalLines::new(text) {
-            let entry = entry(&logical.text, logical.line, &bad)?;
+            let entry = parse_entry(&logical.text, logical.line, &on_bad_escape)?;
             if let Some(earlier) = positions.insert(entry.name.clone(), entries.len()) {
                 let earlier: usize = earlier;
                 entries[earlier] = None;
@@ -67,17 +71,18 @@ impl Properties {
         })
     }
 
-    /// UTF-8, or else ISO 8859-1, which is all that Java's reader knows of bytes.
+    /// Parses bytes as UTF-8, falling back to ISO 8859-1, the encoding that Java assumes for byte
+    /// streams.
     pub fn parse_bytes(bytes: &[u8]) -> Result<Properties, Error> {
-        Properties::parse(&text_of(bytes)?)
+        Properties::parse(&decode_text(bytes)?)
     }
 
-    /// The same, as [`Properties::parse_lossy`] reads it.
+    /// Like [`Properties::parse_bytes`], but replaces each invalid escape with U+FFFD.
     pub fn parse_bytes_lossy(bytes: &[u8]) -> Result<Properties, Error> {
-        Ok(Properties::parse_lossy(&text_of(bytes)?))
+        Ok(Properties::parse_lossy(&decode_text(bytes)?))
     }
 
-    /// As if written behind the last one: of duplicates the last wins.
+    /// Appends an entry, replacing any earlier entry with the same name.
     pub fn set(&mut self, name: impl Into<String>, value: impl Into<String>) {
         let name = name.into();
         self.entries.retain(|entry| entry.name != name);
@@ -99,7 +104,7 @@ impl Properties {
         self.entries.iter()
     }
 
-    /// Text that [`Properties::parse`] reads back as these entries.
+    /// Serializes the entries so that [`Properties::parse`] reads them back unchanged.
     pub fn to_text(&self) -> String {
         let mut text = String::new();
         for entry in &self.entries {
@@ -131,15 +136,16 @@ impl FromIterator<(String, String)> for Properties {
     }
 }
 
-/// All of `source`, or, of what is too much for a settings file, enough to be refused by [`Properties::parse_bytes`].
+/// Reads at most `MAX_BYTES + 1` bytes, which is enough for [`Properties::parse_bytes`] to reject
+/// an oversized file.
 pub fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-/// Latin-1 grows to twice its size at most.
-fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
+/// Decodes UTF-8 or Latin-1. Latin-1 at most doubles in size when converted to UTF-8.
+fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     if bytes.len() > MAX_BYTES {
         return Err(Error::TooLarge { bytes: bytes.len() });
     }
@@ -165,7 +171,7 @@ fn escape(text: &str, is_name: bool, into: &mut String) {
             ' '..='~' => into.push(c),
             _ => {
                 for unit in c.encode_utf16(&mut [0; 2]) {
-                    write!(into, "\\u{unit:04x}").expect("a string takes any text");
+                    write!(into, "\\u{unit:04x}").expect("writing to a String cannot fail");
                 }
             }
         }
@@ -177,12 +183,13 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
 }
 
-struct Logical {
+struct LogicalLine {
     text: String,
     line: usize,
 }
 
-/// Natural lines put together where a backslash ends one; blank lines and comments are left out.
+/// Iterates over logical lines: joins natural lines that end in a backslash, and skips blank lines
+/// and comments.
 struct LogicalLines<'a> {
     rest: &'a str,
     line: usize,
@@ -196,8 +203,8 @@ impl<'a> LogicalLines<'a> {
         }
     }
 
-    /// The next natural line without its end; `\n`, `\r` and `\r\n` end one.
-    fn natural(&mut self) -> Option<&'a str> {
+    /// Returns the next natural line without its terminator (`\n`, `\r` or `\r\n`).
+    fn next_natural_line(&mut self) -> Option<&'a str> {
         if self.rest.is_empty() {
             return None;
         }
@@ -219,14 +226,15 @@ impl<'a> LogicalLines<'a> {
 }
 
 impl Iterator for LogicalLines<'_> {
-    type Item = Logical;
+    type Item = LogicalLine;
 
-    fn next(&mut self) -> Option<Logical> {
+    fn next(&mut self) -> Option<LogicalLine> {
         let mut text = String::new();
         let mut first_line = None;
-        while let Some(line) = self.natural() {
+        while let Some(line) = self.next_natural_line() {
             let line = line.trim_start_matches(is_blank);
-            // Java asks this of every natural line as long as nothing was read, even behind a continuation.
+            // Java checks for a blank or comment line whenever the logical line is still empty,
+            // even after a continuation.
             if text.is_empty() && (line.is_empty() || line.starts_with(['#', '!'])) {
                 first_line = None;
                 continue;
@@ -235,7 +243,7 @@ impl Iterator for LogicalLines<'_> {
             let backslashes = line.len() - line.trim_end_matches('\\').len();
             if backslashes % 2 == 0 {
                 text.push_str(line);
-                return Some(Logical {
+                return Some(LogicalLine {
                     text,
                     line: first_line,
                 });
@@ -244,15 +252,15 @@ impl Iterator for LogicalLines<'_> {
         }
         first_line
             .filter(|_| !text.is_empty())
-            .map(|line| Logical { text, line })
+            .map(|line| LogicalLine { text, line })
     }
 }
 
-/// A logical line: the name ends at the first unescaped `=`, `:` or blank.
-fn entry<E>(
+/// Parses a logical line. The name ends at the first unescaped `=`, `:` or whitespace.
+fn parse_entry<E>(
     logical: &str,
     line: usize,
-    bad: &impl Fn(Error) -> Result<char, E>,
+    on_bad_escape: &impl Fn(Error) -> Result<char, E>,
 ) -> Result<Entry, E> {
     let mut escaped = false;
     let end = logical.find(|c: char| {
@@ -264,8 +272,8 @@ fn entry<E>(
     let rest = rest.trim_start_matches(is_blank);
     let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
     Ok(Entry {
-        name: unescape(name, line, bad)?,
-        value: unescape(value.trim_start_matches(is_blank), line, bad)?,
+        name: unescape(name, line, on_bad_escape)?,
+        value: unescape(value.trim_start_matches(is_blank), line, on_bad_escape)?,
         line,
     })
 }
@@ -273,7 +281,7 @@ fn entry<E>(
 fn unescape<E>(
     text: &str,
     line: usize,
-    bad: &impl Fn(Error) -> Result<char, E>,
+    on_bad_escape: &impl Fn(Error) -> Result<char, E>,
 ) -> Result<String, E> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -282,11 +290,11 @@ fn unescape<E>(
         rest = &rest[at + 1..];
         let Some(c) = rest.chars().next() else { break };
         if c == 'u' {
-            let (character, length) = match unicode(&rest[1..], line) {
-                Ok(spelt) => spelt,
-                // What else stands there is text.
-                Err(error @ Error::LoneSurrogate { .. }) => (bad(error)?, 4),
-                Err(error) => (bad(error)?, 0),
+            let (character, length) = match decode_unicode_escape(&rest[1..], line) {
+                Ok(decoded) => decoded,
+                // Any characters after the invalid escape are kept as plain text.
+                Err(error @ Error::LoneSurrogate { .. }) => (on_bad_escape(error)?, 4),
+                Err(error) => (on_bad_escape(error)?, 0),
             };
             out.push(character);
             rest = &rest[1 + length..];
@@ -305,14 +313,14 @@ fn unescape<E>(
     Ok(out)
 }
 
-/// What follows `\u`: the character and how many bytes of `text` spell it.
-fn unicode(text: &str, line: usize) -> Result<(char, usize), Error> {
-    let first = unit(text).ok_or(Error::BadEscape { line })?;
+/// Decodes the text after `\u`. Returns the character and the number of bytes consumed.
+fn decode_unicode_escape(text: &str, line: usize) -> Result<(char, usize), Error> {
+    let first = parse_code_unit(text).ok_or(Error::BadEscape { line })?;
     if let Some(c) = char::from_u32(u32::from(first)) {
         return Ok((c, 4));
     }
     let second = match text[4..].strip_prefix("\\u") {
-        Some(low) => unit(low).ok_or(Error::BadEscape { line })?,
+        Some(low) => parse_code_unit(low).ok_or(Error::BadEscape { line })?,
         None => return Err(Error::LoneSurrogate { line, unit: first }),
     };
     match char::decode_utf16([first, second]).next() {
@@ -321,7 +329,7 @@ fn unicode(text: &str, line: usize) -> Result<(char, usize), Error> {
     }
 }
 
-fn unit(text: &str) -> Option<u16> {
+fn parse_code_unit(text: &str) -> Option<u16> {
     let digits = text.get(..4)?;
     let all_digits = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !all_digits {

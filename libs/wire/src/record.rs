@@ -1,16 +1,18 @@
-//! The records section of a batch, uncompressed: each record is a length and that many bytes of fields.
+//! The uncompressed records section of a batch. Each record is a length followed by that many bytes
+//! of fields.
 
 use crate::varint;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Range;
 
-/// The least a record takes: its length, attributes, two deltas, no key, no value, no headers.
+/// The minimum size of a record: one byte each for the length, attributes, two deltas, null key,
+/// null value and header count.
 pub const MIN_RECORD_BYTES: usize = 7;
 
-/// One record, its fields shared with the bytes that it was read from.
+/// One record. Its fields share the memory of the buffer that it was decoded from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Unused by Kafka, kept as it came.
+    /// Unused by Kafka, and preserved unchanged.
     pub attributes: i8,
     /// Relative to the batch's base timestamp, modulo 2^64.
     pub timestamp_delta: i64,
@@ -20,29 +22,29 @@ pub struct Record {
     pub headers: Headers,
 }
 
-/// A record's headers, in order and with duplicates, as they lie on the wire: a header of two bytes must not cost sixty in
-/// memory, and log compaction copies them unread.
+/// A record's headers, in order and including duplicates. They stay in wire format, because a
+/// 2-byte header would take about 60 bytes if decoded, and log compaction only copies them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headers {
     count: u32,
-    /// Checked when it was made: exactly `count` headers.
+    /// Exactly `count` encoded headers, validated on construction.
     bytes: Bytes,
 }
 
-/// A record that cannot be read. Positions count from the start of the records section, after decompression.
+/// A malformed record. `position` is relative to the start of the decompressed records section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("record {index} at byte {position}: {fault}")]
 pub struct Error {
     pub index: u32,
     pub position: usize,
-    pub fault: Fault,
+    pub fault: RecordErrorKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum RecordErrorKind {
     #[error(transparent)]
     Varint(#[from] varint::Error),
-    #[error("its {field} claims {claimed} bytes, {remaining} remain")]
+    #[error("its {field} needs {claimed} bytes, but only {remaining} remain")]
     Truncated {
         field: &'static str,
         claimed: usize,
@@ -50,16 +52,17 @@ pub enum Fault {
     },
     #[error("its {field} is negative: {value}")]
     Negative { field: &'static str, value: i32 },
-    #[error("it claims {claimed} headers in {remaining} bytes")]
+    #[error("it declares {claimed} headers, but only {remaining} bytes remain")]
     TooManyHeaders { claimed: u32, remaining: usize },
-    #[error("{bytes} bytes of it are no field")]
-    Stray { bytes: usize },
-    #[error("{bytes} bytes follow the last record")]
-    StrayAfterLast { bytes: usize },
+    #[error("{bytes} unexpected bytes follow its last field")]
+    TrailingBytes { bytes: usize },
+    #[error("{bytes} unexpected bytes follow the last record")]
+    BytesAfterLastRecord { bytes: usize },
 }
 
 impl Record {
-    /// Appends the record's bytes. A batch of more than `i32::MAX` bytes is refused by its builder.
+    /// Appends the encoded record. The batch builder rejects batches larger than `i32::MAX` bytes,
+    /// so no size is checked here.
     pub fn encode(&self, out: &mut BytesMut) {
         let body = self.body_len();
         out.reserve(varint::encoded_len(body as i64) + body);
@@ -82,8 +85,8 @@ impl Record {
             + self.headers.bytes.len()
     }
 
-    /// Reads the record that starts at `at`, and says where the next one does.
-    fn decode(bytes: &Bytes, at: usize) -> Result<(Record, usize), Fault> {
+    /// Decodes the record that starts at `at`. Also returns the position of the next record.
+    fn decode(bytes: &Bytes, at: usize) -> Result<(Record, usize), RecordErrorKind> {
         let mut cursor = Cursor {
             bytes,
             at,
@@ -107,7 +110,7 @@ impl Record {
         };
         match cursor.end - cursor.at {
             0 => Ok((record, cursor.end)),
-            stray => Err(Fault::Stray { bytes: stray }),
+            trailing => Err(RecordErrorKind::TrailingBytes { bytes: trailing }),
         }
     }
 }
@@ -153,8 +156,8 @@ impl FromIterator<(Bytes, Option<Bytes>)> for Headers {
     }
 }
 
-/// Reads the `count` records of an uncompressed section; the first error is the last item. What follows the last record is
-/// an error too.
+/// Iterates over the `count` records of an uncompressed section. Iteration ends after the first
+/// error. Bytes after the last record are an error.
 #[derive(Clone, Debug)]
 pub struct Records {
     bytes: Bytes,
@@ -173,7 +176,7 @@ impl Records {
         }
     }
 
-    fn fail(&mut self, fault: Fault) -> Error {
+    fn fail(&mut self, fault: RecordErrorKind) -> Error {
         let error = Error {
             index: self.index,
             position: self.at,
@@ -190,8 +193,10 @@ impl Iterator for Records {
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.index == self.count {
-            let stray = self.bytes.len() - self.at;
-            return (stray > 0).then(|| Err(self.fail(Fault::StrayAfterLast { bytes: stray })));
+            let trailing = self.bytes.len() - self.at;
+            return (trailing > 0).then(|| {
+                Err(self.fail(RecordErrorKind::BytesAfterLastRecord { bytes: trailing }))
+            });
         }
         Some(match Record::decode(&self.bytes, self.at) {
             Ok((record, next)) => {
@@ -204,7 +209,7 @@ impl Iterator for Records {
     }
 }
 
-/// `at <= end <= bytes.len()`
+/// A read position within `bytes`. Invariant: `at <= end <= bytes.len()`.
 struct Cursor<'a> {
     bytes: &'a Bytes,
     at: usize,
@@ -212,29 +217,33 @@ struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
-    fn i32(&mut self) -> Result<i32, Fault> {
+    fn i32(&mut self) -> Result<i32, RecordErrorKind> {
         let mut rest = &self.bytes[self.at..self.end];
         let value = varint::get_i32(&mut rest)?;
         self.at = self.end - rest.len();
         Ok(value)
     }
 
-    fn i64(&mut self) -> Result<i64, Fault> {
+    fn i64(&mut self) -> Result<i64, RecordErrorKind> {
         let mut rest = &self.bytes[self.at..self.end];
         let value = varint::get_i64(&mut rest)?;
         self.at = self.end - rest.len();
         Ok(value)
     }
 
-    fn length(&mut self, field: &'static str) -> Result<usize, Fault> {
+    fn length(&mut self, field: &'static str) -> Result<usize, RecordErrorKind> {
         let value = self.i32()?;
-        usize::try_from(value).map_err(|_| Fault::Negative { field, value })
+        usize::try_from(value).map_err(|_| RecordErrorKind::Negative { field, value })
     }
 
-    fn take(&mut self, field: &'static str, claimed: usize) -> Result<Range<usize>, Fault> {
+    fn take(
+        &mut self,
+        field: &'static str,
+        claimed: usize,
+    ) -> Result<Range<usize>, RecordErrorKind> {
         let remaining = self.end - self.at;
         if claimed > remaining {
-            return Err(Fault::Truncated {
+            return Err(RecordErrorKind::Truncated {
                 field,
                 claimed,
                 remaining,
@@ -245,25 +254,26 @@ impl Cursor<'_> {
         Ok(start..self.at)
     }
 
-    /// Any negative length is null, as Kafka reads it; -1 is what everyone writes.
-    fn optional(&mut self, field: &'static str) -> Result<Option<Range<usize>>, Fault> {
+    /// Reads a nullable field. Writers use -1 for null, but like Kafka this accepts any negative
+    /// length.
+    fn optional(&mut self, field: &'static str) -> Result<Option<Range<usize>>, RecordErrorKind> {
         match usize::try_from(self.i32()?) {
             Ok(length) => Ok(Some(self.take(field, length)?)),
             Err(_) => Ok(None),
         }
     }
 
-    fn header(&mut self) -> Result<(Range<usize>, Option<Range<usize>>), Fault> {
+    fn header(&mut self) -> Result<(Range<usize>, Option<Range<usize>>), RecordErrorKind> {
         let key = self.length("header key")?;
         let key = self.take("header key", key)?;
         Ok((key, self.optional("header value")?))
     }
 
-    fn headers(&mut self) -> Result<Headers, Fault> {
+    fn headers(&mut self) -> Result<Headers, RecordErrorKind> {
         let claimed = self.length("header count")? as u32;
         let remaining = self.end - self.at;
         if claimed as usize > remaining / 2 {
-            return Err(Fault::TooManyHeaders { claimed, remaining });
+            return Err(RecordErrorKind::TooManyHeaders { claimed, remaining });
         }
         let start = self.at;
         for _ in 0..claimed {

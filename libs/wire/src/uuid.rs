@@ -1,27 +1,25 @@
-//! Ids as Kafka draws and prints them: 16 bytes, and their 22 characters of URL-safe base64 without padding.
+//! Kafka's UUIDs: 16 bytes, printed as 22 characters of URL-safe base64 without padding.
 
 pub use uuid::Uuid;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Two more than an id has, for padding.
+/// The maximum text length: 22 characters plus two of padding.
 const MAX_LEN: usize = 24;
 
-/// Why a text is no id, in Kafka's words.
+/// The reason why a string is not a valid UUID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    #[error("Input string with prefix `{prefix}` is too long to be decoded as a base64 UUID")]
+    #[error("`{prefix}...` is not a base64 UUID: it is longer than 24 characters")]
     TooLong { prefix: String },
-    #[error("Illegal base64 character {0:x}")]
+    #[error("not a base64 UUID: byte 0x{0:x} is outside the URL-safe base64 alphabet")]
     Character(u8),
-    #[error(
-        "Input string `{text}` decoded as {bytes} bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID"
-    )]
+    #[error("`{text}` is not a base64 UUID: it decodes to {bytes} bytes instead of 16")]
     Length { text: String, bytes: usize },
 }
 
-/// A random one that is none of Kafka's reserved ones. As with Kafka its text does not start with a dash, which shells and
-/// tools would take for an option.
+/// Returns a random UUID that is not one of Kafka's reserved values. As in Kafka, its text never
+/// starts with a dash, which command-line tools would mistake for an option.
 pub fn random() -> Uuid {
     loop {
         let uuid = Uuid::new_v4();
@@ -79,7 +77,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(bits: u128) {
+        fn text_form_round_trips(bits: u128) {
             let text = to_text(Uuid::from_u128(bits));
             prop_assert_eq!(text.len(), 22);
             prop_assert_eq!(parse(&text), Ok(Uuid::from_u128(bits)));
@@ -87,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_form_is_kafkas() {
+    fn text_form_matches_kafka() {
         // org.apache.kafka.common.Uuid: ZERO_UUID, ONE_UUID and the largest.
         assert_eq!(to_text(Uuid::nil()), "AAAAAAAAAAAAAAAAAAAAAA");
         assert_eq!(to_text(Uuid::from_u128(1)), "AAAAAAAAAAAAAAAAAAAAAQ");
@@ -97,23 +95,26 @@ mod tests {
     }
 
     #[test]
-    fn no_new_one_looks_like_an_option() {
+    fn random_uuid_never_starts_with_a_dash() {
         assert!((0..1000).all(|_| !to_text(random()).starts_with('-')));
     }
 
     #[test]
-    fn what_is_none_is_refused_in_kafkas_words() {
+    fn invalid_text_is_rejected_with_a_reason() {
         let check = |text: &str, message: &str| {
-            assert_eq!(parse(text).expect_err("refused").to_string(), message);
+            assert_eq!(parse(text).expect_err("rejected").to_string(), message);
         };
         check(
             "abc",
-            "Input string `abc` decoded as 2 bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID",
+            "`abc` is not a base64 UUID: it decodes to 2 bytes instead of 16",
         );
-        check("a b", "Illegal base64 character 20");
+        check(
+            "a b",
+            "not a base64 UUID: byte 0x20 is outside the URL-safe base64 alphabet",
+        );
         check(
             &"x".repeat(30),
-            "Input string with prefix `xxxxxxxxxxxxxxxxxxxxxxxx` is too long to be decoded as a base64 UUID",
+            "`xxxxxxxxxxxxxxxxxxxxxxxx...` is not a base64 UUID: it is longer than 24 characters",
         );
     }
 }

@@ -1,10 +1,11 @@
-//! Kafka's variable-length integers: zigzag, seven bits a byte, low bits first (as protobuf's `sint`).
+//! Kafka's variable-length integers: zigzag-encoded, seven bits per byte, low bits first (like
+//! protobuf's `sint`).
 
 use bytes::BufMut;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the bytes end inside a variable-length integer")]
+    #[error("a variable-length integer is truncated")]
     Truncated,
     #[error("a variable-length integer exceeds {bits} bits")]
     TooLong { bits: u32 },
@@ -14,7 +15,7 @@ pub(crate) fn put(out: &mut impl BufMut, value: i64) {
     put_unsigned(out, zigzag(value));
 }
 
-/// Without zigzag: a length of a flexible version.
+/// Writes a varint without zigzag encoding, as used for lengths in flexible versions.
 pub(crate) fn put_unsigned(out: &mut impl BufMut, value: u64) {
     let mut rest = value;
     while rest >= 0x80 {
@@ -30,14 +31,14 @@ pub(crate) fn encoded_len(value: i64) -> usize {
 }
 
 pub(crate) fn get_i32(bytes: &mut &[u8]) -> Result<i32, Error> {
-    read_i32(|| first(bytes))
+    read_i32(|| next_byte(bytes))
 }
 
 pub(crate) fn get_i64(bytes: &mut &[u8]) -> Result<i64, Error> {
-    read_i64(|| first(bytes))
+    read_i64(|| next_byte(bytes))
 }
 
-/// From wherever the bytes come.
+/// Reads a 32-bit varint from any byte source.
 #[inline]
 pub(crate) fn read_i32<E: From<Error>>(next: impl FnMut() -> Result<u8, E>) -> Result<i32, E> {
     let raw = read(next, 32)? as u32;
@@ -50,7 +51,7 @@ pub(crate) fn read_i64<E: From<Error>>(next: impl FnMut() -> Result<u8, E>) -> R
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }
 
-fn first(bytes: &mut &[u8]) -> Result<u8, Error> {
+fn next_byte(bytes: &mut &[u8]) -> Result<u8, Error> {
     let (&byte, rest) = bytes.split_first().ok_or(Error::Truncated)?;
     *bytes = rest;
     Ok(byte)
@@ -67,7 +68,8 @@ fn read<E: From<Error>>(mut next: impl FnMut() -> Result<u8, E>, bits: u32) -> R
     loop {
         let byte = next()?;
         let low = u64::from(byte & 0x7f);
-        // The last group has fewer than seven bits left: 4 of 32, 1 of 64. What exceeds them would silently vanish.
+        // The last byte has room for only 4 bits of a 32-bit value, or 1 bit of a 64-bit value.
+        // Reject excess bits instead of silently dropping them.
         if shift >= bits || (bits - shift < 7 && low >> (bits - shift) != 0) {
             return Err(Error::TooLong { bits }.into());
         }
@@ -86,7 +88,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn known_values_have_their_known_bytes() {
+    fn known_values_have_the_expected_encoding() {
         for (value, bytes) in [
             (0, vec![0x00]),
             (-1, vec![0x01]),
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn bits_beyond_the_width_are_refused() {
+    fn overlong_varint_is_rejected() {
         let fits = [0xff, 0xff, 0xff, 0xff, 0x0f];
         assert_eq!(get_i32(&mut &fits[..]), Ok(i32::MIN));
         let over = [0xff, 0xff, 0xff, 0xff, 0x1f];
@@ -128,7 +130,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(value: i64, narrow: i32) {
+        fn varint_round_trips(value: i64, narrow: i32) {
             for value in [value, i64::from(narrow)] {
                 let mut out = Vec::new();
                 put(&mut out, value);

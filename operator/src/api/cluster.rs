@@ -1,8 +1,8 @@
-//! `KafkaCluster`: brokers that are one Kafka.
+//! The `KafkaCluster` resource.
 
 use super::conditions::Condition;
 use super::rules;
-use super::setting::{Settings, settings};
+use super::setting::{Settings, settings_schema};
 use super::template::Template;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -11,14 +11,14 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The pool of a cluster that names none.
+/// The name of the implicit pool in a cluster without `spec.pools`.
 pub const DEFAULT_POOL: &str = "broker";
-/// Brokers of a cluster that does not say how many.
+/// The number of brokers if `spec.replicas` is unset.
 pub const DEFAULT_REPLICAS: i32 = 3;
-/// Of each volume, where nobody says how large it is.
+/// The volume size if `storage.size` is unset.
 pub const DEFAULT_SIZE: &str = "10Gi";
 
-/// Brokers that are one Kafka. An empty `spec` gives three of them.
+/// Desired state of the Kafka cluster. An empty `spec` creates three brokers.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "millrace.dev",
@@ -29,7 +29,7 @@ pub const DEFAULT_SIZE: &str = "10Gi";
     derive = "PartialEq",
     shortname = "kc",
     category = "kafka",
-    doc = "Brokers that are one Kafka. An empty `spec` gives three of them.",
+    doc = "KafkaCluster is a cluster of Kafka-compatible brokers. An empty `spec` creates three brokers.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -66,93 +66,101 @@ pub const DEFAULT_SIZE: &str = "10Gi";
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::spec()))]
 pub struct KafkaClusterSpec {
-    /// How many brokers there are, where `pools` says nothing. Without it 3. `kubectl scale` changes it.
+    /// Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Cannot be set
+    /// together with `pools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: Option<i32>,
-    /// The brokers' volumes, where `pools` says nothing. Without it 10Gi for each.
+    /// Persistent storage for each broker. Defaults to a 10Gi volume. Cannot be set together with
+    /// `pools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// Brokers of several kinds, instead of `replicas` and `storage`.
+    /// Groups of brokers, each with its own size, storage and resources. Use instead of `replicas`
+    /// and `storage`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub pools: Vec<Pool>,
-    /// Where clients connect. Without it one listener, `plain`, on port 9092.
+    /// Listeners that clients connect to. Defaults to one listener named `plain` on port 9092.
     #[serde(default = "default_listeners")]
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = rules::cluster::listeners()))]
     pub listeners: Vec<Listener>,
-    /// The brokers' settings by Kafka's names, such as `log.retention.hours`. Those that the operator sets itself are refused by name. Quote true and false.
+    /// Broker settings, keyed by their Kafka names, such as `log.retention.hours`. Settings that
+    /// the operator manages are rejected. Boolean values must be quoted.
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
     #[schemars(schema_with = "config")]
     pub config: Settings,
-    /// Spreads the replicas of each partition over racks or zones.
+    /// Rack awareness. If set, the replicas of each partition are spread across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<Rack>,
-    /// Processors and memory of each broker, where its pool does not say.
+    /// CPU and memory for each broker. A pool's own `resources` take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// The brokers' image. Without it the one that belongs to the operator's release.
+    /// Container image for the brokers. Defaults to the image that matches the operator's release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::cluster::image()))]
     pub image: Option<String>,
-    /// Namespaces besides its own whose KafkaTopics may belong to this cluster; `*` is all.
+    /// Other namespaces whose KafkaTopics may refer to this cluster. `*` allows all namespaces. The
+    /// cluster's own namespace is always allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "namespaces")]
     pub allowed_namespaces: Vec<String>,
-    /// How the cluster is watched.
+    /// Monitoring options.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// Who may reach the brokers.
+    /// Options for the NetworkPolicy that restricts access to the brokers.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
-    /// What the brokers' pods have besides, where their pool does not say.
+    /// Pod template for brokers. A pool's own `template` takes precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
-    /// While it is true the operator changes nothing of this cluster, and the brokers go on.
+    /// If true, the operator makes no changes to this cluster. The brokers keep running.
     #[serde(default)]
     pub paused: bool,
 }
 
-/// Brokers that are alike.
+/// A group of identically configured brokers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::pool()))]
 pub struct Pool {
-    /// A part of the names of its pods, `<cluster>-<pool>-<number>`. That of brokers without pools is `broker`.
+    /// Name of the pool. Its pods are named `<cluster>-<pool>-<ordinal>`. A cluster without `pools`
+    /// has one implicit pool named `broker`.
     #[schemars(length(max = 15), extend("x-kubernetes-validations" = rules::cluster::pool_name()))]
     pub name: String,
-    /// How many brokers the pool has.
+    /// Number of brokers in the pool.
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: i32,
-    /// Their volumes.
+    /// Persistent storage for each broker in the pool.
     #[serde(default)]
     pub storage: Storage,
-    /// Processors and memory of each of its brokers, instead of the cluster's `resources`.
+    /// CPU and memory for each broker in the pool. Replaces the cluster's `resources`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// What its pods have besides, instead of the cluster's `template`.
+    /// Pod template for the brokers in the pool. Replaces the cluster's `template`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
 }
 
-/// A volume for each broker.
+/// Persistent storage for each broker.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::storage()))]
 pub struct Storage {
-    /// How large each volume is, such as `100Gi`. It can grow, never shrink.
+    /// Size of each volume, such as `100Gi`. Can be increased but not decreased.
     #[serde(default = "default_size")]
     #[schemars(schema_with = "size")]
     pub size: Quantity,
-    /// The StorageClass of the volumes. Without it the default one. It never changes.
+    /// Name of the StorageClass for the volumes. Defaults to the default StorageClass. Cannot be
+    /// updated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class: Option<String>,
-    /// What becomes of the volumes when the cluster is deleted.
+    /// Whether the volumes are retained or deleted when the cluster is deleted. Defaults to
+    /// `Retain`.
     #[serde(default)]
     pub deletion_policy: VolumeDeletionPolicy,
 }
 
-/// What becomes of volumes.
+/// Whether volumes are retained or deleted with their cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum VolumeDeletionPolicy {
     #[default]
@@ -160,187 +168,189 @@ pub enum VolumeDeletionPolicy {
     Delete,
 }
 
-/// Where clients connect.
+/// A listener that clients connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Listener {
-    /// Its name, which also that of its port in Services has.
+    /// Name of the listener. Also used as the port name in Services.
     #[schemars(length(max = 15), extend("x-kubernetes-validations" = rules::cluster::listener_name()))]
     pub name: String,
-    /// The port at which it is reached.
+    /// Port number of the listener.
     #[schemars(range(min = 1024, max = 65535))]
     pub port: i32,
-    /// From where it is reached.
+    /// How the listener is exposed. Only `internal` is supported.
     #[serde(default, rename = "type")]
     pub kind: ListenerType,
 }
 
-/// From where a listener is reached.
+/// How a listener is exposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerType {
-    /// From within the Kubernetes cluster.
+    /// Reachable only from within the Kubernetes cluster.
     #[default]
     Internal,
 }
 
-/// Processors and memory, as in a container.
+/// Compute resources for the broker container.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::resources()))]
 pub struct Resources {
-    /// What a broker gets in any case; where it runs is chosen by it.
+    /// Resources reserved for each broker. Used to schedule its pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
     pub requests: BTreeMap<String, Quantity>,
-    /// What it gets at most.
+    /// Maximum resources that each broker may use.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
     pub limits: BTreeMap<String, Quantity>,
 }
 
-/// Spreads replicas over racks or zones.
+/// Rack awareness options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rack {
-    /// The label of nodes that says where they stand, such as `topology.kubernetes.io/zone`.
+    /// Node label whose value identifies the node's rack, such as `topology.kubernetes.io/zone`.
     #[schemars(length(max = 317), extend("x-kubernetes-validations" = rules::cluster::topology_key()))]
     pub topology_key: String,
 }
 
-/// How the cluster is watched.
+/// Monitoring options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Whether there is a PodMonitor for the Prometheus operator, if that is installed.
-    #[serde(default = "yes")]
+    /// Whether to create a PodMonitor if the Prometheus Operator is installed. Defaults to true.
+    #[serde(default = "default_true")]
     pub pod_monitor: bool,
 }
 
-/// Who may reach the brokers.
+/// Options for the NetworkPolicy that restricts access to the brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NetworkPolicy {
-    /// Whether there is a NetworkPolicy: everybody reaches the listeners and the metrics, brokers and the operator the rest.
-    #[serde(default = "yes")]
+    /// Whether to create a NetworkPolicy. It opens the listener and metrics ports to all sources,
+    /// and the other ports only to the brokers and the operator. Defaults to true.
+    #[serde(default = "default_true")]
     pub enabled: bool,
 }
 
-/// What the operator saw last.
+/// Most recently observed status of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KafkaClusterStatus {
-    /// `Ready`, and while they are true `Reconciling` and `Stalled`.
+    /// Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+    /// while true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// The generation of the object that this is about.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The cluster's id in Kafka. It is chosen once.
+    /// Kafka cluster ID. Assigned once and never changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Where clients connect.
+    /// Bootstrap address of each listener.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<ListenerStatus>,
-    /// The pools, and which numbers their brokers have.
+    /// Status and broker ID range of each pool.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<PoolStatus>,
-    /// The brokers one by one.
+    /// Status of each broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brokers: Vec<BrokerStatus>,
-    /// The restart that is under way.
+    /// Progress of the current rolling restart, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub roll: Option<Roll>,
-    /// How many brokers there are.
+    pub roll: Option<RollStatus>,
+    /// Total number of brokers.
     #[serde(default)]
     pub replicas: i32,
-    /// Selects the brokers' pods, for `kubectl scale` and autoscalers.
+    /// Label selector for the broker pods, used by `kubectl scale` and autoscalers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
 }
 
-/// Where clients connect.
+/// Address of a listener.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerStatus {
-    /// The listener's name.
+    /// Name of the listener.
     pub name: String,
-    /// What clients write into `bootstrap.servers`.
+    /// Value for the clients' `bootstrap.servers` setting.
     pub bootstrap_servers: String,
 }
 
-/// A pool of brokers.
+/// Status of a pool of brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolStatus {
-    /// The pool's name.
+    /// Name of the pool.
     pub name: String,
-    /// The number of its first broker; the others follow.
+    /// ID of the pool's first broker. The other brokers have consecutive IDs.
     pub first_id: i32,
-    /// How many brokers it has.
+    /// Number of brokers in the pool.
     #[serde(default)]
     pub replicas: i32,
-    /// How many of them are ready.
+    /// Number of ready brokers in the pool.
     #[serde(default)]
     pub ready_replicas: i32,
 }
 
-/// A broker.
+/// Status of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokerStatus {
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: i32,
-    /// Its pod.
+    /// Name of the broker's pod.
     pub pod: String,
-    /// Whether it serves clients.
+    /// Whether the broker is ready to serve clients.
     pub ready: bool,
 }
 
-/// A restart of brokers, some after the others.
+/// Progress of a rolling restart, in which brokers restart in batches.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Roll {
-    /// What goes on now.
+pub struct RollStatus {
+    /// Current phase of the rolling restart.
     pub phase: RollPhase,
-    /// Why brokers restart.
+    /// Why the brokers are being restarted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Brokers that restart now.
+    /// IDs of the brokers that are currently restarting.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub batch: Vec<i32>,
-    /// Brokers that will restart after them.
+    /// IDs of the brokers that are waiting to be restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<i32>,
-    /// Why no further broker may restart now.
+    /// Reasons why no further broker can be restarted safely at the moment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub blocked_by: Vec<Blocker>,
-    /// When it began.
+    pub blocked_by: Vec<RollBlocker>,
+    /// Time at which the rolling restart started.
     pub started_at: Time,
 }
 
-/// What goes on in a restart.
+/// Phase of a rolling restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RollPhase {
     /// Brokers are restarting.
     Restarting,
-    /// No further broker may restart now.
+    /// No further broker can be restarted safely at the moment.
     Blocked,
 }
 
-/// A partition that would lose something if a broker restarted now.
+/// A partition whose availability would be at risk if a broker restarted now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Blocker {
-    /// The broker that may not restart.
+pub struct RollBlocker {
+    /// ID of the broker that cannot be restarted.
     pub broker: i32,
-    /// The topic; none for the cluster's metadata.
+    /// Name of the affected topic. Unset if the metadata quorum is affected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
-    /// The partition.
+    /// Number of the affected partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// What would happen.
+    /// What would happen if the broker restarted.
     pub reason: String,
 }
 
 impl KafkaClusterSpec {
-    /// The pools, with the one that is meant where none is named.
+    /// Returns the configured pools, or the implicit default pool if there are none.
     pub fn effective_pools(&self) -> Vec<Pool> {
         if !self.pools.is_empty() {
             return self.pools.clone();
@@ -354,15 +364,15 @@ impl KafkaClusterSpec {
         }]
     }
 
-    /// Whether KafkaTopics of another namespace may belong to this cluster.
+    /// Returns whether KafkaTopics in another namespace may refer to this cluster.
     pub fn allows_namespace(&self, namespace: &str) -> bool {
-        let is_meant = |allowed: &String| allowed == "*" || allowed == namespace;
-        self.allowed_namespaces.iter().any(is_meant)
+        let matches = |allowed: &String| allowed == "*" || allowed == namespace;
+        self.allowed_namespaces.iter().any(matches)
     }
 }
 
 impl Default for KafkaClusterSpec {
-    /// What an empty one stands for.
+    /// Returns the defaults of an empty spec.
     fn default() -> KafkaClusterSpec {
         let empty = serde_json::Map::new();
         serde_json::from_value(empty.into()).expect("every field has a default")
@@ -403,15 +413,15 @@ fn default_listeners() -> Vec<Listener> {
     }]
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 
 fn config(_: &mut SchemaGenerator) -> Schema {
-    settings(rules::cluster::config())
+    settings_schema(rules::cluster::config())
 }
 
-/// A number alone would be bytes, which nobody means.
+/// Accepts only strings, because a bare number would mean bytes, which is never intended.
 fn size(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "string", "maxLength": 32 })
 }

@@ -1,17 +1,19 @@
-//! Conditions as kstatus reads them, so that `kubectl wait --for=condition=Ready` and Argo CD need to know nothing of us.
+//! Status conditions that follow the kstatus conventions, so that `kubectl wait
+//! --for=condition=Ready` and Argo CD work without custom health checks.
 
 use jiff::Timestamp;
 pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// All that was asked for is there and works.
+/// The actual state matches the spec and is healthy.
 pub const READY: &str = "Ready";
-/// Something is on its way to what was asked for. Only there while it is true.
+/// The operator is working toward the spec. Present only while true.
 pub const RECONCILING: &str = "Reconciling";
-/// Nothing goes on until somebody changes something; the message says what. Only there while it is true.
+/// The operator cannot make progress without user action, which the message describes. Present only
+/// while true.
 pub const STALLED: &str = "Stalled";
 
-/// Says of `kind` what is the case now. The time of the last transition stays where the status does.
+/// Sets the condition of type `kind`. Keeps `lastTransitionTime` if the status is unchanged.
 pub fn set(
     conditions: &mut Vec<Condition>,
     kind: &str,
@@ -24,8 +26,11 @@ pub fn set(
     let status = if status { "True" } else { "False" };
     let old = conditions.iter().position(|old| old.type_ == kind);
     let last_transition_time = match old {
-        Some(at) if conditions[at].status == status => conditions[at].last_transition_time.clone(),
-        // Kubernetes writes whole seconds; what is kept in memory must be equal to what comes back.
+        Some(index) if conditions[index].status == status => {
+            conditions[index].last_transition_time.clone()
+        }
+        // Kubernetes stores whole seconds. Truncate so that the value compares equal when read
+        // back.
         _ => Time(Timestamp::from_second(now.as_second()).unwrap_or(now)),
     };
     let new = Condition {
@@ -37,17 +42,17 @@ pub fn set(
         last_transition_time,
     };
     match old {
-        Some(at) => conditions[at] = new,
+        Some(index) => conditions[index] = new,
         None => conditions.push(new),
     }
 }
 
-/// Takes a condition away that is only there while it is true.
+/// Removes a condition. Used for the conditions that are present only while true.
 pub fn clear(conditions: &mut Vec<Condition>, kind: &str) {
     conditions.retain(|condition| condition.type_ != kind);
 }
 
-/// Whether it is there and true.
+/// Returns whether the condition is present and true.
 pub fn is_true(conditions: &[Condition], kind: &str) -> bool {
     conditions
         .iter()
@@ -59,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_of_the_transition_stays_while_the_status_does() {
-        let at = |second| Timestamp::from_second(second).expect("a second of our time");
+    fn transition_time_changes_only_with_the_status() {
+        let at = |second| Timestamp::from_second(second).expect("a valid timestamp");
         let mut all = Vec::new();
         set(
             &mut all,

@@ -1,11 +1,11 @@
-//! The definitions of the resources, as they are committed in `crds/`.
+//! Generates the CustomResourceDefinitions that are committed in `crds/`.
 
 use super::{KafkaCluster, KafkaTopic, rules};
 use kube::CustomResourceExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// Name of a file, and what it says.
+/// A CustomResourceDefinition and the name of its file.
 pub struct Definition {
     pub file: &'static str,
     pub definition: Value,
@@ -18,19 +18,19 @@ pub fn all() -> Vec<Definition> {
 pub fn clusters() -> Definition {
     Definition {
         file: "kafkaclusters.yaml",
-        definition: finished(&KafkaCluster::crd(), rules::cluster::object()),
+        definition: finalize(&KafkaCluster::crd(), rules::cluster::object()),
     }
 }
 
 pub fn topics() -> Definition {
     Definition {
         file: "kafkatopics.yaml",
-        definition: finished(&KafkaTopic::crd(), rules::topic::object()),
+        definition: finalize(&KafkaTopic::crd(), rules::topic::object()),
     }
 }
 
 impl Definition {
-    /// As YAML, with where it comes from.
+    /// Renders the definition as YAML, with a header saying that it is generated.
     pub fn text(&self) -> Result<String, serde_yaml::Error> {
         let text = serde_yaml::to_string(&self.definition)?;
         Ok(format!(
@@ -38,20 +38,20 @@ impl Definition {
         ))
     }
 
-    /// Of the one version that there is.
+    /// Returns the schema of the only API version.
     pub fn schema(&self) -> &Value {
         &self.definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     }
 }
 
-/// What kube makes of the types, with what it cannot say.
-fn finished(definition: &impl Serialize, rules: Value) -> Value {
+/// Post-processes the definition that kube derives, adding what its macros cannot express.
+fn finalize(definition: &impl Serialize, rules: Value) -> Value {
     let mut definition = json!(definition);
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     tidy(schema);
     schema["x-kubernetes-validations"] = rules;
     let spec = &mut schema["properties"]["spec"];
-    // Where nothing has to be said, `spec` may be left out, too.
+    // If `spec` has no required fields, it may be omitted entirely.
     if spec["required"].is_null() {
         spec["default"] = json!({});
         if let Some(schema) = schema.as_object_mut() {
@@ -61,8 +61,8 @@ fn finished(definition: &impl Serialize, rules: Value) -> Value {
     definition
 }
 
-/// `null` is nothing said: without `nullable` the API server takes it away, and rules need not think of it. Descriptions that come from Kubernetes' own
-/// types are cut after their first sentence.
+/// Removes `nullable`, so that the API server prunes `null` values and the CEL rules need not
+/// handle them. Also cuts the long descriptions of Kubernetes' own types to their first sentence.
 fn tidy(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
@@ -73,7 +73,7 @@ fn tidy(schema: &mut Value) {
                 fields.remove("default");
             }
             if let Some(Value::String(description)) = fields.get_mut("description")
-                && description.len() > LONGEST
+                && description.len() > MAX_DESCRIPTION_BYTES
                 && let Some((first, _)) = description.split_once(". ")
             {
                 *description = format!("{first}.");
@@ -85,5 +85,5 @@ fn tidy(schema: &mut Value) {
     }
 }
 
-/// Ours are shorter.
-const LONGEST: usize = 300;
+/// Longer descriptions are shortened. Ours must stay within this limit.
+const MAX_DESCRIPTION_BYTES: usize = 300;

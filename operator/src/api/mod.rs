@@ -1,8 +1,9 @@
-//! The resources: what a user writes and what the operator answers. Nothing here talks to anybody.
+//! The custom resources: the specs that users write and the statuses that the operator reports.
+//! This module does no I/O.
 //!
-//! The types are the one source: the schemas in `crds/` are made from them, and their doc comments are what `kubectl explain` says.
+//! These types are the single source of truth. The schemas in `crds/` are generated from them, and
+//! their doc comments become the descriptions that `kubectl explain` shows.
 
-pub mod check;
 pub mod cluster;
 pub mod conditions;
 pub mod crds;
@@ -10,9 +11,10 @@ mod rules;
 pub mod setting;
 pub mod template;
 pub mod topic;
+pub mod validation;
 
 pub use cluster::{KafkaCluster, KafkaClusterSpec, KafkaClusterStatus};
 pub use topic::{KafkaTopic, KafkaTopicSpec, KafkaTopicStatus};
 
-/// The API group of all that is here.
+/// The API group of all Millrace resources.
 pub const GROUP: &str = "millrace.dev";

@@ -1,14 +1,15 @@
-//! Kafka's own settings, as they are written in `config`.
+//! Kafka settings as written in a resource's `config` field.
 
 use schemars::{Schema, json_schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Settings by Kafka's names.
+/// Settings keyed by their Kafka names.
 pub type Settings = BTreeMap<String, Value>;
 
-/// A number or a string. Kubernetes' own type for it ends at 32 bits, where `retention.ms` does not.
+/// A number or a string. Kubernetes' `IntOrString` holds only 32 bits, which is too few for
+/// settings such as `retention.ms`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Value {
@@ -31,8 +32,9 @@ impl From<&str> for Value {
     }
 }
 
-/// The schema of `config`, with its rules. Values without an end would cost the API server too much to look at.
-pub fn settings(rules: serde_json::Value) -> Schema {
+/// Returns the schema of `config` with the given rules. Its size limits keep the rules within the
+/// API server's CEL cost budget.
+pub fn settings_schema(rules: serde_json::Value) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 200,

@@ -1,4 +1,4 @@
-//! What users may say about the pods of brokers.
+//! User customization of the broker pods.
 
 use k8s_openapi::api::core::v1::{
     Affinity, LocalObjectReference, Toleration, TopologySpreadConstraint,
@@ -7,72 +7,76 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What is said about objects that the operator makes.
+/// Customization of the objects that the operator creates.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Template {
-    /// The brokers' pods.
+    /// Common options for the broker pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodTemplate>,
-    /// Laid over the whole pod template (`metadata` and `spec`, as in a Deployment) after everything else, for what has no field here.
-    /// Containers, volumes and the like are matched by name; the broker's container is called `broker`.
+    /// Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
+    /// for options that `pod` does not cover. Containers, volumes and similar lists are merged by
+    /// name. The broker container is named `broker`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub pod_overrides: Option<serde_json::Map<String, serde_json::Value>>,
 }
 
-/// The brokers' pods.
+/// Common options for the broker pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplate {
-    /// Labels and annotations that the pods get besides the operator's own.
+    /// Labels and annotations to add to the pods, in addition to the operator's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
-    /// Labels that a node must have to run brokers.
+    /// Labels that a node must have for brokers to be scheduled on it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Where pods are placed by affinity. Without it brokers of one cluster avoid each other's nodes.
+    /// Scheduling affinity of the pods. By default, brokers of the same cluster prefer different
+    /// nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = undescribed)]
+    #[schemars(transform = strip_nested_descriptions)]
     pub affinity: Option<Affinity>,
-    /// Taints of nodes that brokers bear.
+    /// Node taints that the pods tolerate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(transform = undescribed)]
+    #[schemars(transform = strip_nested_descriptions)]
     pub tolerations: Vec<Toleration>,
-    /// How brokers are spread over nodes and zones. Without it they are spread evenly over the racks.
+    /// How the pods are spread across nodes and zones. By default, they are spread evenly across
+    /// racks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(transform = undescribed)]
+    #[schemars(transform = strip_nested_descriptions)]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
-    /// The PriorityClass of the pods.
+    /// Name of the PriorityClass for the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
-    /// Secrets with which the image is pulled.
+    /// Secrets used to pull the broker image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
-    /// How long a broker may take to hand over what it leads and to stop, in seconds. Without it 60.
+    /// Time in seconds that a broker has to transfer its leaderships and shut down. Defaults to 60.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub termination_grace_period_seconds: Option<i64>,
 }
 
-/// Labels and annotations.
+/// Labels and annotations to add to the pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Metadata {
-    /// Labels, for your own selectors.
+    /// Labels to add, for example for your own selectors.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Annotations to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// `kubectl explain pod.spec` tells of these at length; here it would be half of the definition, for it is there once more in each pool.
-fn undescribed(schema: &mut schemars::Schema) {
-    schemars::transform::transform_subschemas(&mut without_description, schema);
+/// Strips the descriptions of nested fields. `kubectl explain pod.spec` already documents them, and
+/// since they are repeated for pools they would make up half of the CRD.
+fn strip_nested_descriptions(schema: &mut schemars::Schema) {
+    schemars::transform::transform_subschemas(&mut strip_description, schema);
 }
 
-fn without_description(schema: &mut schemars::Schema) {
+fn strip_description(schema: &mut schemars::Schema) {
     schema.remove("description");
-    undescribed(schema);
+    strip_nested_descriptions(schema);
 }
 
 fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {

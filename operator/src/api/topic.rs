@@ -1,13 +1,14 @@
-//! `KafkaTopic`: a topic as code.
+//! The `KafkaTopic` resource.
 
 use super::conditions::Condition;
 use super::rules;
-use super::setting::{Settings, settings};
+use super::setting::{Settings, settings_schema};
 use kube::CustomResource;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-/// A topic of a KafkaCluster. One that exists is adopted with all its records, never made anew.
+/// Desired state of the topic. An existing topic is adopted with all its records and is never
+/// recreated.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "millrace.dev",
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
     derive = "PartialEq",
     shortname = "kt",
     category = "kafka",
-    doc = "A topic of a KafkaCluster. One that exists is adopted with all its records, never made anew.",
+    doc = "KafkaTopic is a topic in a KafkaCluster. An existing topic is adopted with all its records and is never recreated.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -50,43 +51,49 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::topic::spec()))]
 pub struct KafkaTopicSpec {
-    /// The KafkaCluster that the topic belongs to. It never changes.
+    /// The KafkaCluster that the topic belongs to. Cannot be updated.
     #[schemars(extend("x-kubernetes-validations" = rules::topic::cluster_ref()))]
     pub cluster_ref: ClusterRef,
-    /// The topic's name in Kafka, where it is not that of this object: with capitals or underscores, say. It never changes.
+    /// Name of the topic in Kafka. Defaults to `metadata.name`. Set it for names that Kubernetes
+    /// does not allow, such as those with uppercase letters or underscores. Cannot be updated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 249), extend("x-kubernetes-validations" = rules::topic::name()))]
     pub topic_name: Option<String>,
-    /// How many partitions the topic has. They can become more, never fewer. Without it the cluster's `num.partitions`, or what is there.
+    /// Number of partitions. Can be increased but not decreased. If unset, a new topic uses the
+    /// cluster's `num.partitions` and an existing topic is left unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000), extend("x-kubernetes-validations" = rules::topic::partitions()))]
     pub partitions: Option<i32>,
-    /// On how many brokers each record is. Without it the cluster's `default.replication.factor`, or what is there.
+    /// Replication factor. If unset, a new topic uses the cluster's `default.replication.factor`
+    /// and an existing topic is left unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: Option<i32>,
-    /// The topic's settings by Kafka's names, such as `retention.ms`. What is not here is the cluster's default, also when somebody set it by hand.
+    /// Topic settings, keyed by their Kafka names, such as `retention.ms`. Settings that are not
+    /// listed are reset to the cluster's defaults, even if they were set manually.
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
     #[schemars(schema_with = "config")]
     pub config: Settings,
-    /// What becomes of the topic and its records when this object is deleted.
+    /// Whether the topic and its records are retained or deleted when this object is deleted.
+    /// Defaults to `Retain`.
     #[serde(default)]
     pub deletion_policy: TopicDeletionPolicy,
 }
 
-/// A KafkaCluster.
+/// Reference to a KafkaCluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterRef {
-    /// Its name.
+    /// Name of the KafkaCluster.
     #[schemars(length(max = 63), extend("x-kubernetes-validations" = rules::topic::cluster_name()))]
     pub name: String,
-    /// Its namespace, where it is another one. That cluster's `allowedNamespaces` must have the one of this object.
+    /// Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+    /// namespace must list this object's namespace in its `allowedNamespaces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub namespace: Option<String>,
 }
 
-/// What becomes of a topic.
+/// Whether a topic is retained or deleted with its KafkaTopic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TopicDeletionPolicy {
     #[default]
@@ -94,38 +101,40 @@ pub enum TopicDeletionPolicy {
     Delete,
 }
 
-/// What the operator saw last.
+/// Most recently observed status of the topic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KafkaTopicStatus {
-    /// `Ready`, and while they are true `Reconciling` and `Stalled`.
+    /// Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+    /// while true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// The generation of the object that this is about.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The topic's name in Kafka.
+    /// Name of the topic in Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_name: Option<String>,
-    /// The id that Kafka gave the topic. Another one means that it was deleted and made anew behind the operator's back.
+    /// ID that Kafka assigned to the topic. A different ID means that the topic was deleted and
+    /// recreated outside the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<String>,
-    /// How many partitions there are.
+    /// Current number of partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i32>,
-    /// On how many brokers each record is, of the partition where these are fewest.
+    /// Current replication factor. If partitions differ, this is the lowest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,
 }
 
 impl KafkaTopic {
-    /// The topic's name in Kafka.
+    /// Returns the topic's name in Kafka.
     pub fn topic_name(&self) -> &str {
-        let own = self.metadata.name.as_deref().unwrap_or_default();
-        self.spec.topic_name.as_deref().unwrap_or(own)
+        let object_name = self.metadata.name.as_deref().unwrap_or_default();
+        self.spec.topic_name.as_deref().unwrap_or(object_name)
     }
 }
 
 fn config(_: &mut SchemaGenerator) -> Schema {
-    settings(rules::topic::config())
+    settings_schema(rules::topic::config())
 }

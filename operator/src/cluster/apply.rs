@@ -1,12 +1,14 @@
-//! Brings a cluster's objects to what they are to be, by server-side apply.
+//! Creates and updates a cluster's objects with server-side apply, and prunes the ones that are no
+//! longer desired.
 //!
-//! **Invariant:** what is as it should be is not written again. An object is, when the same was applied before and it has not changed since, or
-//! when the watch has yet to show what was applied.
+//! **Invariant:** an up-to-date object is not written again. An object is up to date if the same
+//! manifest was applied before, and the object has not changed since or the watch has not yet
+//! caught up with that write.
 
 use super::Error;
 use crate::api::KafkaCluster;
 use crate::objects::{Kind, Manifest, names};
-use crate::observed::{Seen, Snapshot};
+use crate::observed::{ClusterSnapshot, ObservedObject};
 use kube::api::{
     Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions, PropagationPolicy,
     ValidationDirective,
@@ -18,31 +20,37 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Where an object is.
-type Place = (String, Kind, String);
+/// An object's namespace, kind and name.
+type ObjectId = (String, Kind, String);
 
 pub struct Applier {
     client: Client,
-    applied: Mutex<HashMap<Place, Applied>>,
+    applied: Mutex<HashMap<ObjectId, LastApplied>>,
 }
 
-/// For so long the watch may go on showing an object as it was before it was written.
+/// How long the watch may keep showing an object's previous state after a write.
 const WATCH_LAG: Duration = Duration::from_secs(5);
 
-/// What was last written of an object.
+/// A record of the last apply to an object.
 #[derive(Clone, Debug)]
-struct Applied {
-    wanted: [u8; 32],
-    at: Instant,
-    /// As the watch showed it then.
-    before: Option<Seen>,
-    after: Seen,
+struct LastApplied {
+    manifest_hash: [u8; 32],
+    applied_at: Instant,
+    /// The object as the watch showed it before the write.
+    before: Option<ObservedObject>,
+    after: ObservedObject,
 }
 
-impl Applied {
-    fn still_holds(&self, wanted: [u8; 32], seen: Option<&Seen>, now: Instant) -> bool {
-        let is_late = || now.duration_since(self.at) < WATCH_LAG && seen == self.before.as_ref();
-        self.wanted == wanted && (seen == Some(&self.after) || is_late())
+impl LastApplied {
+    fn is_up_to_date(
+        &self,
+        manifest_hash: [u8; 32],
+        observed: Option<&ObservedObject>,
+        now: Instant,
+    ) -> bool {
+        let is_watch_lagging =
+            || now.duration_since(self.applied_at) < WATCH_LAG && observed == self.before.as_ref();
+        self.manifest_hash == manifest_hash && (observed == Some(&self.after) || is_watch_lagging())
     }
 }
 
@@ -54,26 +62,29 @@ impl Applier {
         }
     }
 
-    /// Writes those of `manifests` that are not there as they should be, and says whether there were any. `owner` is the cluster's uid.
+    /// Applies the manifests that are not up to date, and returns whether it wrote any. `owner` is
+    /// the cluster's UID.
     pub async fn apply(
         &self,
         namespace: &str,
         owner: &str,
         manifests: &[Manifest],
-        now: &Snapshot,
+        snapshot: &ClusterSnapshot,
     ) -> Result<bool, Error> {
         let mut has_written = false;
         for manifest in manifests {
             let Manifest { kind, name, body } = manifest;
-            let seen = now.objects.get(&(*kind, name.clone()));
-            let wanted: [u8; 32] = Sha256::digest(body.to_string()).into();
-            let place = (namespace.to_owned(), *kind, name.clone());
-            let before = self.lock().get(&place).cloned();
-            if before.is_some_and(|before| before.still_holds(wanted, seen, Instant::now())) {
+            let observed = snapshot.objects.get(&(*kind, name.clone()));
+            let manifest_hash: [u8; 32] = Sha256::digest(body.to_string()).into();
+            let key = (namespace.to_owned(), *kind, name.clone());
+            let before = self.lock().get(&key).cloned();
+            if before
+                .is_some_and(|before| before.is_up_to_date(manifest_hash, observed, Instant::now()))
+            {
                 continue;
             }
-            let written = match self.write(namespace, owner, manifest, seen).await {
-                // The Prometheus operator was taken away, with its definitions.
+            let written = match self.write(namespace, owner, manifest, observed).await {
+                // The Prometheus Operator and its CRDs have been uninstalled.
                 Err(Error::Api(kube::Error::Api(status)))
                     if *kind == Kind::PodMonitor && status.is_not_found() =>
                 {
@@ -82,13 +93,13 @@ impl Applier {
                 written => written?,
             };
             tracing::info!(namespace, kind = ?kind, name, "applied");
-            let applied = Applied {
-                wanted,
-                at: Instant::now(),
-                before: seen.cloned(),
-                after: Seen::new(*kind, &written.metadata),
+            let applied = LastApplied {
+                manifest_hash,
+                applied_at: Instant::now(),
+                before: observed.cloned(),
+                after: ObservedObject::new(*kind, &written.metadata),
             };
-            self.lock().insert(place, applied);
+            self.lock().insert(key, applied);
             has_written = true;
         }
         Ok(has_written)
@@ -99,35 +110,36 @@ impl Applier {
         namespace: &str,
         owner: &str,
         manifest: &Manifest,
-        seen: Option<&Seen>,
+        observed: Option<&ObservedObject>,
     ) -> Result<PartialObjectMeta<DynamicObject>, Error> {
         let Manifest { kind, name, body } = manifest;
         let api = self.api(namespace, *kind);
-        match seen {
-            Some(seen) if seen.owner.as_deref().is_none_or(|other| other == owner) => {}
-            Some(_) => return Err(leaving(manifest)),
-            None => check_free(&api, owner, manifest).await?,
+        match observed {
+            Some(observed) if observed.owner.as_deref().is_none_or(|other| other == owner) => {}
+            Some(_) => return Err(pending_deletion(manifest)),
+            None => check_ownership(&api, owner, manifest).await?,
         }
         let parameters = PatchParams {
             field_validation: Some(ValidationDirective::Strict),
             ..PatchParams::apply(names::MANAGER).force()
         };
         let written = api.patch(name, &parameters, &Patch::Apply(body)).await;
-        written.map_err(|error| Error::refused(kind.name(), name, error))
+        written.map_err(|error| Error::for_object(kind.name(), name, error))
     }
 
-    /// Deletes what was made for the cluster and is not wanted any more. StatefulSets stay: a broker is never taken away in passing.
+    /// Deletes the cluster's objects that are no longer desired. StatefulSets are never pruned, so
+    /// that a broker is never removed implicitly.
     pub async fn prune(
         &self,
         namespace: &str,
         owner: &str,
         manifests: &[Manifest],
-        now: &Snapshot,
+        snapshot: &ClusterSnapshot,
     ) -> Result<(), Error> {
-        for ((kind, name), seen) in orphans(owner, manifests, now) {
+        for ((kind, name), observed) in orphans(owner, manifests, snapshot) {
             let parameters = DeleteParams {
                 preconditions: Some(Preconditions {
-                    uid: Some(seen.uid.clone()),
+                    uid: Some(observed.uid.clone()),
                     resource_version: None,
                 }),
                 propagation_policy: Some(PropagationPolicy::Background),
@@ -135,21 +147,21 @@ impl Applier {
             };
             match self.api(namespace, *kind).delete(name, &parameters).await {
                 Ok(_) => {
-                    tracing::info!(namespace, kind = ?kind, name, "deleted: it is not wanted any more")
+                    tracing::info!(namespace, kind = ?kind, name, "deleted an object that is no longer needed")
                 }
                 Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
                 Err(error) => return Err(error.into()),
             }
-            let place = (namespace.to_owned(), *kind, name.clone());
-            self.lock().remove(&place);
+            let key = (namespace.to_owned(), *kind, name.clone());
+            self.lock().remove(&key);
         }
         Ok(())
     }
 
-    /// A cluster that is gone is forgotten.
-    pub fn forget(&self, namespace: &str, now: &Snapshot) {
+    /// Drops the records of a deleted cluster's objects.
+    pub fn forget(&self, namespace: &str, snapshot: &ClusterSnapshot) {
         let mut applied = self.lock();
-        for (kind, name) in now.objects.keys() {
+        for (kind, name) in snapshot.objects.keys() {
             applied.remove(&(namespace.to_owned(), *kind, name.clone()));
         }
     }
@@ -158,18 +170,19 @@ impl Applier {
         Api::namespaced_with(self.client.clone(), namespace, &kind.resource())
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Place, Applied>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectId, LastApplied>> {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// An object of that name may be somebody else's, and must not be taken over.
-async fn check_free(
+/// Fails if an object with this name exists but is not owned by this cluster, so that it is never
+/// taken over.
+async fn check_ownership(
     api: &Api<PartialObjectMeta<DynamicObject>>,
     owner: &str,
     manifest: &Manifest,
 ) -> Result<(), Error> {
-    // A list of one: the operator lists such objects anyway, and needs no right to get them.
+    // List by name instead of using `get`, so that the operator needs only the `list` permission.
     let named = ListParams::default().fields(&format!("metadata.name={}", manifest.name));
     let Some(found) = api.list(&named).await?.items.pop() else {
         return Ok(());
@@ -177,16 +190,16 @@ async fn check_free(
     let mut owners = found.owner_references().iter();
     match owners.find(|other| other.kind == KafkaCluster::kind(&())) {
         Some(other) if other.uid == owner => Ok(()),
-        Some(_) => Err(leaving(manifest)),
-        None => Err(Error::Foreign {
+        Some(_) => Err(pending_deletion(manifest)),
+        None => Err(Error::NotOwned {
             kind: manifest.kind,
             name: manifest.name.clone(),
         }),
     }
 }
 
-fn leaving(manifest: &Manifest) -> Error {
-    Error::Leaving {
+fn pending_deletion(manifest: &Manifest) -> Error {
+    Error::PendingDeletion {
         kind: manifest.kind,
         name: manifest.name.clone(),
     }
@@ -195,18 +208,18 @@ fn leaving(manifest: &Manifest) -> Error {
 fn orphans<'a>(
     owner: &'a str,
     manifests: &'a [Manifest],
-    now: &'a Snapshot,
-) -> impl Iterator<Item = (&'a (Kind, String), &'a Seen)> {
-    let is_wanted = move |place: &(Kind, String)| {
-        let mut wanted = manifests.iter();
-        wanted.any(|wanted| (wanted.kind, &wanted.name) == (place.0, &place.1))
+    snapshot: &'a ClusterSnapshot,
+) -> impl Iterator<Item = (&'a (Kind, String), &'a ObservedObject)> {
+    let is_desired = move |key: &(Kind, String)| {
+        let mut desired = manifests.iter();
+        desired.any(|manifest| (manifest.kind, &manifest.name) == (key.0, &key.1))
     };
-    // The settings of a pool are needed for as long as it has brokers.
-    let is_of_a_pool = |place: &(Kind, String)| {
-        place.0 == Kind::StatefulSet
-            || (place.0 == Kind::ConfigMap && now.sets.contains_key(&place.1))
+    // A pool's ConfigMap is needed for as long as its StatefulSet exists.
+    let belongs_to_pool = |key: &(Kind, String)| {
+        key.0 == Kind::StatefulSet
+            || (key.0 == Kind::ConfigMap && snapshot.sets.contains_key(&key.1))
     };
-    now.objects.iter().filter(move |(place, seen)| {
-        seen.owner.as_deref() == Some(owner) && !is_of_a_pool(place) && !is_wanted(place)
+    snapshot.objects.iter().filter(move |(key, observed)| {
+        observed.owner.as_deref() == Some(owner) && !belongs_to_pool(key) && !is_desired(key)
     })
 }

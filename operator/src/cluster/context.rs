@@ -1,46 +1,46 @@
-//! What every pass over a cluster works with.
+//! The state shared by all KafkaCluster reconciles.
 
 use super::apply::Applier;
-use super::memory::Memory;
-use crate::checked::Checked;
-use crate::clients::Clients;
-use crate::observed::{Changed, Observed};
-use crate::report::Reporter;
-use crate::work::Work;
+use super::state_cache::StateCache;
+use crate::clients::KafkaClients;
+use crate::observed::{ObjectCache, TriggerQueue};
+use crate::report::StatusReporter;
+use crate::runtime::ControllerRuntime;
+use crate::validation_cache::ValidationCache;
 use kube::Client;
 use std::sync::Arc;
 
-pub struct Context {
+pub struct ClusterReconciler {
     pub client: Client,
-    pub observed: Arc<Observed>,
+    pub observed: Arc<ObjectCache>,
     pub applier: Applier,
-    pub memory: Memory,
-    pub checked: Checked,
-    pub clients: Arc<Clients>,
-    pub reporter: Reporter,
+    pub state: StateCache,
+    pub validation: ValidationCache,
+    pub clients: Arc<KafkaClients>,
+    pub reporter: StatusReporter,
     pub broker_image: String,
-    /// Clusters whose topics are to be looked at.
-    pub for_topics: Changed,
+    /// Receives the clusters whose topics must be reconciled.
+    pub topic_triggers: TriggerQueue,
 }
 
-impl Context {
+impl ClusterReconciler {
     pub fn new(
-        work: &Work,
-        observed: Arc<Observed>,
+        runtime: &ControllerRuntime,
+        observed: Arc<ObjectCache>,
         broker_image: String,
-        for_topics: Changed,
-    ) -> Context {
-        let client = work.scope.client.clone();
-        Context {
+        topic_triggers: TriggerQueue,
+    ) -> ClusterReconciler {
+        let client = runtime.scope.client.clone();
+        ClusterReconciler {
             applier: Applier::new(client.clone()),
             client,
             observed,
-            memory: Memory::default(),
-            checked: Checked::default(),
-            clients: work.clients.clone(),
-            reporter: work.reporter.clone(),
+            state: StateCache::default(),
+            validation: ValidationCache::default(),
+            clients: runtime.clients.clone(),
+            reporter: runtime.reporter.clone(),
             broker_image,
-            for_topics,
+            topic_triggers,
         }
     }
 }

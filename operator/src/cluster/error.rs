@@ -1,42 +1,44 @@
-//! Why a pass over a cluster did not get to its end.
+//! Errors that interrupt a KafkaCluster reconcile.
 
 use crate::objects::Kind;
 use kube::core::Status;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is tried again, later and later.
+    /// Retried with backoff.
     #[error(transparent)]
     Api(kube::Error),
     #[error("the namespace is being deleted")]
-    NamespaceEnds,
-    /// Until somebody changes something it will not be taken.
-    #[error("{kind} {name} is refused: {reason}")]
-    Refused {
+    NamespaceTerminating,
+    /// The API server will keep rejecting the object until the user changes something.
+    #[error("the API server rejected {kind} {name}: {reason}")]
+    Rejected {
         kind: &'static str,
         name: String,
         reason: String,
     },
     #[error(
-        "there is a {kind:?} {name} that is not this cluster's; delete or rename it, or give the cluster another name"
+        "{kind:?} {name} already exists and does not belong to this cluster; delete or rename it, or give the cluster another name"
     )]
-    Foreign { kind: Kind, name: String },
-    /// Kubernetes deletes what a cluster leaves behind it some time after the cluster.
-    #[error("waits until the {kind:?} {name} of an earlier cluster of that name is deleted")]
-    Leaving { kind: Kind, name: String },
+    NotOwned { kind: Kind, name: String },
+    /// Kubernetes garbage-collects a deleted cluster's objects only after some delay.
+    #[error("waiting for {kind:?} {name} of an earlier cluster with the same name to be deleted")]
+    PendingDeletion { kind: Kind, name: String },
 }
 
 impl From<kube::Error> for Error {
     fn from(error: kube::Error) -> Error {
         match &error {
-            kube::Error::Api(status) if ends_namespace(status) => Error::NamespaceEnds,
+            kube::Error::Api(status) if is_namespace_terminating(status) => {
+                Error::NamespaceTerminating
+            }
             _ => Error::Api(error),
         }
     }
 }
 
-/// Nothing can be made in a namespace that is being deleted.
-fn ends_namespace(status: &Status) -> bool {
+/// Returns whether the request failed because the namespace is being deleted.
+fn is_namespace_terminating(status: &Status) -> bool {
     let causes = status.details.iter().flat_map(|details| &details.causes);
     causes
         .into_iter()
@@ -44,13 +46,14 @@ fn ends_namespace(status: &Status) -> bool {
 }
 
 impl Error {
-    /// By what the API server said of an object that was applied.
-    pub fn refused(kind: &'static str, name: &str, error: kube::Error) -> Error {
+    /// Classifies the API server's error for a request about the named object.
+    pub fn for_object(kind: &'static str, name: &str, error: kube::Error) -> Error {
         match error {
             kube::Error::Api(status)
-                if (status.is_invalid() || status.is_forbidden()) && !ends_namespace(&status) =>
+                if (status.is_invalid() || status.is_forbidden())
+                    && !is_namespace_terminating(&status) =>
             {
-                Error::Refused {
+                Error::Rejected {
                     kind,
                     name: name.to_owned(),
                     reason: status.message,
@@ -60,11 +63,12 @@ impl Error {
         }
     }
 
-    /// Whether it needs somebody who changes something: what the status says then.
-    pub fn needs_somebody(&self) -> bool {
+    /// Returns whether only the user can resolve the error, in which case it is reported in the
+    /// status.
+    pub fn needs_user_action(&self) -> bool {
         match self {
-            Error::Api(_) | Error::NamespaceEnds | Error::Leaving { .. } => false,
-            Error::Refused { .. } | Error::Foreign { .. } => true,
+            Error::Api(_) | Error::NamespaceTerminating | Error::PendingDeletion { .. } => false,
+            Error::Rejected { .. } | Error::NotOwned { .. } => true,
         }
     }
 }

@@ -1,58 +1,68 @@
-//! Keeps clusters as their `KafkaCluster` says: `pass.rs` goes once over one of them.
+//! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
-//! What decides (`pools.rs`, `roll.rs`, `status.rs`, `identity.rs`, and `crate::objects`) talks to nobody, and what talks decides nothing.
+//! The modules that make decisions (`pools.rs`, `roll.rs`, `status.rs`, `identity.rs` and
+//! `crate::objects`) do no I/O, and the modules that do I/O make no decisions.
 
 mod apply;
-mod brokers;
+mod broker_admin;
 mod context;
+mod dynamic_config;
 mod error;
 mod identity;
-mod memory;
-mod pass;
+mod kafka_sync;
 mod pools;
 mod racks;
+mod reconcile;
 mod restart;
 mod roll;
-mod running;
 mod secret;
+mod state_cache;
 mod status;
-mod talk;
 mod volumes;
 
 pub use error::Error;
 
 use crate::api::KafkaCluster;
-use crate::controller::control;
+use crate::controller::run_controller;
 use crate::objects::Kind;
-use crate::observed::{self, Changed, Observed};
-use crate::work::Work;
+use crate::observed::{self, ObjectCache, TriggerQueue};
+use crate::runtime::ControllerRuntime;
 use kube::api::{Api, ListParams};
 use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
 use std::sync::Arc;
 
-/// What is there when the operator starts: a Prometheus operator that comes later is seen by the next one.
-async fn kinds(work: &Work) -> Vec<Kind> {
+/// Returns the object kinds that the API server supports. This is checked only at startup, so a
+/// Prometheus Operator installed later is detected after the next restart.
+async fn available_kinds(runtime: &ControllerRuntime) -> Vec<Kind> {
     let monitors: Api<PartialObjectMeta<DynamicObject>> =
-        work.scope.api_with(&Kind::PodMonitor.resource());
+        runtime.scope.api_with(&Kind::PodMonitor.resource());
     let listed = monitors.list(&ListParams::default().limit(1)).await;
     let optional = listed.is_ok().then_some(Kind::PodMonitor);
-    Kind::ALL.into_iter().chain(optional).collect()
+    Kind::BUILT_IN.into_iter().chain(optional).collect()
 }
 
-/// As it is in the API server: one that cannot be read is still one, and harms no other.
-pub type Guarded = DeserializeGuard<KafkaCluster>;
+/// A KafkaCluster that may have failed to deserialize. One malformed object must not break the
+/// watch for the others.
+pub type GuardedCluster = DeserializeGuard<KafkaCluster>;
 
-/// Works until it is stopped. `writer` shows others the clusters that there are, and `for_topics` names those whose topics are to be looked at.
-pub async fn run(work: Work, writer: Writer<Guarded>, for_topics: Changed, broker_image: String) {
-    let observed = Arc::new(Observed::new(kinds(&work).await));
-    let changed = Changed::default();
-    observed::watch(&work, &observed, &changed);
-    let context = context::Context::new(&work, observed.clone(), broker_image, for_topics);
-    // Until then every object would seem to be missing.
+/// Runs the controller until shutdown. `writer` shares the watched clusters with the topic
+/// controller, and `topic_triggers` receives the clusters whose topics must be reconciled.
+pub async fn run(
+    runtime: ControllerRuntime,
+    writer: Writer<GuardedCluster>,
+    topic_triggers: TriggerQueue,
+    broker_image: String,
+) {
+    let observed = Arc::new(ObjectCache::new(available_kinds(&runtime).await));
+    let triggers = TriggerQueue::default();
+    observed::watch(&runtime, &observed, &triggers);
+    let context =
+        context::ClusterReconciler::new(&runtime, observed.clone(), broker_image, topic_triggers);
+    // Until the initial lists complete, every object would appear to be missing.
     tokio::select! {
-        () = observed.complete() => {}
-        () = work.stop.cancelled() => return,
+        () = observed.wait_until_synced() => {}
+        () = runtime.stop.cancelled() => return,
     }
-    control(work, writer, changed.stream(), Arc::new(context)).await;
+    run_controller(runtime, writer, triggers.stream(), Arc::new(context)).await;
 }

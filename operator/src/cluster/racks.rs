@@ -1,12 +1,13 @@
-//! Tells brokers where they stand: by an annotation on their pod, written as soon as the pod has a node.
+//! Passes each broker its rack through a pod annotation, written as soon as the pod is scheduled.
 //!
-//! It is there before the broker starts, for the directories are formatted first. If it was not, because no operator was at work, the broker runs
-//! without a rack, and restarts once, like one whose settings have changed.
+//! The annotation normally exists before the broker starts, because the log directories are
+//! formatted first. If no operator was running at that time, the broker starts without a rack and
+//! is restarted once, as if its settings had changed.
 
 use super::Error;
-use crate::clients::{Clients, Reached, brokers};
+use crate::clients::{ClusterEndpoint, KafkaClients, brokers};
 use crate::objects::{RACK_ANNOTATION, names};
-use crate::observed::{SeenPod, Snapshot};
+use crate::observed::{ClusterSnapshot, ObservedPod};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::PartialObjectMeta;
@@ -14,12 +15,13 @@ use kube::{Client, ResourceExt as _};
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Says it to pods that do not know it yet. A node without the label is a rack without a name.
-pub async fn say(
+/// Adds the rack annotation to scheduled pods that lack it. The annotation is empty if the node has
+/// no `topology_key` label.
+pub async fn annotate_pods(
     client: &Client,
     namespace: &str,
     topology_key: &str,
-    now: &Snapshot,
+    snapshot: &ClusterSnapshot,
 ) -> Result<(), Error> {
     let nodes: Api<PartialObjectMeta<Node>> = Api::all(client.clone());
     let pods: Api<PartialObjectMeta<Pod>> = Api::namespaced(client.clone(), namespace);
@@ -27,16 +29,16 @@ pub async fn say(
         field_manager: Some(names::MANAGER.to_owned()),
         ..PatchParams::default()
     };
-    let unsaid = now
+    let unannotated = snapshot
         .pods
         .iter()
-        .filter(|(_, pod)| pod.rack.is_none() && !pod.is_going);
-    for (name, pod) in unsaid {
+        .filter(|(_, pod)| pod.rack.is_none() && !pod.is_terminating);
+    for (name, pod) in unannotated {
         let Some(node) = &pod.node else {
             continue;
         };
         let found = nodes.get(node).await;
-        let found = found.map_err(|error| Error::refused("Node", node, error))?;
+        let found = found.map_err(|error| Error::for_object("Node", node, error))?;
         let rack = found.labels().get(topology_key).cloned();
         if rack.is_none() {
             tracing::warn!(
@@ -44,7 +46,7 @@ pub async fn say(
                 pod = name,
                 node,
                 topology_key,
-                "the node has no such label: the broker stands in no rack"
+                "the node lacks the topology label; the broker has no rack"
             );
         }
         let patch = json!({ "metadata": {
@@ -60,23 +62,26 @@ pub async fn say(
     Ok(())
 }
 
-/// Brokers that were started before they could know where they stand.
-pub async fn unaware(
-    clients: &Clients,
-    cluster: &Reached,
-    now: &Snapshot,
+/// Returns the brokers whose reported rack differs from their pod's annotation, because they
+/// started before it was written.
+pub async fn brokers_missing_rack(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
+    snapshot: &ClusterSnapshot,
 ) -> Result<BTreeSet<i32>, millrace_client::Error> {
-    let known = clients
-        .ask(cluster, async |client| brokers(&client).await)
+    let reported = clients
+        .call(cluster, async |client| brokers(&client).await)
         .await?;
-    let is_unaware = |pod: &&SeenPod| {
-        let told = pod.rack.as_ref().filter(|rack| !rack.is_empty());
-        known.get(&pod.id).is_some_and(|rack| rack.as_ref() != told)
+    let is_missing_rack = |pod: &&ObservedPod| {
+        let annotated = pod.rack.as_ref().filter(|rack| !rack.is_empty());
+        reported
+            .get(&pod.id)
+            .is_some_and(|rack| rack.as_ref() != annotated)
     };
-    Ok(now
+    Ok(snapshot
         .pods
         .values()
-        .filter(is_unaware)
+        .filter(is_missing_rack)
         .map(|pod| pod.id)
         .collect())
 }

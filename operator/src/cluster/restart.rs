@@ -1,40 +1,48 @@
-//! Restarts brokers, as many at the same time as the brokers themselves say is safe: their pods are deleted, and made anew as they are wanted.
+//! Restarts brokers by deleting their pods, which the StatefulSet recreates from the current
+//! template. The brokers decide how many can restart at the same time.
 
-use super::context::Context;
-use super::roll::{self, Standing, Step};
-use super::{Error, brokers};
+use super::context::ClusterReconciler;
+use super::roll::{self, PodStates, RollAction};
+use super::{Error, broker_admin};
 use crate::api::KafkaCluster;
-use crate::events::Happening;
-use crate::observed::Snapshot;
-use crate::place::Place;
+use crate::events::EventInfo;
+use crate::object_key::ObjectKey;
+use crate::observed::ClusterSnapshot;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Resource as _;
 use kube::api::{Api, DeleteParams, Preconditions, PropagationPolicy};
 use std::collections::BTreeSet;
 
-impl Context {
+impl ClusterReconciler {
     pub async fn roll(
         &self,
         cluster: &KafkaCluster,
-        standing: &Standing,
-        now: &Snapshot,
-    ) -> Result<Step, Error> {
-        let step = roll::next(standing, |brokers| ask(brokers, now)).await;
-        if let Step::Restart(batch) = &step {
-            self.restart(cluster, batch, now).await?;
+        pod_states: &PodStates,
+        snapshot: &ClusterSnapshot,
+    ) -> Result<RollAction, Error> {
+        let action = roll::next_action(pod_states, |brokers| {
+            fetch_restart_impact(brokers, snapshot)
+        })
+        .await;
+        if let RollAction::Restart(batch) = &action {
+            self.restart(cluster, batch, snapshot).await?;
         }
-        Ok(step)
+        Ok(action)
     }
 
     async fn restart(
         &self,
         cluster: &KafkaCluster,
         batch: &BTreeSet<i32>,
-        now: &Snapshot,
+        snapshot: &ClusterSnapshot,
     ) -> Result<(), Error> {
-        let place = Place::of(cluster);
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &place.namespace);
-        for (name, pod) in now.pods.iter().filter(|(_, pod)| batch.contains(&pod.id)) {
+        let key = ObjectKey::of(cluster);
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &key.namespace);
+        for (name, pod) in snapshot
+            .pods
+            .iter()
+            .filter(|(_, pod)| batch.contains(&pod.id))
+        {
             let parameters = DeleteParams {
                 preconditions: Some(Preconditions {
                     uid: Some(pod.uid.clone()),
@@ -48,39 +56,43 @@ impl Context {
                 Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
                 Err(error) => return Err(error.into()),
             }
-            self.memory.dismiss(&place, pod);
-            tracing::info!(cluster = %place, broker = pod.id, "restarts: it was started with something else");
-            let happening = Happening {
+            self.state.record_pod_deletion(&key, pod);
+            tracing::info!(cluster = %key, broker = pod.id, "restarting the broker because its configuration has changed");
+            let event = EventInfo {
                 is_warning: false,
                 reason: "Restarting".to_owned(),
                 note: format!(
-                    "broker {} restarts: what it was started with has changed",
+                    "restarting broker {} because its configuration has changed",
                     pod.id
                 ),
             };
             self.reporter
                 .events
-                .publish(&cluster.object_ref(&()), &happening)
+                .publish(&cluster.object_ref(&()), &event)
                 .await;
         }
         Ok(())
     }
 }
 
-/// Any broker knows; those that restart themselves are asked last.
-async fn ask(brokers: Vec<i32>, now: &Snapshot) -> Result<brokers::Impact, brokers::Error> {
-    let ready = now.pods.values().filter(|pod| pod.may_serve());
+/// Gets the restart impact from the first broker that responds. The restart candidates themselves
+/// are tried last.
+async fn fetch_restart_impact(
+    brokers: Vec<i32>,
+    snapshot: &ClusterSnapshot,
+) -> Result<broker_admin::RestartImpact, broker_admin::Error> {
+    let ready = snapshot.pods.values().filter(|pod| pod.may_serve());
     let mut ready: Vec<_> = ready.collect();
     ready.sort_by_key(|pod| brokers.contains(&pod.id));
-    let mut last = brokers::Error::Malformed("no broker is ready".to_owned());
+    let mut last_error = broker_admin::Error::Malformed("no broker is ready".to_owned());
     for pod in ready {
         let Some(address) = pod.ip.as_ref().and_then(|ip| ip.parse().ok()) else {
             continue;
         };
-        match brokers::restart_impact(address, &brokers).await {
+        match broker_admin::restart_impact(address, &brokers).await {
             Ok(impact) => return Ok(impact),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }

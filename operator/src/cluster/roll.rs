@@ -1,140 +1,149 @@
-//! Which brokers restart now, because what they were started with is not what they are to be started with.
+//! Decides which outdated brokers to restart next in a rolling restart.
 //!
-//! The brokers themselves say what a restart would do. Those that are away already, or just went, count as restarting with the others, so that
-//! nothing rests on how fast somebody notices. It never gives up: what is not safe now is asked again.
+//! The brokers themselves assess the impact of a restart. Brokers that are already down or
+//! terminating are counted as part of the batch, so safety does not depend on how quickly the
+//! cluster detects their absence. There is no timeout: an unsafe restart is checked again until it
+//! is safe.
 
-use super::brokers::{Error, Impact};
-use crate::api::cluster::Blocker;
-use crate::observed::SeenPod;
+use super::broker_admin::{Error, RestartImpact};
+use crate::api::cluster::RollBlocker;
+use crate::observed::ObservedPod;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The pods of a cluster, by what is to be done with them.
+/// A cluster's brokers, classified by the state of their pods.
 #[derive(Debug, Default, PartialEq)]
-pub struct Standing {
-    /// They run, and are to restart.
+pub struct PodStates {
+    /// Outdated and running.
     pub outdated: BTreeSet<i32>,
-    /// They are to restart, and do not run: nobody has anything of them.
-    pub broken: BTreeSet<i32>,
-    /// Gone, going, or not ready yet.
-    pub away: BTreeSet<i32>,
-    /// Those of them that may serve still.
-    pub going: BTreeSet<i32>,
-    /// Whether any of them serves, for all that is known.
-    pub may_one_serve: bool,
-    /// Where they stand, if they were told.
+    /// Outdated and not running, so restarting them cannot disrupt anything.
+    pub outdated_stopped: BTreeSet<i32>,
+    /// Missing, terminating or not ready.
+    pub unavailable: BTreeSet<i32>,
+    /// The unavailable brokers that are terminating, and so may still be serving.
+    pub terminating: BTreeSet<i32>,
+    /// Whether any broker may be serving clients.
+    pub any_may_serve: bool,
+    /// The rack of each broker whose pod is annotated with one.
     pub racks: BTreeMap<i32, String>,
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub enum Step {
-    /// Every broker is as it should be.
+pub enum RollAction {
+    /// No broker needs a restart.
     #[default]
-    Nothing,
+    Idle,
     Restart(BTreeSet<i32>),
-    /// No broker may restart now.
-    Blocked(Vec<Blocker>),
+    /// No broker can restart safely now.
+    Blocked(Vec<RollBlocker>),
 }
 
-/// `wanted` has what each broker is to be started with; brokers that nobody wants are passed over.
-pub fn standing<'a>(
-    wanted: &BTreeMap<i32, &str>,
-    pods: impl Iterator<Item = &'a SeenPod>,
-) -> Standing {
-    let pods: BTreeMap<i32, &SeenPod> = pods.map(|pod| (pod.id, pod)).collect();
-    let mut standing = Standing::default();
-    for (id, revision) in wanted {
+/// Classifies the pods. `desired` maps each broker ID to its desired revision. Pods of other
+/// brokers are ignored.
+pub fn classify_pods<'a>(
+    desired: &BTreeMap<i32, &str>,
+    pods: impl Iterator<Item = &'a ObservedPod>,
+) -> PodStates {
+    let pods: BTreeMap<i32, &ObservedPod> = pods.map(|pod| (pod.id, pod)).collect();
+    let mut states = PodStates::default();
+    for (id, revision) in desired {
         let pod = pods.get(id);
-        if pod.is_some_and(|pod| pod.is_going) {
-            standing.going.insert(*id);
+        if pod.is_some_and(|pod| pod.is_terminating) {
+            states.terminating.insert(*id);
         }
-        let Some(pod) = pod.filter(|pod| !pod.is_going) else {
-            standing.away.insert(*id);
+        let Some(pod) = pod.filter(|pod| !pod.is_terminating) else {
+            states.unavailable.insert(*id);
             continue;
         };
-        standing.may_one_serve |= pod.may_serve();
+        states.any_may_serve |= pod.may_serve();
         if let Some(rack) = &pod.rack {
-            standing.racks.insert(*id, rack.clone());
+            states.racks.insert(*id, rack.clone());
         }
         if !pod.is_ready {
-            standing.away.insert(*id);
+            states.unavailable.insert(*id);
         }
         if pod.revision == *revision {
             continue;
         }
         match pod.is_running {
-            true => standing.outdated.insert(*id),
-            false => standing.broken.insert(*id),
+            true => states.outdated.insert(*id),
+            false => states.outdated_stopped.insert(*id),
         };
     }
-    standing
+    states
 }
 
-/// `ask` asks any broker that answers which ones may restart together, the first above all.
-pub async fn next<Answer>(standing: &Standing, ask: impl Fn(Vec<i32>) -> Answer) -> Step
+/// Decides the next action. `fetch_impact` asks a broker which of the given brokers, in priority
+/// order, can restart together.
+pub async fn next_action<Fut>(
+    states: &PodStates,
+    fetch_impact: impl Fn(Vec<i32>) -> Fut,
+) -> RollAction
 where
-    Answer: Future<Output = Result<Impact, Error>>,
+    Fut: Future<Output = Result<RestartImpact, Error>>,
 {
-    if !standing.broken.is_empty() {
-        return Step::Restart(standing.broken.clone());
+    if !states.outdated_stopped.is_empty() {
+        return RollAction::Restart(states.outdated_stopped.clone());
     }
-    let Some(first) = standing.outdated.first() else {
-        return Step::Nothing;
+    let Some(first) = states.outdated.first() else {
+        return RollAction::Idle;
     };
-    let impact = match ask(order(standing, None)).await {
-        // Who leads the metadata restarts last, so that it is handed over once.
-        Ok(impact) if leads_early(standing, &impact) => {
-            ask(order(standing, impact.metadata_leader)).await
+    let impact = match fetch_impact(restart_order(states, None)).await {
+        // Restart the active controller last, so that its leadership moves only once.
+        Ok(impact) if restarts_controller_early(states, &impact) => {
+            fetch_impact(restart_order(states, impact.metadata_leader)).await
         }
-        answer => answer,
+        result => result,
     };
     match impact {
-        Ok(impact) => judge(standing, impact),
-        // Nothing is served that could be interrupted.
-        Err(_) if !standing.may_one_serve => Step::Restart(standing.outdated.clone()),
-        Err(error) => Step::Blocked(vec![unanswered(*first, &error)]),
+        Ok(impact) => choose_batch(states, impact),
+        // No broker is serving, so a restart cannot disrupt anything.
+        Err(_) if !states.any_may_serve => RollAction::Restart(states.outdated.clone()),
+        Err(error) => RollAction::Blocked(vec![no_response_blocker(*first, &error)]),
     }
 }
 
-/// Those that are away come first, so that the others go only if they can go with them. One of them that may not be away already is. The others
-/// go rack by rack.
-fn order(standing: &Standing, last: Option<i32>) -> Vec<i32> {
-    let mut outdated: Vec<i32> = standing.outdated.iter().copied().collect();
-    outdated.sort_by_key(|id| (Some(*id) == last, standing.racks.get(id)));
-    let away = standing.away.iter().copied();
+/// Returns the restart candidates in priority order. Unavailable brokers come first, so that others
+/// are approved only if that is safe with those down too. The outdated brokers follow, rack by
+/// rack.
+fn restart_order(states: &PodStates, last: Option<i32>) -> Vec<i32> {
+    let mut outdated: Vec<i32> = states.outdated.iter().copied().collect();
+    outdated.sort_by_key(|id| (Some(*id) == last, states.racks.get(id)));
+    let unavailable = states.unavailable.iter().copied();
     let running = outdated
         .into_iter()
-        .filter(|id| !standing.away.contains(id));
-    away.chain(running).collect()
+        .filter(|id| !states.unavailable.contains(id));
+    unavailable.chain(running).collect()
 }
 
-fn leads_early(standing: &Standing, impact: &Impact) -> bool {
+fn restarts_controller_early(states: &PodStates, impact: &RestartImpact) -> bool {
     let leader = impact.metadata_leader;
-    let leads = leader.is_some_and(|leader| impact.together.contains(&leader));
-    leads && standing.outdated.len() > 1
+    let includes_controller = leader.is_some_and(|leader| impact.restartable.contains(&leader));
+    includes_controller && states.outdated.len() > 1
 }
 
-fn judge(standing: &Standing, impact: Impact) -> Step {
-    // Unless those that go may go, the others were judged as if they stayed.
-    let is_counted = |id: &i32| impact.together.contains(id) || impact.down.contains(id);
-    let mut batch = match standing.going.iter().all(is_counted) {
-        true => standing.outdated.clone(),
+fn choose_batch(states: &PodStates, impact: RestartImpact) -> RollAction {
+    // If a terminating broker is neither approved nor down, the others were assessed as if it
+    // stayed up, so the result is unsafe to use.
+    let is_counted = |id: &i32| impact.restartable.contains(id) || impact.down.contains(id);
+    let mut batch = match states.terminating.iter().all(is_counted) {
+        true => states.outdated.clone(),
         false => BTreeSet::new(),
     };
-    batch.retain(|id| impact.together.contains(id));
+    batch.retain(|id| impact.restartable.contains(id));
     let mut blocked_by = impact.blocked_by;
-    blocked_by.retain(|by| standing.outdated.contains(&by.broker));
+    blocked_by.retain(|blocker| states.outdated.contains(&blocker.broker));
     match batch.is_empty() {
-        true => Step::Blocked(blocked_by),
-        false => Step::Restart(batch),
+        true => RollAction::Blocked(blocked_by),
+        false => RollAction::Restart(batch),
     }
 }
 
-fn unanswered(broker: i32, error: &Error) -> Blocker {
-    Blocker {
+fn no_response_blocker(broker: i32, error: &Error) -> RollBlocker {
+    RollBlocker {
         broker,
         topic: None,
         partition: None,
-        reason: format!("no broker says what its restart would do: {error}"),
+        reason: format!("no broker could assess the impact of the restart: {error}"),
     }
 }
 
@@ -143,99 +152,100 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn pod(id: i32, revision: &str, is_running: bool, is_ready: bool) -> SeenPod {
-        SeenPod {
+    fn pod(id: i32, revision: &str, is_running: bool, is_ready: bool) -> ObservedPod {
+        ObservedPod {
             id,
             revision: revision.to_owned(),
             is_running,
             is_ready,
-            ..SeenPod::default()
+            ..ObservedPod::default()
         }
     }
 
-    /// Three brokers are to be at revision "new"; restarting `safe` many of them at once is.
-    async fn check(pods: &[SeenPod], safe: Option<usize>, expected: Step) {
-        let wanted = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
-        let standing = standing(&wanted, pods.iter());
-        let ask = async |brokers: Vec<i32>| match safe {
-            Some(safe) => Ok(Impact {
-                together: brokers.into_iter().take(safe).collect(),
+    /// Checks the next action for three brokers whose desired revision is "new". `safe` is how many
+    /// can restart at once, or `None` if no broker responds.
+    async fn check(pods: &[ObservedPod], safe: Option<usize>, expected: RollAction) {
+        let desired = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
+        let states = classify_pods(&desired, pods.iter());
+        let fetch_impact = async |brokers: Vec<i32>| match safe {
+            Some(safe) => Ok(RestartImpact {
+                restartable: brokers.into_iter().take(safe).collect(),
                 metadata_leader: Some(0),
-                ..Impact::default()
+                ..RestartImpact::default()
             }),
-            None => Err(Error::Late(Duration::ZERO)),
+            None => Err(Error::TimedOut(Duration::ZERO)),
         };
-        assert_eq!(next(&standing, ask).await, expected);
+        assert_eq!(next_action(&states, fetch_impact).await, expected);
     }
 
     #[tokio::test]
-    async fn nothing_restarts_that_is_as_it_should_be() {
+    async fn up_to_date_brokers_are_not_restarted() {
         let pods = [0, 1, 2].map(|id| pod(id, "new", true, true));
-        check(&pods, Some(3), Step::Nothing).await;
+        check(&pods, Some(3), RollAction::Idle).await;
     }
 
     #[tokio::test]
-    async fn as_many_restart_as_the_brokers_say_and_who_leads_them_last() {
+    async fn batch_follows_the_impact_and_the_controller_restarts_last() {
         let pods = [0, 1, 2].map(|id| pod(id, "old", true, true));
-        check(&pods, Some(1), Step::Restart([1].into())).await;
-        check(&pods, Some(2), Step::Restart([1, 2].into())).await;
-        check(&pods, Some(0), Step::Blocked(Vec::new())).await;
+        check(&pods, Some(1), RollAction::Restart([1].into())).await;
+        check(&pods, Some(2), RollAction::Restart([1, 2].into())).await;
+        check(&pods, Some(0), RollAction::Blocked(Vec::new())).await;
     }
 
     #[tokio::test]
-    async fn brokers_of_one_rack_go_together() {
+    async fn brokers_are_ordered_by_rack() {
         let mut pods = [0, 1, 2].map(|id| pod(id, "old", true, true));
         for (pod, rack) in pods.iter_mut().zip(["a", "b", "a"]) {
             pod.rack = Some(rack.to_owned());
         }
-        let wanted = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
-        let order = order(&standing(&wanted, pods.iter()), None);
+        let desired = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
+        let order = restart_order(&classify_pods(&desired, pods.iter()), None);
         assert_eq!(order, [0, 2, 1]);
     }
 
     #[tokio::test]
-    async fn a_broker_that_just_restarted_counts_until_it_is_back() {
+    async fn restarted_broker_counts_until_it_is_ready() {
         let mut pods = [0, 1, 2].map(|id| pod(id, "old", true, true));
         pods[0] = pod(0, "new", true, false);
-        check(&pods, Some(1), Step::Blocked(Vec::new())).await;
+        check(&pods, Some(1), RollAction::Blocked(Vec::new())).await;
         pods[0].is_ready = true;
-        check(&pods, Some(1), Step::Restart([1].into())).await;
+        check(&pods, Some(1), RollAction::Restart([1].into())).await;
     }
 
     #[tokio::test]
-    async fn nobody_joins_a_broker_that_leaves_and_may_not() {
+    async fn unapproved_terminating_broker_blocks_other_restarts() {
         let mut pods = [0, 1, 2].map(|id| pod(id, "old", true, true));
-        pods[0].is_going = true;
-        let wanted = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
-        let standing = standing(&wanted, pods.iter());
-        let step = async |down: &[i32]| {
-            let impact = Impact {
-                together: vec![1],
+        pods[0].is_terminating = true;
+        let desired = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
+        let states = classify_pods(&desired, pods.iter());
+        let action = async |down: &[i32]| {
+            let impact = RestartImpact {
+                restartable: vec![1],
                 down: down.to_vec(),
-                ..Impact::default()
+                ..RestartImpact::default()
             };
-            next(&standing, async |_| Ok(impact.clone())).await
+            next_action(&states, async |_| Ok(impact.clone())).await
         };
-        assert_eq!(step(&[]).await, Step::Blocked(Vec::new()));
-        assert_eq!(step(&[0]).await, Step::Restart([1].into()));
+        assert_eq!(action(&[]).await, RollAction::Blocked(Vec::new()));
+        assert_eq!(action(&[0]).await, RollAction::Restart([1].into()));
     }
 
     #[tokio::test]
-    async fn a_broker_that_does_not_run_restarts_at_once() {
+    async fn stopped_broker_restarts_immediately() {
         let mut pods = [0, 1, 2].map(|id| pod(id, "new", true, true));
         pods[1] = pod(1, "old", false, false);
-        check(&pods, Some(0), Step::Restart([1].into())).await;
+        check(&pods, Some(0), RollAction::Restart([1].into())).await;
     }
 
     #[tokio::test]
-    async fn silence_is_no_permission_unless_nobody_serves() {
+    async fn no_response_blocks_restarts_unless_no_broker_serves() {
         let mut pods = [0, 1, 2].map(|id| pod(id, "old", true, false));
-        check(&pods, None, Step::Restart([0, 1, 2].into())).await;
-        pods[2].is_lost = true;
-        let wanted = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
-        let standing = standing(&wanted, pods.iter());
-        let ask = async |_: Vec<i32>| Err(Error::Late(Duration::ZERO));
-        let step = next(&standing, ask).await;
-        assert!(matches!(step, Step::Blocked(by) if by.len() == 1));
+        check(&pods, None, RollAction::Restart([0, 1, 2].into())).await;
+        pods[2].is_node_lost = true;
+        let desired = BTreeMap::from([(0, "new"), (1, "new"), (2, "new")]);
+        let states = classify_pods(&desired, pods.iter());
+        let fetch_impact = async |_: Vec<i32>| Err(Error::TimedOut(Duration::ZERO));
+        let action = next_action(&states, fetch_impact).await;
+        assert!(matches!(action, RollAction::Blocked(blocker) if blocker.len() == 1));
     }
 }

@@ -1,4 +1,5 @@
-//! The secret by which a cluster's brokers know each other. It is made once; the operator never reads one, and needs no right to.
+//! The Secret with which a cluster's brokers authenticate to each other. The operator creates it
+//! once and never reads Secrets, so it needs no permission to do so.
 
 use super::Error;
 use crate::api::KafkaCluster;
@@ -10,11 +11,11 @@ use kube::{Client, Resource as _, ResourceExt as _};
 use millrace_client::uuid;
 use std::collections::BTreeMap;
 
-/// One that is there stays as it is.
+/// Creates the Secret unless it already exists.
 pub async fn ensure(client: &Client, cluster: &KafkaCluster) -> Result<(), Error> {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
-    let drawn = [uuid::random(), uuid::random()].map(uuid::to_text).concat();
+    let random_secret = [uuid::random(), uuid::random()].map(uuid::to_text).concat();
     let secret = Secret {
         metadata: ObjectMeta {
             name: Some(names::peers_secret(&name)),
@@ -22,7 +23,10 @@ pub async fn ensure(client: &Client, cluster: &KafkaCluster) -> Result<(), Error
             owner_references: cluster.controller_owner_ref(&()).map(|owner| vec![owner]),
             ..ObjectMeta::default()
         },
-        string_data: Some(BTreeMap::from([(names::PEERS_FILE.to_owned(), drawn)])),
+        string_data: Some(BTreeMap::from([(
+            names::PEERS_FILE.to_owned(),
+            random_secret,
+        )])),
         ..Secret::default()
     };
     let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
@@ -33,6 +37,10 @@ pub async fn ensure(client: &Client, cluster: &KafkaCluster) -> Result<(), Error
     match secrets.create(&parameters, &secret).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
-        Err(error) => Err(Error::refused("Secret", &names::peers_secret(&name), error)),
+        Err(error) => Err(Error::for_object(
+            "Secret",
+            &names::peers_secret(&name),
+            error,
+        )),
     }
 }

@@ -1,32 +1,34 @@
-//! What a cluster's status says: what is there, what is being waited for, and what somebody has to change.
+//! Builds a KafkaCluster's status: the current state, what the operator is waiting for, and what
+//! needs user action.
 
 use super::Error;
-use super::roll::{Standing, Step};
+use super::roll::{PodStates, RollAction};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
-    Blocker, BrokerStatus, KafkaClusterStatus, ListenerStatus, PoolStatus, Roll, RollPhase,
+    BrokerStatus, KafkaClusterStatus, ListenerStatus, PoolStatus, RollBlocker, RollPhase,
+    RollStatus,
 };
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
 use crate::objects::{PlannedPool, names};
-use crate::observed::{SeenPod, Snapshot};
+use crate::observed::{ClusterSnapshot, ObservedPod};
 use crate::report::HasConditions;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// All that a pass found out.
-pub struct Findings<'a> {
+/// The results of a reconcile from which the status is built.
+pub struct StatusInputs<'a> {
     pub cluster: &'a KafkaCluster,
     pub cluster_id: &'a str,
     pub pools: &'a [PlannedPool],
-    /// What somebody has to change before it goes on.
-    pub refused: &'a [String],
-    /// What has to go by itself before it goes on.
-    pub hindrance: Option<&'a str>,
-    pub now: &'a Snapshot,
-    pub standing: &'a Standing,
-    pub step: &'a Step,
+    /// Problems that need user action.
+    pub rejections: &'a [String],
+    /// A temporary condition that must clear before the reconcile can continue.
+    pub waiting_for: Option<&'a str>,
+    pub snapshot: &'a ClusterSnapshot,
+    pub pod_states: &'a PodStates,
+    pub roll_action: &'a RollAction,
 }
 
 impl HasConditions for KafkaClusterStatus {
@@ -35,27 +37,36 @@ impl HasConditions for KafkaClusterStatus {
     }
 }
 
-/// Of a cluster with which something does not work, again and again. All else stays as it was last seen.
+/// Returns the status for a cluster whose reconcile keeps failing. Apart from the conditions and
+/// the generation, the previous status is kept.
 pub fn failing(cluster: &KafkaCluster, error: &Error, at: Timestamp) -> KafkaClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
     status.observed_generation = generation;
-    let message = format!("what is to be done fails, and is tried again: {error}");
-    let all = &mut status.conditions;
+    let message = format!("reconciling keeps failing and will be retried: {error}");
+    let status_conditions = &mut status.conditions;
     for (kind, is_true) in [(READY, false), (RECONCILING, true)] {
-        conditions::set(all, kind, is_true, "Failing", &message, generation, at);
+        conditions::set(
+            status_conditions,
+            kind,
+            is_true,
+            "Failing",
+            &message,
+            generation,
+            at,
+        );
     }
-    conditions::clear(all, STALLED);
+    conditions::clear(status_conditions, STALLED);
     status
 }
 
-/// In one word, for programs, and in a sentence.
-struct Verdict {
+/// A condition's machine-readable reason and human-readable message.
+struct ConditionDetail {
     reason: &'static str,
     message: String,
 }
 
-impl Findings<'_> {
+impl StatusInputs<'_> {
     pub fn status(&self, at: Timestamp) -> KafkaClusterStatus {
         let before = self.cluster.status.clone().unwrap_or_default();
         let name = self.cluster.name_any();
@@ -74,35 +85,36 @@ impl Findings<'_> {
             replicas: self.pools.iter().map(|pool| pool.replicas).sum(),
             selector: Some(selector.collect::<Vec<_>>().join(",")),
         };
-        self.judge(&mut status, at);
+        self.set_conditions(&mut status, at);
         status
     }
 
-    fn judge(&self, status: &mut KafkaClusterStatus, at: Timestamp) {
+    fn set_conditions(&self, status: &mut KafkaClusterStatus, at: Timestamp) {
         let generation = self.cluster.metadata.generation;
-        let waits_for = self.waits_for(status.roll.as_ref());
+        let reconciling = self.reconciling_detail(status.roll.as_ref());
         let conditions = &mut status.conditions;
-        let say = |conditions: &mut Vec<_>, kind: &str, is_true: bool, verdict: &Verdict| {
-            let Verdict { reason, message } = verdict;
-            conditions::set(conditions, kind, is_true, reason, message, generation, at);
-        };
-        let stalled = self.refused.first().map(|_| Verdict {
+        let set_condition =
+            |conditions: &mut Vec<_>, kind: &str, is_true: bool, detail: &ConditionDetail| {
+                let ConditionDetail { reason, message } = detail;
+                conditions::set(conditions, kind, is_true, reason, message, generation, at);
+            };
+        let stalled = self.rejections.first().map(|_| ConditionDetail {
             reason: "Refused",
-            message: self.refused.join("; "),
+            message: self.rejections.join("; "),
         });
-        match stalled.as_ref().or(waits_for.as_ref()) {
-            Some(verdict) => say(conditions, READY, false, verdict),
-            None => say(conditions, READY, true, &self.all_is_well()),
+        match stalled.as_ref().or(reconciling.as_ref()) {
+            Some(detail) => set_condition(conditions, READY, false, detail),
+            None => set_condition(conditions, READY, true, &self.ready_detail()),
         }
-        for (kind, verdict) in [(STALLED, &stalled), (RECONCILING, &waits_for)] {
-            match verdict {
-                Some(verdict) => say(conditions, kind, true, verdict),
+        for (kind, detail) in [(STALLED, &stalled), (RECONCILING, &reconciling)] {
+            match detail {
+                Some(detail) => set_condition(conditions, kind, true, detail),
                 None => conditions::clear(conditions, kind),
             }
         }
     }
 
-    fn all_is_well(&self) -> Verdict {
+    fn ready_detail(&self) -> ConditionDetail {
         let brokers: i32 = self.pools.iter().map(|pool| pool.replicas).sum();
         let message = match brokers {
             1 => "the broker is ready".to_owned(),
@@ -112,34 +124,49 @@ impl Findings<'_> {
             true => format!("{message}; changes wait until spec.paused is false"),
             false => message,
         };
-        Verdict {
+        ConditionDetail {
             reason: "Ready",
             message,
         }
     }
 
-    fn waits_for(&self, roll: Option<&Roll>) -> Option<Verdict> {
-        let Standing { outdated, away, .. } = self.standing;
-        if let Some(hindrance) = self.hindrance {
-            return Some(Verdict {
+    fn reconciling_detail(&self, roll: Option<&RollStatus>) -> Option<ConditionDetail> {
+        let PodStates {
+            outdated,
+            unavailable,
+            ..
+        } = self.pod_states;
+        if let Some(waiting_for) = self.waiting_for {
+            return Some(ConditionDetail {
                 reason: "Waiting",
-                message: hindrance.to_owned(),
+                message: waiting_for.to_owned(),
             });
         }
         if let Some(roll) = roll {
             let message = match roll.phase {
                 RollPhase::Blocked => {
-                    let why = roll.blocked_by.first().map_or_else(String::new, because);
-                    format!("{} cannot restart yet{why}", shown(&roll.pending))
+                    let cause = roll
+                        .blocked_by
+                        .first()
+                        .map_or_else(String::new, blocker_suffix);
+                    format!(
+                        "{} cannot restart yet{cause}",
+                        format_brokers(&roll.pending)
+                    )
                 }
-                _ if roll.pending.is_empty() => format!("restarting {}", shown(&roll.batch)),
-                _ if roll.batch.is_empty() => format!("about to restart {}", shown(&roll.pending)),
+                _ if roll.pending.is_empty() => {
+                    format!("restarting {}", format_brokers(&roll.batch))
+                }
+                _ if roll.batch.is_empty() => {
+                    format!("about to restart {}", format_brokers(&roll.pending))
+                }
                 _ => {
-                    let (batch, pending) = (shown(&roll.batch), shown(&roll.pending));
+                    let (batch, pending) =
+                        (format_brokers(&roll.batch), format_brokers(&roll.pending));
                     format!("restarting {batch}, then {pending}")
                 }
             };
-            return Some(Verdict {
+            return Some(ConditionDetail {
                 reason: match roll.phase {
                     RollPhase::Blocked => "RestartBlocked",
                     _ => "Restarting",
@@ -147,20 +174,23 @@ impl Findings<'_> {
                 message,
             });
         }
-        if away.is_empty() && outdated.is_empty() {
+        if unavailable.is_empty() && outdated.is_empty() {
             return None;
         }
-        let away: Vec<i32> = away.iter().copied().collect();
-        let mut pods = self.now.pods.values();
-        let trouble = pods.find_map(|pod| Some((pod.id, pod.trouble.as_ref()?)));
-        let message = match trouble {
-            Some((id, trouble)) => {
-                format!("{} not ready; broker {id}: {trouble}", are(&away))
+        let unavailable: Vec<i32> = unavailable.iter().copied().collect();
+        let mut pods = self.snapshot.pods.values();
+        let problem = pods.find_map(|pod| Some((pod.id, pod.startup_problem.as_ref()?)));
+        let message = match problem {
+            Some((id, problem)) => {
+                format!(
+                    "{} not ready; broker {id}: {problem}",
+                    format_subject(&unavailable)
+                )
             }
-            None => format!("{} not ready yet", are(&away)),
+            None => format!("{} not ready yet", format_subject(&unavailable)),
         };
-        Some(Verdict {
-            reason: match trouble {
+        Some(ConditionDetail {
+            reason: match problem {
                 _ if self.cluster.spec.paused => "Paused",
                 Some(_) => "BrokerDoesNotStart",
                 None => "Starting",
@@ -169,42 +199,45 @@ impl Findings<'_> {
         })
     }
 
-    /// There is one from the first broker that restarts until the last one is back.
-    fn roll(&self, before: Option<&Roll>, at: Timestamp) -> Option<Roll> {
-        let Standing {
+    /// Returns the rolling restart's status, which exists from the first restart until the last
+    /// broker is ready again.
+    fn roll(&self, before: Option<&RollStatus>, at: Timestamp) -> Option<RollStatus> {
+        let PodStates {
             outdated,
-            broken,
-            away,
+            outdated_stopped,
+            unavailable,
             ..
-        } = self.standing;
-        let restarts = match self.step {
-            Step::Restart(batch) => batch.clone(),
+        } = self.pod_states;
+        let restarts = match self.roll_action {
+            RollAction::Restart(batch) => batch.clone(),
             _ => BTreeSet::new(),
         };
-        let pending = outdated.union(broken);
+        let pending = outdated.union(outdated_stopped);
         let pending: Vec<i32> = pending
             .filter(|id| !restarts.contains(id))
             .copied()
             .collect();
         let is_over = pending.is_empty() && restarts.is_empty();
-        if is_over && (before.is_none() || away.is_empty()) {
+        if is_over && (before.is_none() || unavailable.is_empty()) {
             return None;
         }
-        let batch = away.union(&restarts).copied().collect::<Vec<_>>();
+        let batch = unavailable.union(&restarts).copied().collect::<Vec<_>>();
         let batch: Vec<i32> = batch
             .into_iter()
             .filter(|id| !pending.contains(id))
             .collect();
-        let (phase, blocked_by) = match self.step {
-            Step::Blocked(by) if batch.is_empty() => (RollPhase::Blocked, by.clone()),
-            Step::Blocked(by) => (RollPhase::Restarting, by.clone()),
+        let (phase, blocked_by) = match self.roll_action {
+            RollAction::Blocked(blockers) if batch.is_empty() => {
+                (RollPhase::Blocked, blockers.clone())
+            }
+            RollAction::Blocked(blockers) => (RollPhase::Restarting, blockers.clone()),
             _ => (RollPhase::Restarting, Vec::new()),
         };
         let started_at = before.map(|before| before.started_at.clone());
         let now = Timestamp::from_second(at.as_second()).unwrap_or(at);
-        Some(Roll {
+        Some(RollStatus {
             phase,
-            reason: Some("what the brokers are started with has changed".to_owned()),
+            reason: Some("the brokers' configuration has changed".to_owned()),
             batch,
             pending,
             blocked_by: blocked_by.into_iter().take(MAX_BLOCKERS).collect(),
@@ -213,7 +246,7 @@ impl Findings<'_> {
     }
 
     fn brokers(&self) -> Vec<BrokerStatus> {
-        let mut brokers: Vec<BrokerStatus> = self.now.pods.iter().map(broker).collect();
+        let mut brokers: Vec<BrokerStatus> = self.snapshot.pods.iter().map(broker).collect();
         brokers.sort_by_key(|broker| broker.id);
         brokers
     }
@@ -230,7 +263,7 @@ impl Findings<'_> {
     }
 
     fn pool(&self, pool: &PlannedPool) -> PoolStatus {
-        let pods = self.now.pods.values();
+        let pods = self.snapshot.pods.values();
         let ready = pods.filter(|pod| pod.is_ready && pod.pool == pool.spec.name);
         PoolStatus {
             name: pool.spec.name.clone(),
@@ -241,10 +274,10 @@ impl Findings<'_> {
     }
 }
 
-/// The status has an end: there may be a hundred thousand partitions.
+/// Bounds the size of the status, since a hundred thousand partitions could block a restart.
 const MAX_BLOCKERS: usize = 10;
 
-fn broker((name, pod): (&String, &SeenPod)) -> BrokerStatus {
+fn broker((name, pod): (&String, &ObservedPod)) -> BrokerStatus {
     BrokerStatus {
         id: pod.id,
         pod: name.clone(),
@@ -252,14 +285,14 @@ fn broker((name, pod): (&String, &SeenPod)) -> BrokerStatus {
     }
 }
 
-fn because(blocker: &Blocker) -> String {
+fn blocker_suffix(blocker: &RollBlocker) -> String {
     match (&blocker.topic, blocker.partition) {
         (Some(topic), Some(partition)) => format!(": {topic}-{partition}: {}", blocker.reason),
         _ => format!(": {}", blocker.reason),
     }
 }
 
-fn shown(ids: &[i32]) -> String {
+fn format_brokers(ids: &[i32]) -> String {
     let listed: Vec<String> = ids.iter().map(ToString::to_string).collect();
     match ids {
         [id] => format!("broker {id}"),
@@ -267,10 +300,10 @@ fn shown(ids: &[i32]) -> String {
     }
 }
 
-fn are(ids: &[i32]) -> String {
+fn format_subject(ids: &[i32]) -> String {
     match ids {
-        [_] => format!("{} is", shown(ids)),
-        _ => format!("{} are", shown(ids)),
+        [_] => format!("{} is", format_brokers(ids)),
+        _ => format!("{} are", format_brokers(ids)),
     }
 }
 
@@ -280,11 +313,17 @@ mod tests {
     use expect_test::{Expect, expect};
     use serde_json::json;
 
-    /// A broker's pod: its number, and whether it is ready.
+    /// Each broker's ID, and whether its pod is ready.
     type Pods<'a> = &'a [(i32, bool)];
 
-    /// The conditions of a cluster of three brokers, and its restart, with what a pass found.
-    fn check(pods: Pods<'_>, outdated: &[i32], step: Step, refused: &[&str], expected: Expect) {
+    /// Checks the conditions and the rolling restart status of a three-broker cluster.
+    fn check(
+        pods: Pods<'_>,
+        outdated: &[i32],
+        roll_action: RollAction,
+        rejections: &[&str],
+        expected: Expect,
+    ) {
         let cluster = json!({
             "apiVersion": "millrace.dev/v1", "kind": "KafkaCluster",
             "metadata": { "name": "events", "namespace": "kafka", "generation": 4 }, "spec": {},
@@ -296,86 +335,86 @@ mod tests {
             first_id: 0,
             spec,
         });
-        let mut now = Snapshot::default();
+        let mut snapshot = ClusterSnapshot::default();
         for (id, is_ready) in pods {
-            let pod = SeenPod {
+            let pod = ObservedPod {
                 id: *id,
                 pool: "broker".to_owned(),
                 is_ready: *is_ready,
-                ..SeenPod::default()
+                ..ObservedPod::default()
             };
-            now.pods.insert(format!("events-broker-{id}"), pod);
+            snapshot.pods.insert(format!("events-broker-{id}"), pod);
         }
         let is_ready = |id: &i32| pods.contains(&(*id, true));
-        let findings = Findings {
+        let inputs = StatusInputs {
             cluster: &cluster,
             cluster_id: "MkU3OEVBNTcwNTJENDM2Qg",
             pools: &pools.collect::<Vec<_>>(),
-            refused: &refused
+            rejections: &rejections
                 .iter()
                 .map(|text| (*text).to_owned())
                 .collect::<Vec<_>>(),
-            hindrance: None,
-            now: &now,
-            standing: &Standing {
+            waiting_for: None,
+            snapshot: &snapshot,
+            pod_states: &PodStates {
                 outdated: outdated.iter().copied().collect(),
-                away: (0..3).filter(|id| !is_ready(id)).collect(),
-                ..Standing::default()
+                unavailable: (0..3).filter(|id| !is_ready(id)).collect(),
+                ..PodStates::default()
             },
-            step: &step,
+            roll_action: &roll_action,
         };
-        let status = findings.status(Timestamp::UNIX_EPOCH);
+        let status = inputs.status(Timestamp::UNIX_EPOCH);
         let conditions = status.conditions.iter();
-        let mut shown: Vec<String> = conditions
-            .map(|one| {
+        let mut lines: Vec<String> = conditions
+            .map(|condition| {
                 format!(
                     "{}={} {}: {}",
-                    one.type_, one.status, one.reason, one.message
+                    condition.type_, condition.status, condition.reason, condition.message
                 )
             })
             .collect();
         let roll = status.roll.iter();
-        shown.extend(
+        lines.extend(
             roll.map(|roll| format!("{:?} {:?} then {:?}", roll.phase, roll.batch, roll.pending)),
         );
-        expected.assert_eq(&shown.join("\n"));
+        expected.assert_eq(&lines.join("\n"));
     }
 
-    const ALL: Pods<'static> = &[(0, true), (1, true), (2, true)];
+    const ALL_READY: Pods<'static> = &[(0, true), (1, true), (2, true)];
 
     #[test]
     fn a_cluster_is_ready_when_all_its_brokers_are() {
         check(
-            ALL,
+            ALL_READY,
             &[],
-            Step::Nothing,
+            RollAction::Idle,
             &[],
             expect!["Ready=True Ready: all 3 brokers are ready"],
         );
     }
 
     #[test]
-    fn a_status_names_the_brokers_that_are_waited_for() {
+    fn status_names_the_brokers_that_are_not_ready() {
         let some: Pods<'_> = &[(0, true), (1, false)];
         let expected = expect![[r#"
             Ready=False Starting: brokers 1, 2 are not ready yet
             Reconciling=True Starting: brokers 1, 2 are not ready yet"#]];
-        check(some, &[], Step::Nothing, &[], expected);
+        check(some, &[], RollAction::Idle, &[], expected);
     }
 
     #[test]
-    fn a_restart_says_who_is_next() {
-        let step = Step::Restart([0].into());
+    fn status_lists_restarting_and_pending_brokers() {
+        let roll_action = RollAction::Restart([0].into());
         let expected = expect![[r#"
             Ready=False Restarting: restarting broker 0, then brokers 1, 2
             Reconciling=True Restarting: restarting broker 0, then brokers 1, 2
             Restarting [0] then [1, 2]"#]];
-        check(ALL, &[0, 1, 2], step, &[], expected);
+        check(ALL_READY, &[0, 1, 2], roll_action, &[], expected);
     }
 
     #[test]
-    fn a_restart_that_is_not_safe_says_why() {
-        let blocker = Blocker {
+    fn blocked_restart_reports_the_blocker() {
+        let blocker = RollBlocker {
             broker: 1,
             topic: Some("orders".to_owned()),
             partition: Some(3),
@@ -385,15 +424,21 @@ mod tests {
             Ready=False RestartBlocked: brokers 1, 2 cannot restart yet: orders-3: one replica is left
             Reconciling=True RestartBlocked: brokers 1, 2 cannot restart yet: orders-3: one replica is left
             Blocked [] then [1, 2]"#]];
-        check(ALL, &[1, 2], Step::Blocked(vec![blocker]), &[], expected);
+        check(
+            ALL_READY,
+            &[1, 2],
+            RollAction::Blocked(vec![blocker]),
+            &[],
+            expected,
+        );
     }
 
     #[test]
-    fn what_somebody_has_to_change_comes_first() {
-        let refused = ["pool broker has 3 brokers and is to have 1"];
+    fn rejection_takes_precedence_in_the_ready_condition() {
+        let rejections = ["pool broker has 3 brokers and is to have 1"];
         let expected = expect![[r#"
             Ready=False Refused: pool broker has 3 brokers and is to have 1
             Stalled=True Refused: pool broker has 3 brokers and is to have 1"#]];
-        check(ALL, &[], Step::Nothing, &refused, expected);
+        check(ALL_READY, &[], RollAction::Idle, &rejections, expected);
     }
 }

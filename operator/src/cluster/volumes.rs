@@ -1,9 +1,12 @@
-//! Volumes that are to be larger. Their claims are told so, and their StatefulSet is made anew around the running pods, since what it says of
-//! volumes never changes. A claim that somebody made larger by hand is as good.
+//! Volume expansion.
+//!
+//! The operator patches each claim with the new size. A StatefulSet's volume claim templates are
+//! immutable, so the operator also deletes the StatefulSet without its pods and then recreates it.
+//! Claims that were already expanded manually are left unchanged.
 
 use super::Error;
 use crate::objects::{PlannedPool, names};
-use crate::observed::Snapshot;
+use crate::observed::ClusterSnapshot;
 use crate::quantity::bytes;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -12,48 +15,51 @@ use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
 use serde_json::json;
 
-/// What is to be done for a pool before its StatefulSet can be applied.
+/// The changes that a pool needs before its StatefulSet can be applied.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Growth<'a> {
-    /// Claims that are smaller than they are to be.
+pub struct Expansion<'a> {
+    /// The claims that are smaller than the desired size.
     pub claims: Vec<&'a str>,
-    /// The StatefulSet, by its name and uid, if it says something else of volumes.
+    /// The StatefulSet's name and UID, if its claim template is smaller than the desired size.
     pub set: Option<(&'a str, &'a str)>,
 }
 
-pub fn growth<'a>(pool: &PlannedPool, now: &'a Snapshot) -> Growth<'a> {
-    let wanted = bytes(&pool.spec.storage.size);
+pub fn plan_expansion<'a>(pool: &PlannedPool, snapshot: &'a ClusterSnapshot) -> Expansion<'a> {
+    let desired = bytes(&pool.spec.storage.size);
     let is_smaller = |size: &Option<Quantity>| {
         let size = size.as_ref().and_then(bytes);
-        size.is_some_and(|size| Some(size) < wanted)
+        size.is_some_and(|size| Some(size) < desired)
     };
-    let of_pool = |other: &str| other == pool.spec.name;
-    let claims = now.claims.iter();
-    let claims = claims.filter(|(_, claim)| of_pool(&claim.pool) && is_smaller(&claim.size));
-    let mut sets = now.sets.iter();
-    let set = sets.find(|(_, set)| of_pool(&set.pool) && is_smaller(&set.volume_size));
-    Growth {
+    let is_this_pool = |other: &str| other == pool.spec.name;
+    let claims = snapshot.claims.iter();
+    let claims = claims.filter(|(_, claim)| is_this_pool(&claim.pool) && is_smaller(&claim.size));
+    let mut sets = snapshot.sets.iter();
+    let set = sets.find(|(_, set)| is_this_pool(&set.pool) && is_smaller(&set.volume_size));
+    Expansion {
         claims: claims.map(|(name, _)| name.as_str()).collect(),
-        set: set.map(|(name, set)| (name.as_str(), set.seen.uid.as_str())),
+        set: set.map(|(name, set)| (name.as_str(), set.object.uid.as_str())),
     }
 }
 
-/// A StatefulSet cannot say anything else of volumes than it does.
-pub fn keep(pool: &mut PlannedPool, now: &Snapshot) {
-    let set = now.sets.values().find(|set| set.pool == pool.spec.name);
+/// Resets the pool's volume size to that in its StatefulSet, whose claim template is immutable.
+pub fn keep_current_size(pool: &mut PlannedPool, snapshot: &ClusterSnapshot) {
+    let set = snapshot
+        .sets
+        .values()
+        .find(|set| set.pool == pool.spec.name);
     if let Some(size) = set.and_then(|set| set.volume_size.clone()) {
         pool.spec.storage.size = size;
     }
 }
 
-/// Says whether something was written.
-pub async fn grow(
+/// Expands a pool's volumes if needed. Returns whether it wrote anything.
+pub async fn expand(
     client: &Client,
     namespace: &str,
     pool: &PlannedPool,
-    now: &Snapshot,
+    snapshot: &ClusterSnapshot,
 ) -> Result<bool, Error> {
-    let growth = growth(pool, now);
+    let expansion = plan_expansion(pool, snapshot);
     let size = &pool.spec.storage.size;
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let parameters = PatchParams {
@@ -61,17 +67,17 @@ pub async fn grow(
         ..PatchParams::default()
     };
     let patch = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
-    for name in &growth.claims {
-        let grown = claims.patch(name, &parameters, &Patch::Merge(&patch)).await;
-        grown.map_err(|error| Error::refused("PersistentVolumeClaim", name, error))?;
+    for name in &expansion.claims {
+        let patched = claims.patch(name, &parameters, &Patch::Merge(&patch)).await;
+        patched.map_err(|error| Error::for_object("PersistentVolumeClaim", name, error))?;
         tracing::info!(
             namespace,
             claim = name,
             size = size.0,
-            "a volume is to grow"
+            "requested volume expansion"
         );
     }
-    if let Some((name, uid)) = growth.set {
+    if let Some((name, uid)) = expansion.set {
         let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
         let parameters = DeleteParams {
             preconditions: Some(Preconditions {
@@ -89,17 +95,17 @@ pub async fn grow(
         tracing::info!(
             namespace,
             set = name,
-            "is made anew around its pods: volumes grow"
+            "recreating the StatefulSet for volume expansion; its pods keep running"
         );
     }
-    Ok(!growth.claims.is_empty() || growth.set.is_some())
+    Ok(!expansion.claims.is_empty() || expansion.set.is_some())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::api::cluster::{Pool, Storage};
-    use crate::observed::{SeenClaim, SeenSet};
+    use crate::observed::{ObservedClaim, ObservedStatefulSet};
 
     fn pool(size: &str) -> PlannedPool {
         PlannedPool {
@@ -119,25 +125,25 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_smaller_grows() {
-        let mut now = Snapshot::default();
-        let set = SeenSet {
+    fn only_smaller_volumes_are_expanded() {
+        let mut snapshot = ClusterSnapshot::default();
+        let set = ObservedStatefulSet {
             pool: "broker".to_owned(),
             volume_size: Some(Quantity("10Gi".to_owned())),
-            ..SeenSet::default()
+            ..ObservedStatefulSet::default()
         };
-        now.sets.insert("events-broker".to_owned(), set);
+        snapshot.sets.insert("events-broker".to_owned(), set);
         for (name, size) in [("one", "10Gi"), ("two", "30Gi")] {
-            let claim = SeenClaim {
+            let claim = ObservedClaim {
                 pool: "broker".to_owned(),
                 size: Some(Quantity(size.to_owned())),
-                ..SeenClaim::default()
+                ..ObservedClaim::default()
             };
-            now.claims.insert(name.to_owned(), claim);
+            snapshot.claims.insert(name.to_owned(), claim);
         }
-        let same = growth(&pool("10240Mi"), &now);
+        let same = plan_expansion(&pool("10240Mi"), &snapshot);
         assert!(same.claims.is_empty() && same.set.is_none());
-        let larger = growth(&pool("20Gi"), &now);
+        let larger = plan_expansion(&pool("20Gi"), &snapshot);
         assert_eq!(larger.claims, ["one"]);
         assert_eq!(larger.set, Some(("events-broker", "")));
     }

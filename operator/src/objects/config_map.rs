@@ -1,31 +1,34 @@
-//! The settings of a pool's brokers, and what their directories are formatted with.
+//! A pool's ConfigMap: the broker settings, and the inputs for formatting the log directories.
 
-use super::{Kind, Manifest, Plan, PlannedPool, founders, names, settings};
+use super::{ClusterPlan, Kind, Manifest, PlannedPool, initial_controllers, names, settings};
 use serde_json::{Map, Value, json};
 
 pub const SETTINGS_FILE: &str = "server.properties";
-pub const FOUNDERS_KEY: &str = "founders";
+pub const INITIAL_CONTROLLERS_KEY: &str = "founders";
 
-pub fn of(plan: &Plan<'_>, pool: &PlannedPool) -> Manifest {
+pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     let mut data = Map::from_iter([
         (
             SETTINGS_FILE.to_owned(),
-            Value::from(settings::file(&settings::of_pool(plan))),
+            Value::from(settings::render(&settings::shared_settings(plan))),
         ),
-        (FOUNDERS_KEY.to_owned(), Value::from(founders::of(plan))),
+        (
+            INITIAL_CONTROLLERS_KEY.to_owned(),
+            Value::from(initial_controllers::list(plan)),
+        ),
     ]);
     for id in pool.ids() {
-        let file = settings::file(&settings::to_format(plan, id));
-        data.insert(format_file(&id.to_string()), Value::from(file));
+        let file = settings::render(&settings::format_settings(plan, id));
+        data.insert(format_file_name(&id.to_string()), Value::from(file));
     }
     let name = names::pool(&plan.name(), &pool.spec.name);
-    let rest = json!({
+    let fields = json!({
         "metadata": { "labels": { (names::POOL_LABEL): pool.spec.name } },
         "data": data,
     });
-    plan.manifest(Kind::ConfigMap, name, rest)
+    plan.manifest(Kind::ConfigMap, name, fields)
 }
 
-pub fn format_file(id: &str) -> String {
+pub fn format_file_name(id: &str) -> String {
     format!("format-{id}.properties")
 }

@@ -1,15 +1,15 @@
-//! Nodes are drained one broker after the other.
+//! The PodDisruptionBudget, which lets node drains evict only one broker at a time.
 
-use super::{Kind, Manifest, Plan, names};
+use super::{ClusterPlan, Kind, Manifest, names};
 use serde_json::json;
 
-pub fn of(plan: &Plan<'_>) -> Manifest {
+pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
     let name = plan.name();
-    let rest = json!({ "spec": {
+    let fields = json!({ "spec": {
         "maxUnavailable": 1,
         "selector": { "matchLabels": names::selector(&name) },
-        // A broker that does not work must not keep a node from being drained.
+        // An unhealthy broker must not block a node drain.
         "unhealthyPodEvictionPolicy": "AlwaysAllow",
     }});
-    plan.manifest(Kind::PodDisruptionBudget, name, rest)
+    plan.manifest(Kind::PodDisruptionBudget, name, fields)
 }

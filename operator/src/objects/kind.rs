@@ -1,4 +1,4 @@
-//! The kinds of objects that a cluster is made of.
+//! The kinds of Kubernetes objects that make up a cluster.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
@@ -6,7 +6,8 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::{ApiResource, GroupVersionKind};
 
-/// Secrets are not among them: they are made once, and never listed or read.
+/// A kind of object that the operator applies and watches. Secrets are not included, because they
+/// are created once and never listed or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     ServiceAccount,
@@ -15,13 +16,13 @@ pub enum Kind {
     NetworkPolicy,
     PodDisruptionBudget,
     StatefulSet,
-    /// Of the Prometheus operator, where that is installed.
+    /// Available only if the Prometheus Operator is installed.
     PodMonitor,
 }
 
 impl Kind {
-    /// Those that every Kubernetes has.
-    pub const ALL: [Kind; 6] = [
+    /// The kinds that are built into Kubernetes.
+    pub const BUILT_IN: [Kind; 6] = [
         Kind::ServiceAccount,
         Kind::ConfigMap,
         Kind::Service,
@@ -58,7 +59,8 @@ impl Kind {
         }
     }
 
-    /// Their `generation` rises with each change of what is wanted, and not with their status.
+    /// Returns whether objects of this kind have a `generation`, which changes with the spec but
+    /// not with the status.
     pub fn has_generation(self) -> bool {
         match self {
             Kind::NetworkPolicy

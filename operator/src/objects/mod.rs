@@ -1,15 +1,16 @@
-//! From a KafkaCluster to the objects that it wants: one file a kind, and nothing that talks to anybody.
+//! Builds the desired Kubernetes objects for a KafkaCluster, with one file per kind and no I/O.
 //!
-//! What a cluster wants follows from its [`Plan`] alone, so that the same plan gives the same bytes, and nothing is written when nothing
-//! changed. `tests.rs` compares whole clusters with what is committed beside it.
+//! The objects depend only on the cluster's [`Plan`]. The same plan yields the same bytes, so
+//! nothing is written if nothing has changed. `tests.rs` compares the objects of whole clusters
+//! with committed snapshots.
 
 mod config_map;
 mod disruption_budget;
-mod founders;
+mod initial_controllers;
 mod kind;
+mod merge;
 pub mod names;
 mod network_policy;
-mod overlay;
 mod pod;
 mod pod_monitor;
 mod revision;
@@ -30,15 +31,15 @@ use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// All that decides what a cluster's objects look like.
+/// All the inputs that determine a cluster's objects.
 #[derive(Clone, Debug)]
-pub struct Plan<'a> {
+pub struct ClusterPlan<'a> {
     pub cluster: &'a KafkaCluster,
-    /// Its id in Kafka.
+    /// The Kafka cluster ID.
     pub cluster_id: String,
-    /// Of the brokers, where the cluster names none.
+    /// The broker image to use if the cluster does not set one.
     pub default_image: &'a str,
-    /// Whether Kubernetes knows PodMonitors.
+    /// Whether the PodMonitor CRD is installed.
     pub has_pod_monitors: bool,
     pub pools: Vec<PlannedPool>,
 }
@@ -46,9 +47,9 @@ pub struct Plan<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlannedPool {
     pub spec: Pool,
-    /// The others follow.
+    /// The ID of the pool's first broker. The other brokers have consecutive IDs.
     pub first_id: i32,
-    /// How many brokers there are to be now, whatever the specification asks for.
+    /// The number of brokers to run, which exceeds `spec.replicas` if a scale-down was rejected.
     pub replicas: i32,
 }
 
@@ -58,7 +59,7 @@ impl PlannedPool {
     }
 }
 
-/// An object as it is wanted.
+/// The desired state of one object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
     pub kind: Kind,
@@ -66,31 +67,35 @@ pub struct Manifest {
     pub body: Value,
 }
 
-impl Plan<'_> {
-    /// In the order in which they are to be made: what pods need comes before the pods.
+impl ClusterPlan<'_> {
+    /// Returns all manifests in creation order: objects that pods depend on come before the pods.
     pub fn manifests(&self) -> Vec<Manifest> {
-        let mut all = vec![service_account::of(self)];
-        all.extend(self.pools.iter().map(|pool| config_map::of(self, pool)));
-        all.extend(services::of(self));
-        all.extend(network_policy::of(self));
-        all.push(disruption_budget::of(self));
-        all.extend(pod_monitor::of(self));
-        all.extend(self.pools.iter().map(|pool| stateful_set::of(self, pool)));
+        let mut all = vec![service_account::build(self)];
+        all.extend(self.pools.iter().map(|pool| config_map::build(self, pool)));
+        all.extend(services::build(self));
+        all.extend(network_policy::build(self));
+        all.push(disruption_budget::build(self));
+        all.extend(pod_monitor::build(self));
+        all.extend(
+            self.pools
+                .iter()
+                .map(|pool| stateful_set::build(self, pool)),
+        );
         all
     }
 
-    /// What each broker is to be started with.
+    /// Returns the desired revision of each broker.
     pub fn revisions(&self) -> BTreeMap<i32, String> {
         let pools = self.pools.iter().flat_map(|pool| {
-            let revision = revision::of(self, &pod::template(self, pool));
+            let revision = revision::compute(self, &pod::template(self, pool));
             pool.ids().map(move |id| (id, revision.clone()))
         });
         pools.collect()
     }
 
-    /// Settings that all brokers take while they run.
-    pub fn taken_while_running(&self) -> BTreeMap<String, String> {
-        settings::taken_while_running(self)
+    /// Returns the settings that brokers apply dynamically, without a restart.
+    pub fn dynamic_settings(&self) -> BTreeMap<String, String> {
+        settings::dynamic_settings(self)
     }
 
     fn name(&self) -> String {
@@ -102,17 +107,17 @@ impl Plan<'_> {
     }
 
     fn image(&self) -> &str {
-        let own = self.cluster.spec.image.as_deref();
-        own.unwrap_or(self.default_image)
+        let configured = self.cluster.spec.image.as_deref();
+        configured.unwrap_or(self.default_image)
     }
 
-    /// How many brokers all pools have.
-    fn brokers(&self) -> i32 {
+    /// Returns the total number of brokers in all pools.
+    fn total_brokers(&self) -> i32 {
         self.pools.iter().map(|pool| pool.replicas).sum()
     }
 
-    /// With its metadata, and `rest` beside it.
-    fn manifest(&self, kind: Kind, name: String, rest: Value) -> Manifest {
+    /// Builds a manifest from the common metadata, with `fields` merged over it.
+    fn manifest(&self, kind: Kind, name: String, fields: Value) -> Manifest {
         let resource = kind.resource();
         let owner = self.cluster.controller_owner_ref(&());
         let base = json!({
@@ -128,7 +133,7 @@ impl Plan<'_> {
         Manifest {
             kind,
             name,
-            body: overlay::laid_over(base, rest),
+            body: merge::merge_json(base, fields),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the objects of a cluster are called, and the labels by which they are found.
+//! The names of a cluster's objects, and the labels that select them.
 
 use crate::observed::CLUSTER_LABEL;
 use std::collections::BTreeMap;
@@ -6,53 +6,54 @@ use std::collections::BTreeMap;
 pub const MANAGER: &str = "millrace-operator";
 pub const POOL_LABEL: &str = "millrace.dev/pool";
 
-/// Where brokers listen to each other. Kafka's name, as in its own samples.
+/// The listener for inter-broker traffic, named as in Kafka's sample configurations.
 pub const PEER_LISTENER: &str = "CONTROLLER";
 pub const PEER_PORT: i32 = 9093;
-/// Metrics, probes, and what a restart would do.
+/// Serves metrics, probes and the restart impact endpoint.
 pub const ADMIN_PORT: u16 = 9644;
 
-/// Gives each broker a name of its own.
+/// Returns the name of the headless Service, which gives each broker its own DNS name.
 pub fn headless_service(cluster: &str) -> String {
     format!("{cluster}-brokers")
 }
 
-/// What clients connect to first.
+/// Returns the name of the Service that clients use as their bootstrap server.
 pub fn bootstrap_service(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
 }
 
-/// Of the StatefulSet of a pool, and of its ConfigMap.
+/// Returns the name of a pool's StatefulSet and ConfigMap.
 pub fn pool(cluster: &str, pool: &str) -> String {
     format!("{cluster}-{pool}")
 }
 
-/// Holds the secret that the brokers share.
+/// Returns the name of the Secret that the brokers share.
 pub fn peers_secret(cluster: &str) -> String {
     format!("{cluster}-peers")
 }
 
-/// The key of the secret in it, and the name of its file.
+/// The key within the shared Secret, which is also the name of the mounted file.
 pub const PEERS_FILE: &str = "secret";
 
-/// By which a cluster's pods are selected.
+/// Returns the labels that select a cluster's pods.
 pub fn selector(cluster: &str) -> BTreeMap<String, String> {
     [
         ("app.kubernetes.io/component", "broker"),
         (CLUSTER_LABEL, cluster),
     ]
-    .map(owned)
+    .map(to_owned_pair)
     .into()
 }
 
-/// By which those of one pool are selected. It never changes.
+/// Returns the labels that select one pool's pods. They must never change, because a StatefulSet's
+/// selector is immutable.
 pub fn pool_selector(cluster: &str, pool: &str) -> BTreeMap<String, String> {
     [(CLUSTER_LABEL, cluster), (POOL_LABEL, pool)]
-        .map(owned)
+        .map(to_owned_pair)
         .into()
 }
 
-/// Of every object.
+/// Returns the labels that every object of a cluster has.
 pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     [
         ("app.kubernetes.io/name", "millrace"),
@@ -61,10 +62,10 @@ pub fn labels(cluster: &str) -> BTreeMap<String, String> {
         ("app.kubernetes.io/component", "broker"),
         (CLUSTER_LABEL, cluster),
     ]
-    .map(owned)
+    .map(to_owned_pair)
     .into()
 }
 
-fn owned((name, value): (&str, &str)) -> (String, String) {
+fn to_owned_pair((name, value): (&str, &str)) -> (String, String) {
     (name.to_owned(), value.to_owned())
 }

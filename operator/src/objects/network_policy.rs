@@ -1,9 +1,10 @@
-//! Who may reach the brokers: everybody the listeners and the metrics, and brokers each other.
+//! The NetworkPolicy. The listener and admin ports are open to all sources, and the inter-broker
+//! port only to the cluster's own brokers.
 
-use super::{Kind, Manifest, Plan, names};
+use super::{ClusterPlan, Kind, Manifest, names};
 use serde_json::{Value, json};
 
-pub fn of(plan: &Plan<'_>) -> Option<Manifest> {
+pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
     let spec = &plan.cluster.spec;
     if !spec.network_policy.enabled {
         return None;
@@ -11,20 +12,20 @@ pub fn of(plan: &Plan<'_>) -> Option<Manifest> {
     let name = plan.name();
     let selector = names::selector(&name);
     let listeners = spec.listeners.iter().map(|listener| listener.port);
-    let open: Vec<Value> = listeners
+    let open_ports: Vec<Value> = listeners
         .chain([i32::from(names::ADMIN_PORT)])
         .map(|port| json!({ "protocol": "TCP", "port": port }))
         .collect();
-    let rest = json!({ "spec": {
+    let fields = json!({ "spec": {
         "podSelector": { "matchLabels": selector },
         "policyTypes": ["Ingress"],
         "ingress": [
-            { "ports": open },
+            { "ports": open_ports },
             {
                 "from": [{ "podSelector": { "matchLabels": selector } }],
                 "ports": [{ "protocol": "TCP", "port": names::PEER_PORT }],
             },
         ],
     }});
-    Some(plan.manifest(Kind::NetworkPolicy, name, rest))
+    Some(plan.manifest(Kind::NetworkPolicy, name, fields))
 }

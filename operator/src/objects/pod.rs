@@ -1,65 +1,66 @@
-//! The brokers' pods: formatted once, restricted, with a read-only root, and told by their own name who they are.
+//! The broker pod template. An init container formats the volume once, the containers run
+//! restricted with a read-only root file system, and each broker derives its identity from its pod.
 
-use super::config_map::{FOUNDERS_KEY, SETTINGS_FILE, format_file};
-use super::{Plan, PlannedPool, names, overlay, settings};
+use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name};
+use super::{ClusterPlan, PlannedPool, merge, names, settings};
 use crate::api::template::{PodTemplate, Template};
 use serde_json::{Value, json};
 
-/// The image's own user.
-const USER: i64 = 10001;
-const CONFIG: &str = "/etc/millrace/config";
+/// The user ID that the image runs as.
+const USER_ID: i64 = 10001;
+const CONFIG_DIR: &str = "/etc/millrace/config";
 pub const DATA_VOLUME: &str = "data";
 pub const BROKER_CONTAINER: &str = "broker";
 
-/// On pods: where their broker stands, once it is known.
+/// The pod annotation that holds the broker's rack, set once the pod is scheduled.
 pub const RACK_ANNOTATION: &str = "millrace.dev/rack";
 
-/// How long a broker may take to hand over what it leads and to close its directories.
-const GRACE_SECONDS: i64 = 60;
+/// The default time for a broker to transfer its leaderships and close its log directories.
+const DEFAULT_GRACE_PERIOD_SECONDS: i64 = 60;
 
-pub fn template(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
+pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     let spec = &plan.cluster.spec;
     let template = pool.spec.template.as_ref().or(spec.template.as_ref());
     let empty = Template::default();
     let template = template.unwrap_or(&empty);
-    let made = json!({
+    let generated = json!({
         "metadata": metadata(plan, pool, template.pod.as_ref()),
         "spec": pod_spec(plan, pool, template.pod.as_ref()),
     });
     match &template.pod_overrides {
-        Some(overrides) => overlay::laid_over(made, Value::Object(overrides.clone())),
-        None => made,
+        Some(overrides) => merge::merge_json(generated, Value::Object(overrides.clone())),
+        None => generated,
     }
 }
 
-/// What users say goes before none of ours.
-fn metadata(plan: &Plan<'_>, pool: &PlannedPool, said: Option<&PodTemplate>) -> Value {
-    let said = said.and_then(|said| said.metadata.clone());
-    let said = said.unwrap_or_default();
-    let mut labels = said.labels;
+/// Returns the pod metadata. The operator's labels take precedence over the user's.
+fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
+    let custom = custom.and_then(|custom| custom.metadata.clone());
+    let custom = custom.unwrap_or_default();
+    let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
     labels.insert(names::POOL_LABEL.to_owned(), pool.spec.name.clone());
-    let mut annotations = said.annotations;
-    // `kubectl logs` and `exec` need no `-c`, and say nothing of it.
+    let mut annotations = custom.annotations;
+    // Lets `kubectl logs` and `kubectl exec` pick the broker container without `-c` or a notice.
     annotations
         .entry("kubectl.kubernetes.io/default-container".to_owned())
         .or_insert_with(|| BROKER_CONTAINER.to_owned());
     json!({ "labels": labels, "annotations": annotations })
 }
 
-fn pod_spec(plan: &Plan<'_>, pool: &PlannedPool, said: Option<&PodTemplate>) -> Value {
+fn pod_spec(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
     let name = plan.name();
-    let grace = said.and_then(|said| said.termination_grace_period_seconds);
+    let grace = custom.and_then(|custom| custom.termination_grace_period_seconds);
     let base = json!({
         "serviceAccountName": name,
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
-        "terminationGracePeriodSeconds": grace.unwrap_or(GRACE_SECONDS),
+        "terminationGracePeriodSeconds": grace.unwrap_or(DEFAULT_GRACE_PERIOD_SECONDS),
         "securityContext": {
             "runAsNonRoot": true,
-            "runAsUser": USER,
-            "runAsGroup": USER,
-            "fsGroup": USER,
+            "runAsUser": USER_ID,
+            "runAsGroup": USER_ID,
+            "fsGroup": USER_ID,
             "fsGroupChangePolicy": "OnRootMismatch",
             "seccompProfile": { "type": "RuntimeDefault" },
         },
@@ -76,43 +77,43 @@ fn pod_spec(plan: &Plan<'_>, pool: &PlannedPool, said: Option<&PodTemplate>) -> 
             },
         ],
     });
-    overlay::laid_over(base, placement(plan, said))
+    merge::merge_json(base, placement(plan, custom))
 }
 
-fn placement(plan: &Plan<'_>, said: Option<&PodTemplate>) -> Value {
+fn placement(plan: &ClusterPlan<'_>, custom: Option<&PodTemplate>) -> Value {
     let mut placement = json!({
-        "affinity": said.and_then(|said| said.affinity.as_ref()).map_or_else(|| apart(plan), |affinity| json!(affinity)),
+        "affinity": custom.and_then(|custom| custom.affinity.as_ref()).map_or_else(|| default_anti_affinity(plan), |affinity| json!(affinity)),
     });
-    let spread = said.map(|said| &said.topology_spread_constraints);
+    let spread = custom.map(|custom| &custom.topology_spread_constraints);
     match spread.filter(|spread| !spread.is_empty()) {
         Some(spread) => placement["topologySpreadConstraints"] = json!(spread),
         None => {
             if let Some(rack) = &plan.cluster.spec.rack {
                 placement["topologySpreadConstraints"] =
-                    json!([over_racks(plan, &rack.topology_key)]);
+                    json!([default_rack_spread(plan, &rack.topology_key)]);
             }
         }
     }
-    let Some(said) = said else {
+    let Some(custom) = custom else {
         return placement;
     };
-    if !said.node_selector.is_empty() {
-        placement["nodeSelector"] = json!(said.node_selector);
+    if !custom.node_selector.is_empty() {
+        placement["nodeSelector"] = json!(custom.node_selector);
     }
-    if !said.tolerations.is_empty() {
-        placement["tolerations"] = json!(said.tolerations);
+    if !custom.tolerations.is_empty() {
+        placement["tolerations"] = json!(custom.tolerations);
     }
-    if let Some(class) = &said.priority_class_name {
+    if let Some(class) = &custom.priority_class_name {
         placement["priorityClassName"] = json!(class);
     }
-    if !said.image_pull_secrets.is_empty() {
-        placement["imagePullSecrets"] = json!(said.image_pull_secrets);
+    if !custom.image_pull_secrets.is_empty() {
+        placement["imagePullSecrets"] = json!(custom.image_pull_secrets);
     }
     placement
 }
 
-/// Brokers avoid each other's nodes, where there are enough.
-fn apart(plan: &Plan<'_>) -> Value {
+/// Returns the default affinity, which prefers a different node for each broker.
+fn default_anti_affinity(plan: &ClusterPlan<'_>) -> Value {
     json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {
@@ -122,8 +123,9 @@ fn apart(plan: &Plan<'_>) -> Value {
     }]}})
 }
 
-/// Rather in a rack that has enough than nowhere: a broker goes where its volume is, whatever nodes have come since.
-fn over_racks(plan: &Plan<'_>, topology_key: &str) -> Value {
+/// Returns the default spread across racks. It is a soft constraint, because a broker must be
+/// scheduled where its volume is, even if racks have been added since.
+fn default_rack_spread(plan: &ClusterPlan<'_>, topology_key: &str) -> Value {
     json!({
         "maxSkew": 1,
         "topologyKey": topology_key,
@@ -133,10 +135,11 @@ fn over_racks(plan: &Plan<'_>, topology_key: &str) -> Value {
     })
 }
 
-/// The image has no shell: Kafka's own tool does it, and passes over what is formatted.
-fn format_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
-    let settings = names::pool(&plan.name(), &pool.spec.name);
-    let file = format!("{CONFIG}/{}", format_file("$(BROKER_ID)"));
+/// Returns the init container that formats the volume. The image has no shell, so it runs
+/// `kafka-storage.sh` directly, which skips directories that are already formatted.
+fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
+    let config_map_name = names::pool(&plan.name(), &pool.spec.name);
+    let file = format!("{CONFIG_DIR}/{}", format_file_name("$(BROKER_ID)"));
     let args = [
         "format",
         "--ignore-formatted",
@@ -153,24 +156,24 @@ fn format_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
         "command": ["/opt/millrace/bin/kafka-storage.sh"],
         "args": args,
         "env": [
-            broker_id(),
+            broker_id_env(),
             {
                 "name": "FOUNDERS",
-                "valueFrom": { "configMapKeyRef": { "name": settings, "key": FOUNDERS_KEY } },
+                "valueFrom": { "configMapKeyRef": { "name": config_map_name, "key": INITIAL_CONTROLLERS_KEY } },
             },
         ],
-        "securityContext": restricted(),
+        "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
-            { "name": DATA_VOLUME, "mountPath": settings::DATA },
-            { "name": "config", "mountPath": CONFIG, "readOnly": true },
+            { "name": DATA_VOLUME, "mountPath": settings::DATA_DIR },
+            { "name": "config", "mountPath": CONFIG_DIR, "readOnly": true },
         ],
     })
 }
 
-fn broker_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
+fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     let spec = &plan.cluster.spec;
-    let mut args = vec!["server".to_owned(), format!("{CONFIG}/{SETTINGS_FILE}")];
+    let mut args = vec!["server".to_owned(), format!("{CONFIG_DIR}/{SETTINGS_FILE}")];
     args.extend(settings::overrides(plan));
     let mut ports: Vec<Value> = spec
         .listeners
@@ -179,10 +182,10 @@ fn broker_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
         .collect();
     ports.push(json!({ "name": "peers", "containerPort": names::PEER_PORT, "protocol": "TCP" }));
     ports.push(json!({ "name": "admin", "containerPort": names::ADMIN_PORT, "protocol": "TCP" }));
-    let mut env = vec![broker_id(), from_field("POD_NAME", "metadata.name")];
+    let mut env = vec![broker_id_env(), env_from_field("POD_NAME", "metadata.name")];
     if spec.rack.is_some() {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
-        env.push(from_field("RACK", &annotation));
+        env.push(env_from_field("RACK", &annotation));
     }
     let mut container = json!({
         "name": BROKER_CONTAINER,
@@ -191,7 +194,8 @@ fn broker_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
         "args": args,
         "env": env,
         "ports": ports,
-        // It answers from the first moment, and never because of others: a broker that recovers, or waits for a majority, is alive.
+        // The endpoint responds from startup and does not depend on other brokers, so a broker that
+        // is recovering or waiting for a quorum counts as alive.
         "livenessProbe": {
             "httpGet": { "path": "/healthz", "port": "admin" },
             "periodSeconds": 10,
@@ -204,12 +208,12 @@ fn broker_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
             "timeoutSeconds": 2,
             "failureThreshold": 3,
         },
-        "securityContext": restricted(),
+        "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
-            { "name": DATA_VOLUME, "mountPath": settings::DATA },
-            { "name": "config", "mountPath": CONFIG, "readOnly": true },
-            { "name": "peers", "mountPath": settings::PEERS, "readOnly": true },
+            { "name": DATA_VOLUME, "mountPath": settings::DATA_DIR },
+            { "name": "config", "mountPath": CONFIG_DIR, "readOnly": true },
+            { "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true },
         ],
     });
     if let Some(resources) = pool.spec.resources.as_ref().or(spec.resources.as_ref()) {
@@ -218,19 +222,20 @@ fn broker_container(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
     container
 }
 
-/// It is the pod's ordinal; the volume remembers it, and the broker refuses another one.
-fn broker_id() -> Value {
-    from_field(
+/// Returns the variable that holds the broker ID, which is the pod's ordinal. The ID is stored on
+/// the volume, and the broker rejects a mismatch.
+fn broker_id_env() -> Value {
+    env_from_field(
         "BROKER_ID",
         "metadata.labels['apps.kubernetes.io/pod-index']",
     )
 }
 
-fn from_field(name: &str, field: &str) -> Value {
+fn env_from_field(name: &str, field: &str) -> Value {
     json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": field } } })
 }
 
-fn restricted() -> Value {
+fn restricted_security_context() -> Value {
     json!({
         "allowPrivilegeEscalation": false,
         "readOnlyRootFilesystem": true,

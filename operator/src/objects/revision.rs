@@ -1,15 +1,16 @@
-//! Says whether a pod is as it should be: what a broker was started with, as a short text.
+//! A pod's revision: a short hash of everything that a broker is started with. A pod whose revision
+//! differs from the desired one must be restarted.
 
-use super::{Plan, settings};
+use super::{ClusterPlan, settings};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-/// Of a pod's template and the settings that it reads when it starts.
-pub fn of(plan: &Plan<'_>, template: &Value) -> String {
+/// Hashes the pod template and the settings that the broker reads only at startup.
+pub fn compute(plan: &ClusterPlan<'_>, template: &Value) -> String {
     let mut digest = Sha256::new();
     digest.update(template.to_string());
-    digest.update(settings::file(&settings::read_at_start(plan)));
+    digest.update(settings::render(&settings::static_settings(plan)));
     let digest = digest.finalize();
-    let shown = digest.iter().take(8).map(|byte| format!("{byte:02x}"));
-    shown.collect()
+    let hex = digest.iter().take(8).map(|byte| format!("{byte:02x}"));
+    hex.collect()
 }

@@ -1,9 +1,9 @@
-//! The account that brokers run as. It may do nothing, and its token is not in the pods.
+//! The brokers' ServiceAccount. It has no permissions, and its token is not mounted in the pods.
 
-use super::{Kind, Manifest, Plan};
+use super::{ClusterPlan, Kind, Manifest};
 use serde_json::json;
 
-pub fn of(plan: &Plan<'_>) -> Manifest {
-    let rest = json!({ "automountServiceAccountToken": false });
-    plan.manifest(Kind::ServiceAccount, plan.name(), rest)
+pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
+    let fields = json!({ "automountServiceAccountToken": false });
+    plan.manifest(Kind::ServiceAccount, plan.name(), fields)
 }

@@ -1,38 +1,39 @@
-//! How brokers are found: each by its own name, and any of them by one name that clients begin with.
+//! The Services: a headless one that gives each broker a DNS name, and a bootstrap one for clients.
 
-use super::{Kind, Manifest, Plan, names};
+use super::{ClusterPlan, Kind, Manifest, names};
 use serde_json::{Value, json};
 
-pub fn of(plan: &Plan<'_>) -> [Manifest; 2] {
+pub fn build(plan: &ClusterPlan<'_>) -> [Manifest; 2] {
     [headless(plan), bootstrap(plan)]
 }
 
-/// Brokers have names before they are ready: they need each other to become it.
-fn headless(plan: &Plan<'_>) -> Manifest {
+/// Publishes the brokers' addresses before they are ready, because they must reach each other to
+/// become ready.
+fn headless(plan: &ClusterPlan<'_>) -> Manifest {
     let name = plan.name();
     let mut ports = listeners(plan);
     ports.push(port("peers", names::PEER_PORT));
     ports.push(port("admin", i32::from(names::ADMIN_PORT)));
-    let rest = json!({ "spec": {
+    let fields = json!({ "spec": {
         "clusterIP": "None",
         "publishNotReadyAddresses": true,
         "selector": names::selector(&name),
         "ports": ports,
     }});
-    plan.manifest(Kind::Service, names::headless_service(&name), rest)
+    plan.manifest(Kind::Service, names::headless_service(&name), fields)
 }
 
-fn bootstrap(plan: &Plan<'_>) -> Manifest {
+fn bootstrap(plan: &ClusterPlan<'_>) -> Manifest {
     let name = plan.name();
-    let rest = json!({ "spec": {
+    let fields = json!({ "spec": {
         "type": "ClusterIP",
         "selector": names::selector(&name),
         "ports": listeners(plan),
     }});
-    plan.manifest(Kind::Service, names::bootstrap_service(&name), rest)
+    plan.manifest(Kind::Service, names::bootstrap_service(&name), fields)
 }
 
-fn listeners(plan: &Plan<'_>) -> Vec<Value> {
+fn listeners(plan: &ClusterPlan<'_>) -> Vec<Value> {
     let listeners = plan.cluster.spec.listeners.iter();
     listeners
         .map(|listener| port(&listener.name, listener.port))

@@ -1,69 +1,74 @@
-//! The brokers' settings file: what a cluster of this size needs, then what its user says, then what belongs to the operator.
+//! Generates the brokers' settings file. In increasing precedence, it contains defaults for the
+//! cluster's size, the user's settings, and the settings that the operator manages.
 
-use super::{Plan, founders, names};
-use millrace_settings::{Scope, Served, table};
+use super::{ClusterPlan, initial_controllers, names};
+use millrace_settings::{Scope, Support, table};
 use std::collections::BTreeMap;
 
-pub const DATA: &str = "/var/lib/millrace";
-/// Beside what the disk's own file system keeps there.
+pub const DATA_DIR: &str = "/var/lib/millrace";
+/// A subdirectory of the volume, whose root may contain entries such as `lost+found`.
 const LOG_DIRECTORY: &str = "/var/lib/millrace/log";
-/// Where the file of the brokers' secret is.
-pub const PEERS: &str = "/etc/millrace/peers";
+/// The directory in which the brokers' shared Secret is mounted.
+pub const PEER_SECRET_DIR: &str = "/etc/millrace/peers";
 
-/// Of each partition, where the cluster has so many brokers.
-const REPLICAS: i32 = 3;
+/// The default replication factor, if the cluster has enough brokers.
+const DEFAULT_REPLICATION_FACTOR: i32 = 3;
 
 type Properties = BTreeMap<String, String>;
 
-/// All that the brokers of a pool have in common.
-pub fn of_pool(plan: &Plan<'_>) -> Properties {
-    let mut all = durable(plan.brokers());
+/// Returns the settings that all brokers of a pool share.
+pub fn shared_settings(plan: &ClusterPlan<'_>) -> Properties {
+    let mut all = replication_defaults(plan.total_brokers());
     if plan.cluster.spec.rack.is_some() {
         let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
         all.insert("replica.selector.class".to_owned(), selector.to_owned());
     }
-    let said = plan.cluster.spec.config.iter();
-    all.extend(said.map(|(name, value)| (name.clone(), value.to_string())));
-    all.extend(owned(plan));
+    let user_settings = plan.cluster.spec.config.iter();
+    all.extend(user_settings.map(|(name, value)| (name.clone(), value.to_string())));
+    all.extend(managed_settings(plan));
     all
 }
 
-/// What the user says and brokers take while they run, as they show it. All else is read when they start.
-pub fn taken_while_running(plan: &Plan<'_>) -> Properties {
-    let said = plan.cluster.spec.config.iter().filter_map(|(name, value)| {
+/// Returns the user's settings that brokers can apply without a restart, normalized as the brokers
+/// report them. All other settings are read only at startup.
+pub fn dynamic_settings(plan: &ClusterPlan<'_>) -> Properties {
+    let user_settings = plan.cluster.spec.config.iter().filter_map(|(name, value)| {
         let setting = table::broker_setting(name)?;
-        let is_taken = setting.scope == Scope::ClusterWide && setting.served == Served::Served;
+        let is_dynamic =
+            setting.scope == Scope::ClusterWide && setting.support == Support::Supported;
         let value = setting.parse(&value.to_string()).ok()?;
-        is_taken.then(|| (name.clone(), value.to_string()))
+        is_dynamic.then(|| (name.clone(), value.to_string()))
     });
-    said.collect()
+    user_settings.collect()
 }
 
-/// What a broker has to restart for.
-pub fn read_at_start(plan: &Plan<'_>) -> Properties {
-    let mut all = of_pool(plan);
-    for name in taken_while_running(plan).keys() {
+/// Returns the settings that require a restart when they change.
+pub fn static_settings(plan: &ClusterPlan<'_>) -> Properties {
+    let mut all = shared_settings(plan);
+    for name in dynamic_settings(plan).keys() {
         all.remove(name);
     }
     all
 }
 
-/// What `kafka-storage.sh format` looks at: there a file is all that says who a broker is.
-pub fn to_format(plan: &Plan<'_>, id: i32) -> Properties {
-    let looked_at = [
+/// Returns the settings that `kafka-storage.sh format` reads. They include `node.id`, because that
+/// tool takes the broker's identity only from a file.
+pub fn format_settings(plan: &ClusterPlan<'_>, id: i32) -> Properties {
+    let required = [
         "controller.quorum.bootstrap.servers",
         "log.dirs",
         "process.roles",
     ];
-    let mut all = owned(plan);
-    all.retain(|name, _| looked_at.contains(&name.as_str()));
+    let mut all = managed_settings(plan);
+    all.retain(|name, _| required.contains(&name.as_str()));
     all.insert("node.id".to_owned(), id.to_string());
     all
 }
 
-/// As options of the broker, which knows its pod's name and number.
-pub fn overrides(plan: &Plan<'_>) -> Vec<String> {
-    let host = founders::host(plan, "$(POD_NAME)");
+/// Returns the `--override` arguments for the settings that depend on the pod's name, ordinal or
+/// rack.
+pub fn overrides(plan: &ClusterPlan<'_>) -> Vec<String> {
+    let host = initial_controllers::host(plan, "$(POD_NAME)");
     let advertised = listeners(plan).map(|(name, port)| format!("{name}://{host}:{port}"));
     let advertised = advertised.collect::<Vec<_>>().join(",");
     let mut all = vec![
@@ -78,9 +83,10 @@ pub fn overrides(plan: &Plan<'_>) -> Vec<String> {
         .collect()
 }
 
-/// So that one broker may be gone without a loss, and another one restarts without a pause.
-fn durable(brokers: i32) -> Properties {
-    let replicas = brokers.clamp(1, REPLICAS);
+/// Returns replication defaults with which one broker can fail without data loss, and one can
+/// restart without interrupting writes.
+fn replication_defaults(brokers: i32) -> Properties {
+    let replicas = brokers.clamp(1, DEFAULT_REPLICATION_FACTOR);
     let in_sync = (replicas - 1).max(1);
     let all = [
         ("default.replication.factor", replicas),
@@ -93,9 +99,9 @@ fn durable(brokers: i32) -> Properties {
         .into()
 }
 
-fn owned(plan: &Plan<'_>) -> Properties {
-    let join = |shown: &dyn Fn(&str, i32) -> String| {
-        let all = listeners(plan).map(|(name, port)| shown(&name, port));
+fn managed_settings(plan: &ClusterPlan<'_>) -> Properties {
+    let join = |render_listener: &dyn Fn(&str, i32) -> String| {
+        let all = listeners(plan).map(|(name, port)| render_listener(&name, port));
         all.collect::<Vec<_>>().join(",")
     };
     let service = names::headless_service(&plan.name());
@@ -112,7 +118,7 @@ fn owned(plan: &Plan<'_>) -> Properties {
         ("log.dirs", LOG_DIRECTORY.to_owned()),
         (
             "millrace.peer.secret.files",
-            format!("{PEERS}/{}", names::PEERS_FILE),
+            format!("{PEER_SECRET_DIR}/{}", names::PEERS_FILE),
         ),
         (
             "millrace.metrics.listener",
@@ -122,15 +128,15 @@ fn owned(plan: &Plan<'_>) -> Properties {
     all.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-/// Kafka keeps their names in capitals.
-fn listeners(plan: &Plan<'_>) -> impl Iterator<Item = (String, i32)> {
+/// Returns each listener's name and port. Kafka's listener names are uppercase.
+fn listeners(plan: &ClusterPlan<'_>) -> impl Iterator<Item = (String, i32)> {
     let spec = plan.cluster.spec.listeners.iter();
-    let of_clients = spec.map(|listener| (listener.name.to_uppercase(), listener.port));
-    of_clients.chain([(names::PEER_LISTENER.to_owned(), names::PEER_PORT)])
+    let client_listeners = spec.map(|listener| (listener.name.to_uppercase(), listener.port));
+    client_listeners.chain([(names::PEER_LISTENER.to_owned(), names::PEER_PORT)])
 }
 
-/// As a file in Java's format. Colons stay as they are, where Java writes a backslash before each: people read this.
-pub fn file(properties: &Properties) -> String {
+/// Renders a Java properties file. Unlike Java, it leaves colons unescaped for readability.
+pub fn render(properties: &Properties) -> String {
     let lines = properties
         .iter()
         .map(|(name, value)| format!("{name}={}\n", escaped(value)));
@@ -139,16 +145,16 @@ pub fn file(properties: &Properties) -> String {
 
 fn escaped(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());
-    for (at, letter) in value.chars().enumerate() {
-        match letter {
+    for (index, character) in value.chars().enumerate() {
+        match character {
             '\\' => escaped.push_str("\\\\"),
             '\n' => escaped.push_str("\\n"),
             '\r' => escaped.push_str("\\r"),
             '\t' => escaped.push_str("\\t"),
-            ' ' if at == 0 => escaped.push_str("\\ "),
-            letter if letter.is_ascii() => escaped.push(letter),
-            letter => {
-                for unit in letter.encode_utf16(&mut [0; 2]) {
+            ' ' if index == 0 => escaped.push_str("\\ "),
+            character if character.is_ascii() => escaped.push(character),
+            character => {
+                for unit in character.encode_utf16(&mut [0; 2]) {
                     escaped.push_str(&format!("\\u{unit:04x}"));
                 }
             }
@@ -162,25 +168,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_single_broker_has_one_replica_and_several_bear_a_loss() {
-        let of = |brokers| {
-            let all = durable(brokers);
+    fn replication_defaults_scale_with_the_broker_count() {
+        let defaults_for = |brokers| {
+            let all = replication_defaults(brokers);
             let get = |name: &str| all[name].clone();
             [
                 get("default.replication.factor"),
                 get("min.insync.replicas"),
             ]
         };
-        assert_eq!(of(1), ["1", "1"]);
-        assert_eq!(of(2), ["2", "1"]);
-        assert_eq!(of(3), ["3", "2"]);
-        assert_eq!(of(50), ["3", "2"]);
+        assert_eq!(defaults_for(1), ["1", "1"]);
+        assert_eq!(defaults_for(2), ["2", "1"]);
+        assert_eq!(defaults_for(3), ["3", "2"]);
+        assert_eq!(defaults_for(50), ["3", "2"]);
     }
 
     #[test]
-    fn values_come_through_a_properties_file_as_they_are() {
+    fn values_round_trip_through_a_properties_file() {
         for value in [" a\\b ", "a\nb\tc", "a=b#c", "\u{e9}", ""] {
-            let text = file(&BTreeMap::from([("name".to_owned(), value.to_owned())]));
+            let text = render(&BTreeMap::from([("name".to_owned(), value.to_owned())]));
             let read = millrace_client::properties::Properties::parse(&text);
             assert_eq!(read.get("name"), Some(value), "{text}");
         }

@@ -1,26 +1,29 @@
-//! A pool of brokers. Nobody but the operator restarts them, and all may start at once.
+//! A pool's StatefulSet. Its pods start in parallel, and only the operator restarts them for
+//! updates (`OnDelete`).
 
 use super::pod::{self, DATA_VOLUME};
-use super::{Kind, Manifest, Plan, PlannedPool, names, overlay, revision};
+use super::{ClusterPlan, Kind, Manifest, PlannedPool, merge, names, revision};
 use crate::api::cluster::VolumeDeletionPolicy;
 use crate::observed::CLUSTER_LABEL;
 use serde_json::{Value, json};
 
-/// On pods: what they were started with.
+/// The pod annotation that holds the revision with which the pod was created.
 pub const REVISION_ANNOTATION: &str = "millrace.dev/revision";
-/// On volume claims: the cluster's id in Kafka, without which what they hold belongs to nobody.
+/// The claim annotation that holds the Kafka cluster ID, which is needed to reuse the volume in a
+/// recreated cluster.
 pub const CLUSTER_ID_ANNOTATION: &str = "millrace.dev/cluster-id";
 
-pub fn of(plan: &Plan<'_>, pool: &PlannedPool) -> Manifest {
+pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     let name = names::pool(&plan.name(), &pool.spec.name);
     let template = pod::template(plan, pool);
-    let revision = revision::of(plan, &template);
-    let marked = json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
+    let revision = revision::compute(plan, &template);
+    let revision_patch =
+        json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
     let when_deleted = match pool.spec.storage.deletion_policy {
         VolumeDeletionPolicy::Retain => "Retain",
         VolumeDeletionPolicy::Delete => "Delete",
     };
-    let rest = json!({
+    let fields = json!({
         "metadata": { "labels": { (names::POOL_LABEL): pool.spec.name } },
         "spec": {
             "replicas": pool.replicas,
@@ -31,14 +34,14 @@ pub fn of(plan: &Plan<'_>, pool: &PlannedPool) -> Manifest {
             "revisionHistoryLimit": 1,
             "selector": { "matchLabels": names::pool_selector(&plan.name(), &pool.spec.name) },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": when_deleted, "whenScaled": "Retain" },
-            "template": overlay::laid_over(template, marked),
+            "template": merge::merge_json(template, revision_patch),
             "volumeClaimTemplates": [claim(plan, pool)],
         },
     });
-    plan.manifest(Kind::StatefulSet, name, rest)
+    plan.manifest(Kind::StatefulSet, name, fields)
 }
 
-fn claim(plan: &Plan<'_>, pool: &PlannedPool) -> Value {
+fn claim(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     let storage = &pool.spec.storage;
     let mut spec = json!({
         "accessModes": ["ReadWriteOnce"],

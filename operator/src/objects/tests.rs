@@ -1,4 +1,5 @@
-//! Whole clusters, compared with `golden/`. `UPDATE_EXPECT=1 cargo test -p millrace-operator` writes them anew: read what changed.
+//! Compares the manifests of whole clusters with the files in `golden/`. Regenerate them with
+//! `UPDATE_EXPECT=1 cargo test -p millrace-operator`, and review the diff.
 
 use super::*;
 use crate::api::KafkaClusterSpec;
@@ -25,7 +26,7 @@ fn cluster(spec: Value) -> KafkaCluster {
     }
 }
 
-fn plan(cluster: &KafkaCluster) -> Plan<'_> {
+fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
     let pools = cluster.spec.effective_pools().into_iter();
     let pools = pools.zip((0..).step_by(1000)).map(|(spec, first_id)| {
         let replicas = spec.replicas;
@@ -35,7 +36,7 @@ fn plan(cluster: &KafkaCluster) -> Plan<'_> {
             replicas,
         }
     });
-    Plan {
+    ClusterPlan {
         pools: pools.collect(),
         cluster,
         cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
@@ -44,10 +45,10 @@ fn plan(cluster: &KafkaCluster) -> Plan<'_> {
     }
 }
 
-/// What Kubernetes' own types make of it is the same: no name is misspelt, nothing is in the wrong place.
-fn read_as<K: DeserializeOwned + Serialize>(body: &Value) -> Value {
+/// Round-trips a manifest through its Kubernetes type, which drops misspelled or misplaced fields.
+fn round_trip<K: DeserializeOwned + Serialize>(body: &Value) -> Value {
     let read: K = serde_json::from_value(body.clone()).expect("an object of its kind");
-    serde_json::to_value(read).expect("it can be written again")
+    serde_json::to_value(read).expect("the object serializes")
 }
 
 fn check(spec: Value, expected: ExpectFile) {
@@ -55,12 +56,12 @@ fn check(spec: Value, expected: ExpectFile) {
     let mut documents = String::new();
     for Manifest { kind, body, .. } in plan(&cluster).manifests() {
         let read = match kind {
-            Kind::ServiceAccount => read_as::<ServiceAccount>(&body),
-            Kind::ConfigMap => read_as::<ConfigMap>(&body),
-            Kind::Service => read_as::<Service>(&body),
-            Kind::NetworkPolicy => read_as::<NetworkPolicy>(&body),
-            Kind::PodDisruptionBudget => read_as::<PodDisruptionBudget>(&body),
-            Kind::StatefulSet => read_as::<StatefulSet>(&body),
+            Kind::ServiceAccount => round_trip::<ServiceAccount>(&body),
+            Kind::ConfigMap => round_trip::<ConfigMap>(&body),
+            Kind::Service => round_trip::<Service>(&body),
+            Kind::NetworkPolicy => round_trip::<NetworkPolicy>(&body),
+            Kind::PodDisruptionBudget => round_trip::<PodDisruptionBudget>(&body),
+            Kind::StatefulSet => round_trip::<StatefulSet>(&body),
             Kind::PodMonitor => body.clone(),
         };
         assert_eq!(read, body);
@@ -71,12 +72,12 @@ fn check(spec: Value, expected: ExpectFile) {
 }
 
 #[test]
-fn a_cluster_that_says_nothing_has_three_brokers() {
+fn empty_spec_yields_three_brokers() {
     check(json!({}), expect_file!["golden/default.yaml"]);
 }
 
 #[test]
-fn a_cluster_has_what_its_specification_says() {
+fn full_spec_is_reflected_in_the_manifests() {
     let spec = json!({
         "image": "registry.example/millrace:2",
         "listeners": [{ "name": "plain", "port": 9092 }, { "name": "apps", "port": 9094 }],
@@ -101,7 +102,7 @@ fn a_cluster_has_what_its_specification_says() {
 }
 
 #[test]
-fn only_what_a_broker_starts_with_makes_it_restart() {
+fn only_startup_configuration_changes_the_revision() {
     let revision = |spec: Value| plan(&cluster(spec)).revisions()[&0].clone();
     let base = revision(json!({ "replicas": 3 }));
     assert_eq!(base, revision(json!({ "replicas": 5 })));

@@ -1,94 +1,100 @@
-//! What the API server has of one kind of object, by the cluster that it belongs to.
+//! The cached objects of one kind, indexed by the cluster that they belong to.
 
-use crate::place::Place;
+use crate::object_key::ObjectKey;
 use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// On every object of a cluster; the watches select by it.
+/// The label that names an object's cluster. The watches select on it.
 pub const CLUSTER_LABEL: &str = "millrace.dev/cluster";
 
-/// By their names, what is kept of a cluster's objects.
-pub type Objects<T> = BTreeMap<String, T>;
+/// One cluster's cached objects, by name.
+pub type ObjectsByName<T> = BTreeMap<String, T>;
 
 #[derive(Debug)]
-pub struct Index<T> {
-    clusters: BTreeMap<Place, Objects<T>>,
-    /// Those that were named since the watch began anew. What is not among them at the end is gone.
-    relisted: Option<BTreeSet<(Place, String)>>,
-    is_complete: bool,
+pub struct ClusterIndex<T> {
+    clusters: BTreeMap<ObjectKey, ObjectsByName<T>>,
+    /// During a relist, the objects listed so far. Any object that is not among them at the end has
+    /// been deleted.
+    relisted: Option<BTreeSet<(ObjectKey, String)>>,
+    is_synced: bool,
 }
 
-impl<T> Default for Index<T> {
-    fn default() -> Index<T> {
-        Index {
+impl<T> Default for ClusterIndex<T> {
+    fn default() -> ClusterIndex<T> {
+        ClusterIndex {
             clusters: BTreeMap::new(),
             relisted: None,
-            is_complete: false,
+            is_synced: false,
         }
     }
 }
 
-impl<T: PartialEq> Index<T> {
-    /// Whether everything that there was at the beginning is known.
-    pub fn is_complete(&self) -> bool {
-        self.is_complete
+impl<T: PartialEq> ClusterIndex<T> {
+    /// Returns whether the initial list has completed.
+    pub fn is_synced(&self) -> bool {
+        self.is_synced
     }
 
-    pub fn of(&self, cluster: &Place) -> Option<&Objects<T>> {
+    pub fn get(&self, cluster: &ObjectKey) -> Option<&ObjectsByName<T>> {
         self.clusters.get(cluster)
     }
 
-    /// Returns the clusters for which something has changed.
-    pub fn apply<K: ResourceExt>(&mut self, event: Event<K>, keep: impl Fn(K) -> T) -> Vec<Place> {
+    /// Applies a watch event, caching `summarize(object)`. Returns the clusters that have changed.
+    pub fn apply<K: ResourceExt>(
+        &mut self,
+        event: Event<K>,
+        summarize: impl Fn(K) -> T,
+    ) -> Vec<ObjectKey> {
         match event {
             Event::Init => {
                 self.relisted = Some(BTreeSet::new());
                 Vec::new()
             }
-            Event::InitApply(object) | Event::Apply(object) => self.put(object, keep),
-            Event::Delete(object) => match place(&object) {
+            Event::InitApply(object) | Event::Apply(object) => self.put(object, summarize),
+            Event::Delete(object) => match cluster_and_name(&object) {
                 Some((cluster, name)) => self.remove(cluster, &name).into_iter().collect(),
                 None => Vec::new(),
             },
             Event::InitDone => {
-                self.is_complete = true;
+                self.is_synced = true;
                 let relisted = self.relisted.take().unwrap_or_default();
-                let mut gone = Vec::new();
+                let mut deleted = Vec::new();
                 for (cluster, objects) in &self.clusters {
                     for name in objects.keys() {
-                        let place = (cluster.clone(), name.clone());
-                        if !relisted.contains(&place) {
-                            gone.push(place);
+                        let key = (cluster.clone(), name.clone());
+                        if !relisted.contains(&key) {
+                            deleted.push(key);
                         }
                     }
                 }
-                let gone = gone.into_iter();
-                gone.filter_map(|(cluster, name)| self.remove(cluster, &name))
+                let deleted = deleted.into_iter();
+                deleted
+                    .filter_map(|(cluster, name)| self.remove(cluster, &name))
                     .collect()
             }
         }
     }
 
-    fn put<K: ResourceExt>(&mut self, object: K, keep: impl Fn(K) -> T) -> Vec<Place> {
-        let Some((cluster, name)) = place(&object) else {
+    fn put<K: ResourceExt>(&mut self, object: K, summarize: impl Fn(K) -> T) -> Vec<ObjectKey> {
+        let Some((cluster, name)) = cluster_and_name(&object) else {
             return Vec::new();
         };
         if let Some(relisted) = &mut self.relisted {
             relisted.insert((cluster.clone(), name.clone()));
         }
-        let kept = keep(object);
+        let summary = summarize(object);
         let objects = self.clusters.entry(cluster.clone()).or_default();
-        match objects.get(&name) == Some(&kept) {
+        match objects.get(&name) == Some(&summary) {
             true => Vec::new(),
             false => {
-                objects.insert(name, kept);
+                objects.insert(name, summary);
                 vec![cluster]
             }
         }
     }
 
-    fn remove(&mut self, cluster: Place, name: &str) -> Option<Place> {
+    fn remove(&mut self, cluster: ObjectKey, name: &str) -> Option<ObjectKey> {
         let objects = self.clusters.get_mut(&cluster)?;
         objects.remove(name)?;
         if objects.is_empty() {
@@ -98,11 +104,12 @@ impl<T: PartialEq> Index<T> {
     }
 }
 
-/// `None` for what belongs to no cluster; the watches select such objects only if somebody sets an empty label.
-fn place(object: &impl ResourceExt) -> Option<(Place, String)> {
+/// Returns an object's cluster and name, or `None` if it has no cluster label or namespace. The
+/// watches should not deliver such objects.
+fn cluster_and_name(object: &impl ResourceExt) -> Option<(ObjectKey, String)> {
     let name = object.labels().get(CLUSTER_LABEL)?.clone();
     let namespace = object.namespace()?;
-    Some((Place { namespace, name }, object.name_any()))
+    Some((ObjectKey { namespace, name }, object.name_any()))
 }
 
 #[cfg(test)]
@@ -127,25 +134,25 @@ mod tests {
         }
     }
 
-    /// Which clusters each event changes, and what is there at the end.
-    fn check(events: Vec<Event<ConfigMap>>, changed: &[&str], left: &[(&str, &str)]) {
-        let mut index = Index::default();
-        let keep = |object: ConfigMap| object.resource_version();
-        let heard: Vec<String> = events
+    /// Checks which clusters the events report as changed, and which objects remain at the end.
+    fn check(events: Vec<Event<ConfigMap>>, changed: &[&str], remaining: &[(&str, &str)]) {
+        let mut index = ClusterIndex::default();
+        let summarize = |object: ConfigMap| object.resource_version();
+        let reported: Vec<String> = events
             .into_iter()
-            .flat_map(|event| index.apply(event, keep))
+            .flat_map(|event| index.apply(event, summarize))
             .map(|cluster| cluster.to_string())
             .collect();
-        assert_eq!(heard, changed);
+        assert_eq!(reported, changed);
         let all = index.clusters.iter().flat_map(|(cluster, objects)| {
             let names = objects.keys();
             names.map(|name| (cluster.name.as_str(), name.as_str()))
         });
-        assert_eq!(all.collect::<Vec<_>>(), left);
+        assert_eq!(all.collect::<Vec<_>>(), remaining);
     }
 
     #[test]
-    fn only_a_change_is_heard_of() {
+    fn only_actual_changes_are_reported() {
         let events = vec![
             Event::Apply(object("a", "one", "1")),
             Event::Apply(object("a", "one", "1")),
@@ -157,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_while_nobody_watched_is_gone_after_the_next_list() {
+    fn relist_removes_objects_deleted_in_the_meantime() {
         let events = vec![
             Event::Apply(object("a", "one", "1")),
             Event::Apply(object("a", "two", "1")),

@@ -1,108 +1,109 @@
-//! What the API server has of the clusters' objects, kept as small as it is needed, and the watches that keep it so.
+//! A compact cache of the clusters' Kubernetes objects, and the watches that keep it current.
 //!
-//! Only objects with the operator's label are watched, so that a cluster full of other people's costs nothing; of most the metadata alone is
-//! read, and Secrets not at all.
+//! Only objects with the operator's label are watched, so unrelated objects cost nothing. For most
+//! kinds only the metadata is read, and Secrets are not read at all.
 
-mod changed;
 mod index;
 mod objects;
 mod pods;
+mod triggers;
 mod watch;
 
-pub use changed::Changed;
 pub use index::CLUSTER_LABEL;
-pub use objects::{Seen, SeenClaim, SeenSet};
-pub use pods::SeenPod;
+pub use objects::{ObservedClaim, ObservedObject, ObservedStatefulSet};
+pub use pods::ObservedPod;
+pub use triggers::TriggerQueue;
 pub use watch::watch;
 
+use crate::object_key::ObjectKey;
 use crate::objects::Kind;
-use crate::place::Place;
-use index::{Index, Objects};
+use index::{ClusterIndex, ObjectsByName};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// Of all clusters.
+/// The cached objects of all clusters.
 #[derive(Debug)]
-pub struct Observed {
-    /// Those that are watched.
+pub struct ObjectCache {
+    /// The kinds that are watched.
     kinds: Vec<Kind>,
-    inner: Mutex<Inner>,
-    completed: Notify,
+    inner: Mutex<Indexes>,
+    synced: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
-    /// But for StatefulSets, of which more is kept.
-    objects: BTreeMap<Kind, Index<Seen>>,
-    sets: Index<SeenSet>,
-    pods: Index<SeenPod>,
-    claims: Index<SeenClaim>,
+struct Indexes {
+    /// All kinds except StatefulSets, for which `sets` keeps more detail.
+    objects: BTreeMap<Kind, ClusterIndex<ObservedObject>>,
+    sets: ClusterIndex<ObservedStatefulSet>,
+    pods: ClusterIndex<ObservedPod>,
+    claims: ClusterIndex<ObservedClaim>,
 }
 
-/// Of one cluster, at one moment.
+/// The cached objects of one cluster at one point in time.
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot {
-    pub objects: BTreeMap<(Kind, String), Seen>,
-    pub sets: Objects<SeenSet>,
-    pub pods: Objects<SeenPod>,
-    pub claims: Objects<SeenClaim>,
+pub struct ClusterSnapshot {
+    pub objects: BTreeMap<(Kind, String), ObservedObject>,
+    pub sets: ObjectsByName<ObservedStatefulSet>,
+    pub pods: ObjectsByName<ObservedPod>,
+    pub claims: ObjectsByName<ObservedClaim>,
 }
 
-impl Observed {
-    pub fn new(kinds: Vec<Kind>) -> Observed {
-        Observed {
+impl ObjectCache {
+    pub fn new(kinds: Vec<Kind>) -> ObjectCache {
+        ObjectCache {
             kinds,
             inner: Mutex::default(),
-            completed: Notify::new(),
+            synced: Notify::new(),
         }
     }
 
-    pub fn has(&self, kind: Kind) -> bool {
+    pub fn is_watched(&self, kind: Kind) -> bool {
         self.kinds.contains(&kind)
     }
 
-    /// Returns when everything that there was at the beginning is known: nobody may decide before.
-    pub async fn complete(&self) {
+    /// Waits until every watch has completed its initial list. Nothing may be reconciled before.
+    pub async fn wait_until_synced(&self) {
         loop {
-            let completed = self.completed.notified();
-            if self.lock().is_complete(&self.kinds) {
+            let synced = self.synced.notified();
+            if self.lock().is_synced(&self.kinds) {
                 return;
             }
-            completed.await;
+            synced.await;
         }
     }
 
-    pub fn of(&self, cluster: &Place) -> Snapshot {
+    pub fn snapshot(&self, cluster: &ObjectKey) -> ClusterSnapshot {
         let inner = self.lock();
-        let sets = inner.sets.of(cluster).cloned().unwrap_or_default();
-        let of_sets = sets
+        let sets = inner.sets.get(cluster).cloned().unwrap_or_default();
+        let set_objects = sets
             .iter()
-            .map(|(name, set)| ((Kind::StatefulSet, name.clone()), set.seen.clone()));
+            .map(|(name, set)| ((Kind::StatefulSet, name.clone()), set.object.clone()));
         let others = inner.objects.iter().flat_map(|(kind, index)| {
-            let objects = index.of(cluster).into_iter().flatten();
-            objects.map(|(name, seen)| ((*kind, name.clone()), seen.clone()))
+            let objects = index.get(cluster).into_iter().flatten();
+            objects.map(|(name, object)| ((*kind, name.clone()), object.clone()))
         });
-        Snapshot {
-            objects: others.chain(of_sets).collect(),
-            pods: inner.pods.of(cluster).cloned().unwrap_or_default(),
-            claims: inner.claims.of(cluster).cloned().unwrap_or_default(),
+        ClusterSnapshot {
+            objects: others.chain(set_objects).collect(),
+            pods: inner.pods.get(cluster).cloned().unwrap_or_default(),
+            claims: inner.claims.get(cluster).cloned().unwrap_or_default(),
             sets,
         }
     }
 
-    /// Nothing panics while it holds the lock, and if it did, each change is whole.
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    /// Ignores poisoning. Nothing should panic while holding the lock, and each update leaves the
+    /// indexes consistent.
+    fn lock(&self) -> MutexGuard<'_, Indexes> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
-    fn is_complete(&self, kinds: &[Kind]) -> bool {
-        let of_kind = |kind: &Kind| match kind {
-            Kind::StatefulSet => self.sets.is_complete(),
-            kind => self.objects.get(kind).is_some_and(Index::is_complete),
+impl Indexes {
+    fn is_synced(&self, kinds: &[Kind]) -> bool {
+        let is_kind_synced = |kind: &Kind| match kind {
+            Kind::StatefulSet => self.sets.is_synced(),
+            kind => self.objects.get(kind).is_some_and(ClusterIndex::is_synced),
         };
-        kinds.iter().all(of_kind) && self.pods.is_complete() && self.claims.is_complete()
+        kinds.iter().all(is_kind_synced) && self.pods.is_synced() && self.claims.is_synced()
     }
 }

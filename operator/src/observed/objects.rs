@@ -1,4 +1,4 @@
-//! What is kept of the objects that the operator makes: enough to see that somebody changed one.
+//! Summaries of the objects that the operator creates, with just enough detail to detect changes.
 
 use crate::objects::names::POOL_LABEL;
 use crate::objects::{CLUSTER_ID_ANNOTATION, Kind};
@@ -9,20 +9,20 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-/// Two that are equal are the same object with the same wishes.
+/// An object's identity and version. Equal values mean the same object with the same desired state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ObservedObject {
     pub uid: String,
-    /// The KafkaCluster that it was made for.
+    /// The UID of the KafkaCluster that owns the object.
     pub owner: Option<String>,
     version: Version,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Version {
-    /// Rises with what is wanted, but not with labels and the like, so there is a digest of these.
+    /// The generation, plus a hash of the labels and annotations, which it does not cover.
     Generation(i64, u64),
-    /// Rises with everything.
+    /// The resource version, which changes with every write.
     Resource(String),
 }
 
@@ -32,15 +32,15 @@ impl Default for Version {
     }
 }
 
-impl Seen {
-    pub fn new(kind: Kind, object: &ObjectMeta) -> Seen {
+impl ObservedObject {
+    pub fn new(kind: Kind, object: &ObjectMeta) -> ObservedObject {
         let generation = object.generation.filter(|_| kind.has_generation());
         let version = match generation {
-            Some(generation) => Version::Generation(generation, digest(object)),
+            Some(generation) => Version::Generation(generation, metadata_hash(object)),
             None => Version::Resource(object.resource_version.clone().unwrap_or_default()),
         };
         let mut owners = object.owner_references.iter().flatten();
-        Seen {
+        ObservedObject {
             uid: object.uid.clone().unwrap_or_default(),
             owner: owners
                 .find(|owner| owner.controller == Some(true))
@@ -50,14 +50,14 @@ impl Seen {
     }
 }
 
-fn digest(object: &ObjectMeta) -> u64 {
+fn metadata_hash(object: &ObjectMeta) -> u64 {
     let mut hasher = DefaultHasher::new();
     object.labels.hash(&mut hasher);
     object.annotations.hash(&mut hasher);
     hasher.finish()
 }
 
-/// As much of a StatefulSet as is looked at.
+/// The fields of a StatefulSet that the operator reads.
 #[derive(Clone, Debug, Deserialize, kube::Resource)]
 #[resource(inherit = k8s_openapi::api::apps::v1::StatefulSet)]
 pub struct StatefulSet {
@@ -88,7 +88,7 @@ struct Ordinals {
     start: Option<i32>,
 }
 
-/// As much of a volume's claim as is looked at.
+/// The fields of a PersistentVolumeClaim that the operator reads.
 #[derive(Clone, Debug, Deserialize, kube::Resource)]
 #[resource(inherit = k8s_openapi::api::core::v1::PersistentVolumeClaim)]
 pub struct Claim {
@@ -115,61 +115,62 @@ impl Claim {
     }
 }
 
-/// What is kept of a StatefulSet.
+/// The cached summary of a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct SeenSet {
-    pub seen: Seen,
+pub struct ObservedStatefulSet {
+    pub object: ObservedObject,
     pub pool: String,
     pub first_id: i32,
     pub replicas: i32,
-    /// Of the volume that each new pod gets.
+    /// The volume size in the claim template.
     pub volume_size: Option<Quantity>,
-    /// Whether a pod that is made now is made as it is wanted.
-    pub is_in_effect: bool,
+    /// Whether the StatefulSet controller has observed the latest spec, so that new pods use it.
+    pub is_generation_observed: bool,
 }
 
-impl From<StatefulSet> for SeenSet {
-    fn from(set: StatefulSet) -> SeenSet {
+impl From<StatefulSet> for ObservedStatefulSet {
+    fn from(set: StatefulSet) -> ObservedStatefulSet {
         let ordinals = set.spec.ordinals.as_ref();
-        SeenSet {
-            seen: Seen::new(Kind::StatefulSet, &set.metadata),
+        ObservedStatefulSet {
+            object: ObservedObject::new(Kind::StatefulSet, &set.metadata),
             pool: label(&set, POOL_LABEL),
             first_id: ordinals
                 .and_then(|ordinals| ordinals.start)
                 .unwrap_or_default(),
-            // Kubernetes' own default.
+            // The Kubernetes default.
             replicas: set.spec.replicas.unwrap_or(1),
             volume_size: set
                 .spec
                 .volume_claim_templates
                 .first()
                 .and_then(Claim::size),
-            is_in_effect: set.status.observed_generation >= set.metadata.generation,
+            is_generation_observed: set.status.observed_generation >= set.metadata.generation,
         }
     }
 }
 
-/// A broker's volume, which outlives its cluster where it is retained.
+/// The cached summary of a broker's volume claim, which outlives its cluster if it is retained.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct SeenClaim {
+pub struct ObservedClaim {
     pub pool: String,
-    /// `None` if its name has no number at the end, so that it is no broker's.
+    /// The broker ID. `None` if the name does not end in an ordinal, and so is not a broker's
+    /// claim.
     pub id: Option<i32>,
     pub cluster_id: Option<String>,
     pub size: Option<Quantity>,
-    pub is_going: bool,
+    pub is_terminating: bool,
 }
 
-impl From<Claim> for SeenClaim {
-    fn from(claim: Claim) -> SeenClaim {
+impl From<Claim> for ObservedClaim {
+    fn from(claim: Claim) -> ObservedClaim {
         let name = claim.name_any();
         let cluster_id = claim.annotations().get(CLUSTER_ID_ANNOTATION);
-        SeenClaim {
+        ObservedClaim {
             pool: label(&claim, POOL_LABEL),
             id: name.rsplit_once('-').and_then(|(_, id)| id.parse().ok()),
             cluster_id: cluster_id.cloned(),
             size: claim.size(),
-            is_going: claim.metadata.deletion_timestamp.is_some(),
+            is_terminating: claim.metadata.deletion_timestamp.is_some(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is kept of the brokers' pods.
+//! Summaries of the broker pods.
 
 use super::objects::label;
 use crate::objects::{BROKER_CONTAINER, RACK_ANNOTATION, REVISION_ANNOTATION, names};
@@ -7,10 +7,10 @@ use kube::ResourceExt as _;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
 
-/// Of what a container said at its end.
-const MAX_SAID_CHARS: usize = 300;
+/// The maximum length of a container message that is quoted in the status.
+const MAX_MESSAGE_CHARS: usize = 300;
 
-/// As much of a pod as is looked at.
+/// The fields of a Pod that the operator reads.
 #[derive(Clone, Debug, Deserialize, kube::Resource)]
 #[resource(inherit = k8s_openapi::api::core::v1::Pod)]
 pub struct Pod {
@@ -41,44 +41,44 @@ pub struct PodStatus {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SeenPod {
+pub struct ObservedPod {
     pub uid: String,
     pub pool: String,
-    /// The broker's, which is the pod's ordinal.
+    /// The broker ID, which is the pod's ordinal.
     pub id: i32,
-    /// What it was started with.
+    /// The revision with which the pod was created.
     pub revision: String,
     pub node: Option<String>,
-    /// Where it stands, as it was told; empty where its node does not say.
+    /// The rack annotation. Empty if the node has no topology label.
     pub rack: Option<String>,
     pub ip: Option<String>,
     pub is_ready: bool,
-    /// Whether the broker's process does.
+    /// Whether the broker container is running.
     pub is_running: bool,
-    /// It was ready when its node was last heard of. Kubernetes says no more, and it may serve still.
-    pub is_lost: bool,
-    pub is_going: bool,
-    /// Why it does not start, in Kubernetes' words and the broker's.
-    pub trouble: Option<String>,
+    /// The broker was ready when its node stopped reporting, so it may still be serving.
+    pub is_node_lost: bool,
+    pub is_terminating: bool,
+    /// Why the pod does not start, as reported by Kubernetes and the broker.
+    pub startup_problem: Option<String>,
 }
 
-impl SeenPod {
+impl ObservedPod {
     pub fn may_serve(&self) -> bool {
-        self.is_ready || self.is_lost
+        self.is_ready || self.is_node_lost
     }
 }
 
-impl From<Pod> for SeenPod {
-    fn from(pod: Pod) -> SeenPod {
+impl From<Pod> for ObservedPod {
+    fn from(pod: Pod) -> ObservedPod {
         let name = pod.name_any();
         let ordinal = name.rsplit_once('-').and_then(|(_, id)| id.parse().ok());
-        let is = |kind: &str| {
+        let has_condition = |kind: &str| {
             let mut conditions = pod.status.conditions.iter();
             conditions.any(|condition| condition.type_ == kind && condition.status == "True")
         };
-        let is_going = pod.metadata.deletion_timestamp.is_some();
+        let is_terminating = pod.metadata.deletion_timestamp.is_some();
         let broker = broker(&pod.status);
-        SeenPod {
+        ObservedPod {
             pool: label(&pod, names::POOL_LABEL),
             id: ordinal.unwrap_or(-1),
             revision: pod
@@ -87,12 +87,15 @@ impl From<Pod> for SeenPod {
                 .cloned()
                 .unwrap_or_default(),
             rack: pod.annotations().get(RACK_ANNOTATION).cloned(),
-            is_ready: is("Ready") && !is_going,
+            is_ready: has_condition("Ready") && !is_terminating,
             is_running: broker.is_some_and(is_running),
-            // Its node says the one, and who misses the node the other.
-            is_lost: broker.is_some_and(|broker| broker.ready) && !is("Ready") && !is_going,
-            is_going,
-            trouble: trouble(&pod.status),
+            // The kubelet last reported the container as ready, but the node controller has since
+            // marked the pod as not ready.
+            is_node_lost: broker.is_some_and(|broker| broker.ready)
+                && !has_condition("Ready")
+                && !is_terminating,
+            is_terminating,
+            startup_problem: startup_problem(&pod.status),
             uid: pod.metadata.uid.unwrap_or_default(),
             node: pod.spec.node_name,
             ip: pod.status.pod_ip,
@@ -110,14 +113,14 @@ fn is_running(broker: &ContainerStatus) -> bool {
     state.is_some_and(|state| state.running.is_some())
 }
 
-fn trouble(status: &PodStatus) -> Option<String> {
+fn startup_problem(status: &PodStatus) -> Option<String> {
     let unscheduled = status.conditions.iter().find(|condition| {
         condition.type_ == "PodScheduled" && condition.reason.as_deref() == Some("Unschedulable")
     });
     if let Some(condition) = unscheduled {
         return Some(format!(
-            "it finds no node: {}",
-            condition.message.as_deref().unwrap_or("nobody says why")
+            "cannot be scheduled: {}",
+            condition.message.as_deref().unwrap_or("no reason given")
         ));
     }
     let containers = status
@@ -126,32 +129,32 @@ fn trouble(status: &PodStatus) -> Option<String> {
         .chain(&status.container_statuses);
     containers
         .filter(|container| !container.ready)
-        .find_map(of_container)
+        .find_map(container_problem)
 }
 
-fn of_container(container: &ContainerStatus) -> Option<String> {
+fn container_problem(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref().unwrap_or_default();
     if matches!(reason, "" | "ContainerCreating" | "PodInitializing") {
         return None;
     }
-    let ended = container.last_state.as_ref();
-    let ended = ended.and_then(|state| state.terminated.as_ref());
-    let said = ended.and_then(|ended| ended.message.as_deref());
-    let said = said.or(waiting.message.as_deref()).unwrap_or_default();
-    Some(match last_words(said) {
-        words if words.is_empty() => format!("{}: {reason}", container.name),
-        words => format!("{}: {reason}: {words}", container.name),
+    let terminated = container.last_state.as_ref();
+    let terminated = terminated.and_then(|state| state.terminated.as_ref());
+    let message = terminated.and_then(|terminated| terminated.message.as_deref());
+    let message = message.or(waiting.message.as_deref()).unwrap_or_default();
+    Some(match last_line(message) {
+        line if line.is_empty() => format!("{}: {reason}", container.name),
+        line => format!("{}: {reason}: {line}", container.name),
     })
 }
 
-/// The last line is the one that says why.
-fn last_words(said: &str) -> String {
-    let last = said.lines().rev().find(|line| !line.trim().is_empty());
+/// Returns the last non-empty line, which usually gives the cause.
+fn last_line(message: &str) -> String {
+    let last = message.lines().rev().find(|line| !line.trim().is_empty());
     last.unwrap_or_default()
         .trim()
         .chars()
-        .take(MAX_SAID_CHARS)
+        .take(MAX_MESSAGE_CHARS)
         .collect()
 }
 
@@ -163,8 +166,8 @@ mod tests {
     fn check(status: serde_json::Value, expected: Option<&str>) {
         let pod = json!({ "metadata": { "name": "events-broker-2" }, "status": status });
         let pod: Pod = serde_json::from_value(pod).expect("a pod");
-        let pod = SeenPod::from(pod);
-        assert_eq!((pod.id, pod.trouble.as_deref()), (2, expected));
+        let pod = ObservedPod::from(pod);
+        assert_eq!((pod.id, pod.startup_problem.as_deref()), (2, expected));
     }
 
     fn container(state: serde_json::Value, last: serde_json::Value) -> serde_json::Value {
@@ -175,46 +178,46 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_is_on_its_way_has_no_trouble() {
+    fn starting_pod_has_no_startup_problem() {
         let creating = json!({ "waiting": { "reason": "ContainerCreating" } });
         let status = json!({ "containerStatuses": [container(creating, json!({}))] });
         check(status, None);
     }
 
     #[test]
-    fn a_broker_whose_node_is_not_heard_of_may_serve_still() {
-        let seen = |is_heard_of: bool| {
+    fn broker_on_an_unreachable_node_may_still_serve() {
+        let observe = |is_node_reporting: bool| {
             let mut broker = container(json!({ "running": {} }), json!({}));
-            broker["ready"] = json!(!is_heard_of);
+            broker["ready"] = json!(!is_node_reporting);
             let condition = json!({ "type": "Ready", "status": "False" });
             let pod = json!({
                 "metadata": { "name": "events-broker-2" },
                 "status": { "conditions": [condition], "containerStatuses": [broker] },
             });
-            SeenPod::from(serde_json::from_value::<Pod>(pod).expect("a pod"))
+            ObservedPod::from(serde_json::from_value::<Pod>(pod).expect("a pod"))
         };
-        let lost = seen(false);
-        assert!(lost.is_lost && lost.may_serve() && !lost.is_ready);
-        assert!(!seen(true).may_serve());
+        let lost = observe(false);
+        assert!(lost.is_node_lost && lost.may_serve() && !lost.is_ready);
+        assert!(!observe(true).may_serve());
     }
 
     #[test]
-    fn the_last_words_of_a_broker_say_why_it_does_not_start() {
+    fn last_line_of_the_termination_message_is_reported() {
         let waiting =
             json!({ "waiting": { "reason": "CrashLoopBackOff", "message": "back-off 10s" } });
-        let ended = json!({ "terminated": { "exitCode": 1, "message": "one\nmillrace: no such setting\n" } });
-        let status = json!({ "containerStatuses": [container(waiting, ended)] });
+        let terminated = json!({ "terminated": { "exitCode": 1, "message": "one\nmillrace: no such setting\n" } });
+        let status = json!({ "containerStatuses": [container(waiting, terminated)] });
         let expected = "broker: CrashLoopBackOff: millrace: no such setting";
         check(status, Some(expected));
     }
 
     #[test]
-    fn a_pod_without_a_node_says_why() {
+    fn unschedulable_pod_reports_the_cause() {
         let condition = json!({
             "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
             "message": "0/3 nodes are available",
         });
-        let expected = "it finds no node: 0/3 nodes are available";
+        let expected = "cannot be scheduled: 0/3 nodes are available";
         check(json!({ "conditions": [condition] }), Some(expected));
     }
 }

@@ -1,13 +1,13 @@
-//! The watches: each keeps its index, and says which clusters to look at again.
+//! The watches. Each one updates its index and queues the affected clusters for reconciling.
 
 use super::index::CLUSTER_LABEL;
-use super::objects::{Claim, SeenClaim, SeenSet, StatefulSet};
-use super::pods::{Pod, SeenPod};
-use super::{Changed, Inner, Observed, Seen};
+use super::objects::{Claim, ObservedClaim, ObservedStatefulSet, StatefulSet};
+use super::pods::{ObservedPod, Pod};
+use super::{Indexes, ObjectCache, ObservedObject, TriggerQueue};
+use crate::object_key::ObjectKey;
 use crate::objects::Kind;
-use crate::place::Place;
-use crate::watching;
-use crate::work::Work;
+use crate::runtime::ControllerRuntime;
+use crate::watch_errors;
 use futures_util::StreamExt as _;
 use kube::api::Api;
 use kube::core::{DynamicObject, PartialObjectMeta};
@@ -18,75 +18,79 @@ use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// Watches until the work stops.
-pub fn watch(work: &Work, observed: &Arc<Observed>, changed: &Changed) {
-    let scope = &work.scope;
-    let start = Start {
-        work,
+/// Spawns the watch tasks, which run until shutdown.
+pub fn watch(runtime: &ControllerRuntime, observed: &Arc<ObjectCache>, triggers: &TriggerQueue) {
+    let scope = &runtime.scope;
+    let spawner = WatchSpawner {
+        runtime,
         observed,
-        changed,
+        triggers,
     };
     let kinds = observed.kinds.iter().copied();
     for kind in kinds.filter(|kind| *kind != Kind::StatefulSet) {
         let api: Api<PartialObjectMeta<DynamicObject>> = scope.api_with(&kind.resource());
-        start.one(api, move |inner, event| {
+        spawner.spawn(api, move |inner, event| {
             let index = inner.objects.entry(kind).or_default();
-            index.apply(event, |object| Seen::new(kind, object.meta()))
+            index.apply(event, |object| ObservedObject::new(kind, object.meta()))
         });
     }
     let sets: Api<StatefulSet> = scope.api();
-    start.one(sets, |inner, event| inner.sets.apply(event, SeenSet::from));
+    spawner.spawn(sets, |inner, event| {
+        inner.sets.apply(event, ObservedStatefulSet::from)
+    });
     let pods: Api<Pod> = scope.api();
-    start.one(pods, |inner, event| inner.pods.apply(event, SeenPod::from));
+    spawner.spawn(pods, |inner, event| {
+        inner.pods.apply(event, ObservedPod::from)
+    });
     let claims: Api<Claim> = scope.api();
-    start.one(claims, |inner, event| {
-        inner.claims.apply(event, SeenClaim::from)
+    spawner.spawn(claims, |inner, event| {
+        inner.claims.apply(event, ObservedClaim::from)
     });
 }
 
-struct Start<'a> {
-    work: &'a Work,
-    observed: &'a Arc<Observed>,
-    changed: &'a Changed,
+struct WatchSpawner<'a> {
+    runtime: &'a ControllerRuntime,
+    observed: &'a Arc<ObjectCache>,
+    triggers: &'a TriggerQueue,
 }
 
-impl Start<'_> {
-    fn one<K>(
+impl WatchSpawner<'_> {
+    fn spawn<K>(
         &self,
         api: Api<K>,
-        apply: impl Fn(&mut Inner, watcher::Event<K>) -> Vec<Place> + Send + 'static,
+        apply: impl Fn(&mut Indexes, watcher::Event<K>) -> Vec<ObjectKey> + Send + 'static,
     ) where
         K: Resource + ResourceExt + Clone + DeserializeOwned + Debug + Send + 'static,
     {
         let observed = self.observed.clone();
-        let changed = self.changed.clone();
+        let triggers = self.triggers.clone();
         let config = watcher::Config::default().labels(CLUSTER_LABEL);
         let watched = api.resource_url().to_owned();
         let events = watcher(api, config).default_backoff();
-        let following = async move {
+        let watch_loop = async move {
             let mut events = pin!(events);
             while let Some(event) = events.next().await {
                 let event = match event {
                     Ok(event) => event,
                     Err(error) => {
-                        watching::interrupted(&watched, &error);
+                        watch_errors::log_watch_error(&watched, &error);
                         continue;
                     }
                 };
-                let is_done = matches!(event, watcher::Event::InitDone);
+                let is_list_done = matches!(event, watcher::Event::InitDone);
                 let clusters = apply(&mut observed.lock(), event);
-                if is_done {
-                    observed.completed.notify_waiters();
+                if is_list_done {
+                    observed.synced.notify_waiters();
                 }
                 for cluster in clusters {
-                    changed.add(cluster);
+                    triggers.add(cluster);
                 }
             }
         };
-        let stop = self.work.stop.clone();
-        self.work.tasks.spawn(async move {
+        let stop = self.runtime.stop.clone();
+        self.runtime.tasks.spawn(async move {
             tokio::select! {
-                () = following => {}
+                () = watch_loop => {}
                 () = stop.cancelled() => {}
             }
         });

@@ -1,111 +1,126 @@
-//! What is to be done with a topic next, by what is wanted and what is there.
+//! Decides the next action for a topic by comparing its desired and actual state.
 
 use super::placement;
 use crate::api::KafkaTopic;
-use crate::clients::Brokers;
+use crate::clients::BrokerRacks;
 use crate::kafka_settings::{self, Properties};
 use millrace_client::admin::{AlterConfig, NewTopic};
 use millrace_settings::table;
 use std::collections::BTreeSet;
 
-/// `kafka-reassign-partitions --throttle` sets these, and takes them away when it is done.
-const OF_REASSIGNMENTS: [&str; 2] = [
+/// Settings that `kafka-reassign-partitions --throttle` adds, and removes when it is done.
+const THROTTLE_SETTINGS: [&str; 2] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
 
-/// A topic as the cluster has it.
+/// A topic's actual state in the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
+pub struct TopicState {
     pub id: String,
     /// The replicas of each partition.
     pub partitions: Vec<Vec<i32>>,
-    /// Whether replicas are being moved.
-    pub is_moving: bool,
+    /// Whether a reassignment is in progress.
+    pub is_reassigning: bool,
     /// Brokers with a replica that is not in sync.
-    pub behind: BTreeSet<i32>,
-    /// What is set on the topic itself.
+    pub out_of_sync: BTreeSet<i32>,
+    /// The settings that are set on the topic itself.
     pub settings: Properties,
 }
 
 #[derive(Clone, Debug)]
-pub enum Step {
-    /// All that can be done is done.
-    Nothing,
-    /// It is not this object's topic yet.
-    Leave,
+pub enum TopicAction {
+    /// There is nothing more that can be done.
+    Idle,
+    /// The topic already exists and cannot be adopted yet.
+    SkipAdoption,
     Create(NewTopic),
     Configure(Vec<AlterConfig>),
-    /// To so many partitions in all.
-    Grow(i32),
-    /// The replicas of each partition.
-    Move(Vec<Vec<i32>>),
-    /// It goes on by itself, after what the sentence says.
+    /// Increase the partition count to this total.
+    AddPartitions(i32),
+    /// Reassign each partition to these replicas.
+    Reassign(Vec<Vec<i32>>),
+    /// Wait for a temporary condition, which `message` describes.
     Wait {
         reason: &'static str,
         message: String,
     },
 }
 
-/// Where topics can be.
+/// The brokers on which replicas can be placed.
 #[derive(Clone, Copy, Debug)]
-pub struct There<'a> {
-    /// Those that answer now.
-    pub brokers: &'a Brokers,
-    /// So many the cluster is to have.
-    pub wanted: i32,
+pub struct AvailableBrokers<'a> {
+    /// The brokers that are currently alive.
+    pub brokers: &'a BrokerRacks,
+    /// The number of brokers that the cluster should have.
+    pub expected: i32,
 }
 
-impl There<'_> {
+impl AvailableBrokers<'_> {
     fn count(&self) -> i32 {
         i32::try_from(self.brokers.len()).unwrap_or(i32::MAX)
     }
 
-    pub fn is_one_away(&self) -> bool {
-        self.count() < self.wanted
+    pub fn any_down(&self) -> bool {
+        self.count() < self.expected
     }
 
-    /// `None` where there are enough for so many replicas.
-    fn lacks(&self, replicas: Option<i32>, refused: &mut Vec<String>) -> Option<Step> {
-        let (there, wanted) = (self.count(), self.wanted);
-        let replicas = replicas.filter(|replicas| *replicas > there)?;
-        if replicas <= wanted {
-            return Some(Step::Wait {
+    /// Returns `None` if enough brokers are alive for `replicas`. Otherwise waits for the missing
+    /// brokers, or records a rejection if the cluster is too small.
+    fn check_capacity(
+        &self,
+        replicas: Option<i32>,
+        rejections: &mut Vec<String>,
+    ) -> Option<TopicAction> {
+        let (alive, expected) = (self.count(), self.expected);
+        let replicas = replicas.filter(|replicas| *replicas > alive)?;
+        if replicas <= expected {
+            return Some(TopicAction::Wait {
                 reason: "BrokersAway",
-                message: format!("{there} of {wanted} brokers are there, and it needs more"),
+                message: format!(
+                    "waiting for more brokers: only {alive} of {expected} are available"
+                ),
             });
         }
-        let all = there.max(wanted);
-        refused.push(format!(
-            "replicas: {replicas} needs as many brokers, and the cluster has {all}; write a smaller number, or add brokers"
+        let total = alive.max(expected);
+        rejections.push(format!(
+            "replicas: {replicas} exceeds the cluster's {total} brokers; use a smaller number, or add brokers"
         ));
-        Some(Step::Nothing)
+        Some(TopicAction::Idle)
     }
 }
 
 #[derive(Debug)]
 pub struct Decision {
-    pub step: Step,
-    /// What is asked for and cannot be done, with what to do instead.
-    pub refused: Vec<String>,
+    pub action: TopicAction,
+    /// One message for each requested change that cannot be made, saying what to do instead.
+    pub rejections: Vec<String>,
 }
 
-pub fn decide(topic: &KafkaTopic, found: Option<&Found>, there: There<'_>) -> Decision {
-    let mut refused = Vec::new();
-    let step = match found {
-        None => create(topic, there, &mut refused),
-        Some(found) => change(topic, found, there, &mut refused),
+pub fn decide(
+    topic: &KafkaTopic,
+    state: Option<&TopicState>,
+    available: AvailableBrokers<'_>,
+) -> Decision {
+    let mut rejections = Vec::new();
+    let action = match state {
+        None => create(topic, available, &mut rejections),
+        Some(state) => update(topic, state, available, &mut rejections),
     };
-    Decision { step, refused }
+    Decision { action, rejections }
 }
 
-fn create(topic: &KafkaTopic, there: There<'_>, refused: &mut Vec<String>) -> Step {
+fn create(
+    topic: &KafkaTopic,
+    available: AvailableBrokers<'_>,
+    rejections: &mut Vec<String>,
+) -> TopicAction {
     let spec = &topic.spec;
-    if let Some(step) = there.lacks(spec.replicas, refused) {
-        return step;
+    if let Some(action) = available.check_capacity(spec.replicas, rejections) {
+        return action;
     }
-    let settings = wanted(topic);
-    Step::Create(NewTopic {
+    let settings = desired_settings(topic);
+    TopicAction::Create(NewTopic {
         name: topic.topic_name().to_owned(),
         partitions: spec.partitions,
         replication_factor: spec.replicas.and_then(|replicas| replicas.try_into().ok()),
@@ -117,79 +132,95 @@ fn create(topic: &KafkaTopic, there: There<'_>, refused: &mut Vec<String>) -> St
     })
 }
 
-fn change(topic: &KafkaTopic, found: &Found, there: There<'_>, refused: &mut Vec<String>) -> Step {
-    let wanted = wanted(topic);
-    let mut set = found.settings.clone();
-    set.retain(|name, _| wanted.contains_key(name) || !OF_REASSIGNMENTS.contains(&name.as_str()));
-    // Records may rest on what an earlier owner has set.
-    let unnamed = set.iter().filter(|(name, _)| !wanted.contains_key(*name));
-    let unnamed: Vec<String> = unnamed
+fn update(
+    topic: &KafkaTopic,
+    state: &TopicState,
+    available: AvailableBrokers<'_>,
+    rejections: &mut Vec<String>,
+) -> TopicAction {
+    let desired = desired_settings(topic);
+    let mut current = state.settings.clone();
+    current.retain(|name, _| {
+        desired.contains_key(name) || !THROTTLE_SETTINGS.contains(&name.as_str())
+    });
+    // Adopting would delete the unlisted settings, on which existing records may depend.
+    let unlisted = current
+        .iter()
+        .filter(|(name, _)| !desired.contains_key(*name));
+    let unlisted: Vec<String> = unlisted
         .map(|(name, value)| format!("{name}: {value}"))
         .collect();
-    if !is_known(topic, found) && !unnamed.is_empty() {
-        refused.push(format!(
-            "the topic was there before, with settings that spec.config does not have: {}; write them there, or delete them from the topic",
-            unnamed.join(", ")
+    if !is_managed(topic, state) && !unlisted.is_empty() {
+        rejections.push(format!(
+            "the topic already exists and has settings that are missing from spec.config: {}; add them to spec.config, or delete them from the topic",
+            unlisted.join(", ")
         ));
-        return Step::Leave;
+        return TopicAction::SkipAdoption;
     }
-    let changes = kafka_settings::changes(&set, &wanted);
+    let changes = kafka_settings::changes(&current, &desired);
     if !changes.is_empty() {
-        return Step::Configure(changes);
+        return TopicAction::Configure(changes);
     }
-    let count = i32::try_from(found.partitions.len()).unwrap_or(i32::MAX);
+    let count = i32::try_from(state.partitions.len()).unwrap_or(i32::MAX);
     match topic.spec.partitions {
-        Some(partitions) if partitions > count => return Step::Grow(partitions),
-        Some(partitions) if partitions < count => refused.push(format!(
-            "the topic has {count} partitions and cannot have fewer: records would be lost, and keys change places; write partitions: {count}, or make a new topic"
+        Some(partitions) if partitions > count => return TopicAction::AddPartitions(partitions),
+        Some(partitions) if partitions < count => rejections.push(format!(
+            "the topic has {count} partitions, and removing any would lose records and remap keys; set partitions: {count}, or create a new topic"
         )),
         _ => {}
     }
-    if found.is_moving {
-        return Step::Wait {
+    if state.is_reassigning {
+        return TopicAction::Wait {
             reason: "Moving",
-            message: "replicas are on their way to other brokers".to_owned(),
+            message: "a partition reassignment is in progress".to_owned(),
         };
     }
     let Some(replicas) = topic.spec.replicas else {
-        return Step::Nothing;
+        return TopicAction::Idle;
     };
-    let wanted = usize::try_from(replicas).unwrap_or_default();
-    if found.partitions.iter().all(|all| all.len() == wanted) {
-        return Step::Nothing;
+    let desired_replicas = usize::try_from(replicas).unwrap_or_default();
+    if state
+        .partitions
+        .iter()
+        .all(|all| all.len() == desired_replicas)
+    {
+        return TopicAction::Idle;
     }
-    // Those that stay must be able to go on alone.
-    let mut behind = found.behind.iter();
-    if let Some(broker) = behind.find(|id| there.brokers.contains_key(id)) {
-        return Step::Wait {
+    // The remaining replicas must be in sync before any others are removed.
+    let mut out_of_sync = state.out_of_sync.iter();
+    if let Some(broker) = out_of_sync.find(|id| available.brokers.contains_key(id)) {
+        return TopicAction::Wait {
             reason: "CatchingUp",
-            message: format!("broker {broker} lacks records still; then replicas can change"),
+            message: format!(
+                "waiting for broker {broker} to catch up before changing the replicas"
+            ),
         };
     }
-    match placement::resized(&found.partitions, there.brokers, wanted) {
-        Some(partitions) => Step::Move(partitions),
-        None => there
-            .lacks(Some(replicas), refused)
-            .unwrap_or(Step::Nothing),
+    match placement::with_replication_factor(&state.partitions, available.brokers, desired_replicas)
+    {
+        Some(partitions) => TopicAction::Reassign(partitions),
+        None => available
+            .check_capacity(Some(replicas), rejections)
+            .unwrap_or(TopicAction::Idle),
     }
 }
 
-/// Whether this object has had the topic in its care.
-fn is_known(topic: &KafkaTopic, found: &Found) -> bool {
+/// Returns whether this KafkaTopic already manages the topic.
+fn is_managed(topic: &KafkaTopic, state: &TopicState) -> bool {
     let status = topic.status.as_ref();
     let id = status.and_then(|status| status.topic_id.as_deref());
-    id == Some(found.id.as_str())
+    id == Some(state.id.as_str())
 }
 
-/// As the brokers show them: `0010` is 10 there.
-fn wanted(topic: &KafkaTopic) -> Properties {
-    let said = topic.spec.config.iter().map(|(name, value)| {
+/// Returns the desired settings, normalized as the brokers report them (`0010` becomes `10`).
+fn desired_settings(topic: &KafkaTopic) -> Properties {
+    let normalized = topic.spec.config.iter().map(|(name, value)| {
         let text = value.to_string();
-        let known = table::topic_setting(name);
-        let read = known.and_then(|setting| setting.parse(&text).ok());
-        (name.clone(), read.map_or(text, |value| value.to_string()))
+        let definition = table::topic_setting(name);
+        let parsed = definition.and_then(|setting| setting.parse(&text).ok());
+        (name.clone(), parsed.map_or(text, |value| value.to_string()))
     });
-    said.collect()
+    normalized.collect()
 }
 
 #[cfg(test)]
@@ -207,125 +238,154 @@ mod tests {
         .expect("a topic")
     }
 
-    /// One that is in the object's care.
-    fn known(spec: Value) -> KafkaTopic {
+    /// Returns a KafkaTopic that already manages its topic.
+    fn managed_topic(spec: Value) -> KafkaTopic {
         let mut topic = topic(spec);
         let status = topic.status.get_or_insert_default();
         status.topic_id = Some("id".to_owned());
         topic
     }
 
-    fn found() -> Found {
+    fn state() -> TopicState {
         let settings = [
             ("retention.ms", "10"),
             ("leader.replication.throttled.replicas", "0:1"),
         ];
-        Found {
+        TopicState {
             id: "id".to_owned(),
             partitions: vec![vec![0, 1], vec![1, 2]],
             settings: settings
                 .map(|(name, value)| (name.into(), value.into()))
                 .into(),
-            is_moving: false,
-            behind: BTreeSet::new(),
+            is_reassigning: false,
+            out_of_sync: BTreeSet::new(),
         }
     }
 
-    /// There are three brokers, and the topic has two partitions on two of them and one setting.
-    fn check(spec: Value, step: &str, refused: usize) {
+    /// Checks the decision for a three-broker cluster and a topic with two partitions, two replicas
+    /// and one managed setting.
+    fn check(spec: Value, action: &str, rejections: usize) {
         let brokers = [0, 1, 2].map(|id| (id, None)).into();
-        let decision = decide(&known(spec), Some(&found()), there(&brokers, 3));
-        let shown = format!("{:?}", decision.step);
-        assert!(shown.starts_with(step), "{shown}");
-        assert_eq!(decision.refused.len(), refused, "{decision:?}");
+        let decision = decide(
+            &managed_topic(spec),
+            Some(&state()),
+            available_brokers(&brokers, 3),
+        );
+        let actual = format!("{:?}", decision.action);
+        assert!(actual.starts_with(action), "{actual}");
+        assert_eq!(decision.rejections.len(), rejections, "{decision:?}");
     }
 
-    fn there(brokers: &Brokers, wanted: i32) -> There<'_> {
-        There { brokers, wanted }
+    fn available_brokers(brokers: &BrokerRacks, expected: i32) -> AvailableBrokers<'_> {
+        AvailableBrokers { brokers, expected }
     }
 
-    const SAME: &str = "0010";
+    const UNNORMALIZED_RETENTION: &str = "0010";
 
     #[test]
-    fn what_is_there_is_left_alone() {
-        check(json!({ "config": { "retention.ms": SAME } }), "Nothing", 0);
+    fn matching_topic_needs_no_action() {
+        check(
+            json!({ "config": { "retention.ms": UNNORMALIZED_RETENTION } }),
+            "Idle",
+            0,
+        );
         let spec = json!({ "config": { "retention.ms": 10 }, "partitions": 2, "replicas": 2 });
-        check(spec, "Nothing", 0);
+        check(spec, "Idle", 0);
     }
 
     #[test]
-    fn settings_follow_the_specification_and_others_go() {
+    fn listed_settings_are_set_and_unlisted_ones_deleted() {
         let spec = json!({ "config": { "cleanup.policy": "compact" } });
-        let step = r#"Configure([Set("cleanup.policy", "compact"), Delete("retention.ms")])"#;
-        check(spec, step, 0);
+        let action = r#"Configure([Set("cleanup.policy", "compact"), Delete("retention.ms")])"#;
+        check(spec, action, 0);
     }
 
     #[test]
-    fn a_topic_that_was_there_before_keeps_settings_that_nobody_named() {
+    fn existing_topic_with_unlisted_settings_is_not_adopted() {
         let brokers = [0, 1, 2].map(|id| (id, None)).into();
-        let decide = |spec| decide(&topic(spec), Some(&found()), there(&brokers, 3));
-        let left = decide(json!({ "config": { "cleanup.policy": "compact" } }));
-        assert!(matches!(left.step, Step::Leave), "{left:?}");
-        assert!(left.refused[0].contains(": retention.ms: 10;"), "{left:?}");
-        let taken = decide(json!({ "config": { "retention.ms": 20 } }));
-        assert!(matches!(taken.step, Step::Configure(_)), "{taken:?}");
+        let decide = |spec| decide(&topic(spec), Some(&state()), available_brokers(&brokers, 3));
+        let skipped = decide(json!({ "config": { "cleanup.policy": "compact" } }));
+        assert!(
+            matches!(skipped.action, TopicAction::SkipAdoption),
+            "{skipped:?}"
+        );
+        assert!(
+            skipped.rejections[0].contains(": retention.ms: 10;"),
+            "{skipped:?}"
+        );
+        let adopted = decide(json!({ "config": { "retention.ms": 20 } }));
+        assert!(
+            matches!(adopted.action, TopicAction::Configure(_)),
+            "{adopted:?}"
+        );
     }
 
     #[test]
-    fn partitions_become_more_and_never_fewer() {
+    fn partitions_are_added_but_never_removed() {
         let config = json!({ "retention.ms": 10 });
-        check(json!({ "config": config, "partitions": 5 }), "Grow(5)", 0);
-        check(json!({ "config": config, "partitions": 1 }), "Nothing", 1);
+        check(
+            json!({ "config": config, "partitions": 5 }),
+            "AddPartitions(5)",
+            0,
+        );
+        check(json!({ "config": config, "partitions": 1 }), "Idle", 1);
     }
 
     #[test]
-    fn replicas_become_more_and_fewer_where_there_are_brokers() {
+    fn replication_factor_changes_up_to_the_broker_count() {
         let config = json!({ "retention.ms": 10 });
         check(
             json!({ "config": config, "replicas": 3 }),
-            "Move([[0, 1, 2], [1, 2, 0]])",
+            "Reassign([[0, 1, 2], [1, 2, 0]])",
             0,
         );
         check(
             json!({ "config": config, "replicas": 1 }),
-            "Move([[0], [1]])",
+            "Reassign([[0], [1]])",
             0,
         );
-        check(json!({ "config": config, "replicas": 4 }), "Nothing", 1);
+        check(json!({ "config": config, "replicas": 4 }), "Idle", 1);
     }
 
     #[test]
-    fn a_topic_that_is_not_there_is_made() {
+    fn missing_topic_is_created() {
         let brokers = [0].map(|id| (id, None)).into();
         let spec = json!({ "partitions": 3, "config": { "retention.ms": 10 } });
-        let made = decide(&topic(spec), None, there(&brokers, 1));
-        let Step::Create(new) = made.step else {
-            panic!("{made:?}");
+        let created = decide(&topic(spec), None, available_brokers(&brokers, 1));
+        let TopicAction::Create(new) = created.action else {
+            panic!("{created:?}");
         };
         assert_eq!((new.name.as_str(), new.partitions), ("orders", Some(3)));
-        let refused = decide(&topic(json!({ "replicas": 3 })), None, there(&brokers, 1));
-        assert_eq!(refused.refused.len(), 1);
+        let rejections = decide(
+            &topic(json!({ "replicas": 3 })),
+            None,
+            available_brokers(&brokers, 1),
+        );
+        assert_eq!(rejections.rejections.len(), 1);
     }
 
     #[test]
-    fn brokers_that_are_away_or_behind_are_waited_for() {
+    fn waits_for_down_or_lagging_brokers() {
         let brokers = [0, 2].map(|id| (id, None)).into();
-        let there = there(&brokers, 3);
-        let waits = |decision: Decision, expected: &str| match decision.step {
-            Step::Wait { reason, .. } => assert_eq!(reason, expected),
-            step => panic!("{step:?}"),
+        let available = available_brokers(&brokers, 3);
+        let waits = |decision: Decision, expected: &str| match decision.action {
+            TopicAction::Wait { reason, .. } => assert_eq!(reason, expected),
+            action => panic!("{action:?}"),
         };
         let spec = json!({ "config": { "retention.ms": 10 }, "replicas": 3 });
-        waits(decide(&topic(spec), None, there), "BrokersAway");
+        waits(decide(&topic(spec), None, available), "BrokersAway");
         let spec = json!({ "config": { "retention.ms": 10 }, "replicas": 1 });
-        let mut found = found();
-        found.behind.insert(1);
-        let moved = decide(&known(spec.clone()), Some(&found), there).step;
+        let mut state = state();
+        state.out_of_sync.insert(1);
+        let reassignment = decide(&managed_topic(spec.clone()), Some(&state), available).action;
         assert!(
-            matches!(&moved, Step::Move(to) if *to == [[0], [2]]),
-            "{moved:?}"
+            matches!(&reassignment, TopicAction::Reassign(to) if *to == [[0], [2]]),
+            "{reassignment:?}"
         );
-        found.behind.insert(2);
-        waits(decide(&known(spec), Some(&found), there), "CatchingUp");
+        state.out_of_sync.insert(2);
+        waits(
+            decide(&managed_topic(spec), Some(&state), available),
+            "CatchingUp",
+        );
     }
 }

@@ -1,49 +1,54 @@
-//! What a cluster is asked and told of a topic, by Kafka's own protocol.
+//! Reads and changes a topic through the Kafka protocol.
 
-use super::decide::{Found, Step};
-use crate::clients::{Brokers, Clients, Reached, brokers};
+use super::decide::{TopicAction, TopicState};
+use crate::clients::{BrokerRacks, ClusterEndpoint, KafkaClients, brokers};
 use crate::kafka_settings;
 use millrace_client::admin::{ConfigResource, ConfigSource, NewPartitions, TopicRef};
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, Topic, TopicPartition, Topics, uuid};
+use millrace_client::{Client, Error, Topic, TopicPartition, TopicSelection, uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The topic as the cluster has it, if it does, and the brokers that there are.
-pub async fn look(
-    clients: &Clients,
-    cluster: &Reached,
+/// Fetches the topic's state, if it exists, and the brokers that are alive.
+pub async fn fetch_state(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
     topic: &str,
-) -> Result<(Option<Found>, Brokers), Error> {
+) -> Result<(Option<TopicState>, BrokerRacks), Error> {
     let topic = topic.to_owned();
-    let look = async move |client: Client| {
-        let found = find(&client, &topic).await?;
-        Ok((found, brokers(&client).await?))
+    let operation = async move |client: Client| {
+        let state = describe(&client, &topic).await?;
+        Ok((state, brokers(&client).await?))
     };
-    clients.ask(cluster, look).await
+    clients.call(cluster, operation).await
 }
 
-/// Does what `step` says about a topic.
-pub async fn carry_out(
-    clients: &Clients,
-    cluster: &Reached,
+/// Executes `action` on a topic.
+pub async fn execute(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
     topic: &str,
-    step: Step,
+    action: TopicAction,
 ) -> Result<(), Error> {
     let topic = topic.to_owned();
-    let done = async move |client: Client| do_step(&client, &topic, step).await;
-    clients.ask(cluster, done).await
+    let operation = async move |client: Client| execute_action(&client, &topic, action).await;
+    clients.call(cluster, operation).await
 }
 
-/// By its id, so that a topic that was made anew under the same name stays. One that is gone already is as good as deleted.
-pub async fn delete(clients: &Clients, cluster: &Reached, id: &str) -> Result<(), Error> {
+/// Deletes a topic by ID, so that a topic recreated under the same name is not affected. Succeeds
+/// if the topic is already deleted.
+pub async fn delete(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
+    id: &str,
+) -> Result<(), Error> {
     let id = uuid::parse(id).map_err(|error| Error::Invalid(error.to_string()))?;
     let deleted = async move |client: Client| delete_topic(&client, id).await;
-    clients.ask(cluster, deleted).await
+    clients.call(cluster, deleted).await
 }
 
-/// `None` where the cluster has no such topic.
-async fn find(client: &Client, name: &str) -> Result<Option<Found>, Error> {
-    let topics = client.topics(Topics::Named(&[name])).await?;
+/// Describes a topic. Returns `None` if it does not exist.
+async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Error> {
+    let topics = client.topics(TopicSelection::Named(&[name])).await?;
     let topic = topics.into_iter().find(|topic| topic.name == name);
     let Some(topic) = topic.filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
     else {
@@ -51,13 +56,15 @@ async fn find(client: &Client, name: &str) -> Result<Option<Found>, Error> {
     };
     topic.check()?;
     let resource = ConfigResource::topic(name);
-    let settings = kafka_settings::set_on(client, &resource, ConfigSource::DynamicTopic).await?;
-    let behind = behind(&topic);
-    Ok(Some(Found {
+    let settings =
+        kafka_settings::describe_overrides(client, &resource, ConfigSource::DynamicTopic).await?;
+    let out_of_sync = out_of_sync(&topic);
+    Ok(Some(TopicState {
         id: uuid::to_text(topic.id),
-        // Asked only when it can be: while replicas move, some are not in sync.
-        is_moving: !behind.is_empty() && is_moving(client, name).await?,
-        behind,
+        // Skip the request if all replicas are in sync, since a reassignment implies that some are
+        // not.
+        is_reassigning: !out_of_sync.is_empty() && is_reassigning(client, name).await?,
+        out_of_sync,
         partitions: topic
             .partitions
             .into_iter()
@@ -67,47 +74,49 @@ async fn find(client: &Client, name: &str) -> Result<Option<Found>, Error> {
     }))
 }
 
-async fn is_moving(client: &Client, topic: &str) -> Result<bool, Error> {
-    let moving = client.list_reassignments().await?;
-    Ok(moving.keys().any(|at| *at.topic == *topic))
+async fn is_reassigning(client: &Client, topic: &str) -> Result<bool, Error> {
+    let reassignments = client.list_reassignments().await?;
+    Ok(reassignments.keys().any(|tp| *tp.topic == *topic))
 }
 
-fn behind(topic: &Topic) -> BTreeSet<i32> {
+fn out_of_sync(topic: &Topic) -> BTreeSet<i32> {
     let partitions = topic.partitions.iter();
-    let behind = partitions.flat_map(|partition| {
+    let out_of_sync = partitions.flat_map(|partition| {
         let replicas = partition.replicas.iter();
         replicas.filter(|id| !partition.in_sync.contains(id))
     });
-    behind.copied().collect()
+    out_of_sync.copied().collect()
 }
 
-async fn do_step(client: &Client, name: &str, step: Step) -> Result<(), Error> {
-    match step {
-        Step::Nothing | Step::Leave | Step::Wait { .. } => Ok(()),
-        Step::Create(new) => {
-            let made = client.create_topics(&[new], false).await?;
-            made.into_iter().try_for_each(|made| made.map(drop))
+async fn execute_action(client: &Client, name: &str, action: TopicAction) -> Result<(), Error> {
+    match action {
+        TopicAction::Idle | TopicAction::SkipAdoption | TopicAction::Wait { .. } => Ok(()),
+        TopicAction::Create(new) => {
+            let created = client.create_topics(&[new], false).await?;
+            created
+                .into_iter()
+                .try_for_each(|created| created.map(drop))
         }
-        Step::Configure(changes) => {
+        TopicAction::Configure(changes) => {
             let topic = ConfigResource::topic(name);
             client.alter_configs(&topic, &changes, false).await
         }
-        Step::Grow(total) => {
+        TopicAction::AddPartitions(total) => {
             let new = NewPartitions {
                 topic: name.to_owned(),
                 total,
                 assignment: None,
             };
-            let grown = client.create_partitions(&[new], false).await?;
-            grown.into_iter().collect()
+            let added = client.create_partitions(&[new], false).await?;
+            added.into_iter().collect()
         }
-        Step::Move(partitions) => {
+        TopicAction::Reassign(partitions) => {
             let targets: BTreeMap<_, _> = (0..)
                 .zip(partitions)
                 .map(|(id, replicas)| (TopicPartition::new(name, id), Some(replicas)))
                 .collect();
-            let moved = client.alter_reassignments(&targets, true).await?;
-            moved.into_values().collect()
+            let reassigned = client.alter_reassignments(&targets, true).await?;
+            reassigned.into_values().collect()
         }
     }
 }

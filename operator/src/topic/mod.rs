@@ -1,54 +1,66 @@
-//! Keeps topics as their `KafkaTopic` says, by Kafka's own protocol.
+//! The KafkaTopic controller, which manages topics through the Kafka protocol.
 //!
-//! `decide.rs` and `placement.rs` say what is to be done and talk to nobody, `kafka.rs` asks and tells the cluster, `pass.rs` goes once over one
-//! topic, `release.rs` lets go of all of them when the operator is uninstalled. A topic is deleted only when its `deletionPolicy` says so, and only
-//! the one that the status names.
+//! - `decide.rs` and `placement.rs` decide what to do, without I/O.
+//! - `kafka.rs` sends the requests to the cluster.
+//! - `reconcile.rs` reconciles one topic.
+//! - `release.rs` removes all finalizers when the operator is uninstalled.
+//!
+//! A topic is deleted only if its `deletionPolicy` is `Delete`, and only if it has the ID that is
+//! recorded in the status.
 
 mod decide;
-mod hold;
+mod finalizer;
 mod kafka;
-mod pass;
 mod placement;
+mod reconcile;
 pub mod release;
 mod status;
 
 use crate::api::KafkaTopic;
 use crate::cluster;
-use crate::controller::control;
-use crate::observed::Changed;
-use crate::place::Place;
-use crate::work::Work;
+use crate::controller::run_controller;
+use crate::object_key::ObjectKey;
+use crate::observed::TriggerQueue;
+use crate::runtime::ControllerRuntime;
 use futures_util::{StreamExt as _, stream};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{self, Store};
 use std::sync::Arc;
 
-/// As it is in the API server: one that cannot be read is still one, and harms no other.
-type Guarded = DeserializeGuard<KafkaTopic>;
+/// A KafkaTopic that may have failed to deserialize. One malformed object must not break the watch
+/// for the others.
+type GuardedTopic = DeserializeGuard<KafkaTopic>;
 
-/// Works until it is stopped. `clusters` are those that there are, and `changed` names those whose topics are to be looked at.
-pub async fn run(work: Work, clusters: Store<cluster::Guarded>, changed: Changed) {
-    // Until then no topic would seem to have a cluster.
+/// Runs the controller until shutdown. `clusters` holds the watched KafkaClusters, and `triggers`
+/// yields the clusters whose topics must be reconciled.
+pub async fn run(
+    runtime: ControllerRuntime,
+    clusters: Store<cluster::GuardedCluster>,
+    triggers: TriggerQueue,
+) {
+    // Until the cluster store is ready, every topic's cluster would appear to be missing.
     tokio::select! {
-        known = clusters.wait_until_ready() => if known.is_err() { return },
-        () = work.stop.cancelled() => return,
+        ready = clusters.wait_until_ready() => if ready.is_err() { return },
+        () = runtime.stop.cancelled() => return,
     }
     let (topics, writer) = reflector::store();
-    let of_clusters = {
+    let topic_keys = {
         let topics = topics.clone();
-        changed
+        triggers
             .stream()
-            .flat_map(move |cluster| stream::iter(of(&cluster, &topics)))
+            .flat_map(move |cluster| stream::iter(topics_of_cluster(&cluster, &topics)))
     };
-    let context = pass::Context::new(&work, clusters, topics);
-    control(work, writer, of_clusters, Arc::new(context)).await;
+    let context = reconcile::TopicReconciler::new(&runtime, clusters, topics);
+    run_controller(runtime, writer, topic_keys, Arc::new(context)).await;
 }
 
-fn of(cluster: &Place, topics: &Store<Guarded>) -> Vec<Place> {
+fn topics_of_cluster(cluster: &ObjectKey, topics: &Store<GuardedTopic>) -> Vec<ObjectKey> {
     let topics = topics.state().into_iter();
-    let own = topics.filter(|topic| {
+    let matching = topics.filter(|topic| {
         let topic = topic.0.as_ref();
-        topic.is_ok_and(|topic| pass::cluster_of(topic) == *cluster)
+        topic.is_ok_and(|topic| reconcile::cluster_of(topic) == *cluster)
     });
-    own.map(|topic| Place::of(topic.as_ref())).collect()
+    matching
+        .map(|topic| ObjectKey::of(topic.as_ref()))
+        .collect()
 }

@@ -1,24 +1,29 @@
-//! Where the replicas of a topic go when they become more or fewer.
+//! Replica placement when a topic's replication factor changes.
 
-use crate::clients::Brokers;
+use crate::clients::BrokerRacks;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The replicas that each partition is to have, so that it has `wanted` of them; `None` where there are not as many brokers. What can stay
-/// stays, the first replica above all: it leads.
-pub fn resized(partitions: &[Vec<i32>], brokers: &Brokers, wanted: usize) -> Option<Vec<Vec<i32>>> {
+/// Returns each partition's replicas for the new replication factor, or `None` if there are too few
+/// brokers. Existing replicas are kept where possible, especially the first, which is the preferred
+/// leader.
+pub fn with_replication_factor(
+    partitions: &[Vec<i32>],
+    brokers: &BrokerRacks,
+    replication_factor: usize,
+) -> Option<Vec<Vec<i32>>> {
     let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
     for id in partitions.iter().flatten() {
         *load.entry(*id).or_default() += 1;
     }
     let resized = partitions.iter().map(|replicas| {
         let mut replicas = replicas.clone();
-        while replicas.len() > wanted {
-            let spared = spared(&replicas, brokers, &load)?;
-            replicas.retain(|id| *id != spared);
-            load.entry(spared).and_modify(|load| *load -= 1);
+        while replicas.len() > replication_factor {
+            let removed = replica_to_remove(&replicas, brokers, &load)?;
+            replicas.retain(|id| *id != removed);
+            load.entry(removed).and_modify(|load| *load -= 1);
         }
-        while replicas.len() < wanted {
-            let added = added(&replicas, brokers, &load)?;
+        while replicas.len() < replication_factor {
+            let added = replica_to_add(&replicas, brokers, &load)?;
             replicas.push(added);
             load.entry(added).and_modify(|load| *load += 1);
         }
@@ -27,23 +32,32 @@ pub fn resized(partitions: &[Vec<i32>], brokers: &Brokers, wanted: usize) -> Opt
     resized.collect()
 }
 
-/// In a rack that has none yet, if there is one, and then where there is least.
-fn added(replicas: &[i32], brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
+/// Picks a broker for a new replica, preferring an unused rack and then the lowest load.
+fn replica_to_add(
+    replicas: &[i32],
+    brokers: &BrokerRacks,
+    load: &BTreeMap<i32, usize>,
+) -> Option<i32> {
     let racks: BTreeSet<_> = replicas.iter().filter_map(|id| brokers.get(id)).collect();
-    let free = brokers.iter().filter(|(id, _)| !replicas.contains(id));
-    let best = free.min_by_key(|(id, rack)| {
+    let candidates = brokers.iter().filter(|(id, _)| !replicas.contains(id));
+    let best = candidates.min_by_key(|(id, rack)| {
         let is_rack_taken = rack.is_some() && racks.contains(rack);
         (is_rack_taken, load.get(id), **id)
     });
     best.map(|(id, _)| *id)
 }
 
-/// One whose broker is away, if there is one: too many of them would be all that is left. Otherwise never the first one; one whose rack has
-/// another, if there is one, and then where there is most.
-fn spared(replicas: &[i32], brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
+/// Picks a replica to remove. A replica on a down broker goes first, since otherwise only such
+/// replicas might remain. Failing that, keeps the first replica, and prefers one that shares its
+/// rack with another and then the highest load.
+fn replica_to_remove(
+    replicas: &[i32],
+    brokers: &BrokerRacks,
+    load: &BTreeMap<i32, usize>,
+) -> Option<i32> {
     let mut all = replicas.iter();
-    if let Some(away) = all.find(|id| !brokers.contains_key(id)) {
-        return Some(*away);
+    if let Some(down) = all.find(|id| !brokers.contains_key(id)) {
+        return Some(*down);
     }
     let rack = |id: &i32| brokers.get(id).cloned().flatten();
     let others = replicas.iter().skip(1);
@@ -58,16 +72,24 @@ fn spared(replicas: &[i32], brokers: &Brokers, load: &BTreeMap<i32, usize>) -> O
 mod tests {
     use super::*;
 
-    /// Broker 0 stands in rack a, 1 in b, 2 in c, 3 in a again, and so on.
-    fn brokers(count: i32) -> Brokers {
+    /// Assigns the racks a, b and c round-robin, starting with broker 0.
+    fn brokers(count: i32) -> BrokerRacks {
         let racks = ["a", "b", "c"].into_iter().cycle().map(str::to_owned);
         (0..count).zip(racks.map(Some)).collect()
     }
 
-    fn check(partitions: &[&[i32]], count: i32, wanted: usize, expected: Option<&[&[i32]]>) {
+    fn check(
+        partitions: &[&[i32]],
+        count: i32,
+        replication_factor: usize,
+        expected: Option<&[&[i32]]>,
+    ) {
         let partitions: Vec<Vec<i32>> = partitions.iter().map(|ids| ids.to_vec()).collect();
         let expected = expected.map(|all| all.iter().map(|ids| ids.to_vec()).collect());
-        assert_eq!(resized(&partitions, &brokers(count), wanted), expected);
+        assert_eq!(
+            with_replication_factor(&partitions, &brokers(count), replication_factor),
+            expected
+        );
     }
 
     #[test]
@@ -77,19 +99,19 @@ mod tests {
     }
 
     #[test]
-    fn the_first_replica_stays_and_racks_stay_apart() {
+    fn shrinking_keeps_the_first_replica_and_rack_diversity() {
         check(&[&[0, 3, 1]], 6, 2, Some(&[&[0, 1]]));
         check(&[&[0, 1, 2]], 3, 1, Some(&[&[0]]));
     }
 
     #[test]
-    fn replicas_whose_broker_is_away_go_first() {
+    fn replicas_on_down_brokers_are_removed_first() {
         check(&[&[0, 7, 2]], 3, 2, Some(&[&[0, 2]]));
         check(&[&[7, 0, 2]], 3, 2, Some(&[&[0, 2]]));
     }
 
     #[test]
-    fn there_are_never_more_replicas_than_brokers() {
+    fn replication_factor_cannot_exceed_the_broker_count() {
         check(&[&[0, 1]], 2, 3, None);
     }
 }

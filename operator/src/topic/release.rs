@@ -1,26 +1,32 @@
-//! When there is to be no operator any more: nobody shall have to wait for one to delete a KafkaTopic, or the namespace that it is in.
+//! Removes the finalizers when the operator is uninstalled, so that deleting a KafkaTopic or its
+//! namespace does not hang.
 
-use super::hold;
+use super::finalizer;
 use crate::api::KafkaTopic;
-use crate::scope::Scope;
+use crate::scope::WatchScope;
 use kube::api::{Api, ListParams};
 
-/// Of one answer.
-const PAGE: u32 = 500;
+/// The number of objects per list response.
+const PAGE_SIZE: u32 = 500;
 
-/// Lets go of all KafkaTopics, and returns how many were held. Their topics stay in Kafka.
-pub async fn release(scope: &Scope) -> Result<usize, kube::Error> {
+/// Removes the finalizer from all KafkaTopics, and returns how many had it. Their topics remain in
+/// Kafka.
+pub async fn release(scope: &WatchScope) -> Result<usize, kube::Error> {
     let topics: Api<KafkaTopic> = scope.api();
-    let mut page = ListParams::default().limit(PAGE);
+    let mut page = ListParams::default().limit(PAGE_SIZE);
     let mut released = 0;
     loop {
         let listed = match topics.list_metadata(&page).await {
-            // Their definition is gone, and with it all of them.
+            // The CRD has been deleted, and all KafkaTopics with it.
             Err(kube::Error::Api(status)) if status.is_not_found() => return Ok(released),
             listed => listed?,
         };
-        for topic in listed.items.iter().filter(|topic| hold::is_held(*topic)) {
-            match hold::set_held(&scope.client, topic, false).await {
+        for topic in listed
+            .items
+            .iter()
+            .filter(|topic| finalizer::is_present(*topic))
+        {
+            match finalizer::set_present(&scope.client, topic, false).await {
                 Ok(()) => released += 1,
                 Err(kube::Error::Api(status)) if status.is_not_found() => {}
                 Err(error) => return Err(error),

@@ -1,22 +1,22 @@
-//! What a topic's status says.
+//! Builds a KafkaTopic's status.
 
-use super::decide::Found;
+use super::decide::TopicState;
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
 use crate::api::{KafkaTopic, KafkaTopicStatus};
 use crate::report::HasConditions;
 use jiff::Timestamp;
 
-/// Where a topic stands, with a sentence for its user.
+/// The outcome of reconciling a topic, with a reason and a message for the user.
 #[derive(Debug, PartialEq)]
-pub enum Verdict {
+pub enum TopicOutcome {
     Ready,
-    /// It goes on by itself.
-    Waits {
+    /// Waiting for a temporary condition to clear.
+    Waiting {
         reason: &'static str,
         message: String,
     },
-    /// Somebody has to change something.
-    Refused {
+    /// Needs user action.
+    Rejected {
         reason: &'static str,
         message: String,
     },
@@ -28,34 +28,51 @@ impl HasConditions for KafkaTopicStatus {
     }
 }
 
-/// `found` is what the cluster has; without it what was known stays.
-pub fn of(
+/// Builds the status. `state` is the topic's actual state. Without it, the previous values are
+/// kept.
+pub fn build(
     topic: &KafkaTopic,
-    found: Option<&Found>,
-    verdict: &Verdict,
+    state: Option<&TopicState>,
+    outcome: &TopicOutcome,
     at: Timestamp,
 ) -> KafkaTopicStatus {
     let mut status = topic.status.clone().unwrap_or_default();
     let generation = topic.metadata.generation;
     status.observed_generation = generation;
     status.topic_name = Some(topic.topic_name().to_owned());
-    if let Some(found) = found {
-        let replicas = found.partitions.iter().map(Vec::len).min();
-        status.topic_id = Some(found.id.clone());
-        status.partitions = i32::try_from(found.partitions.len()).ok();
+    if let Some(state) = state {
+        let replicas = state.partitions.iter().map(Vec::len).min();
+        status.topic_id = Some(state.id.clone());
+        status.partitions = i32::try_from(state.partitions.len()).ok();
         status.replicas = replicas.and_then(|replicas| replicas.try_into().ok());
     }
-    let (kind, reason, message) = match verdict {
-        Verdict::Ready => (None, "Ready", "the topic is as it is asked for"),
-        Verdict::Waits { reason, message } => (Some(RECONCILING), *reason, message.as_str()),
-        Verdict::Refused { reason, message } => (Some(STALLED), *reason, message.as_str()),
+    let (kind, reason, message) = match outcome {
+        TopicOutcome::Ready => (None, "Ready", "the topic matches its spec"),
+        TopicOutcome::Waiting { reason, message } => (Some(RECONCILING), *reason, message.as_str()),
+        TopicOutcome::Rejected { reason, message } => (Some(STALLED), *reason, message.as_str()),
     };
-    let all = &mut status.conditions;
-    conditions::set(all, READY, kind.is_none(), reason, message, generation, at);
+    let status_conditions = &mut status.conditions;
+    conditions::set(
+        status_conditions,
+        READY,
+        kind.is_none(),
+        reason,
+        message,
+        generation,
+        at,
+    );
     for other in [RECONCILING, STALLED] {
         match kind == Some(other) {
-            true => conditions::set(all, other, true, reason, message, generation, at),
-            false => conditions::clear(all, other),
+            true => conditions::set(
+                status_conditions,
+                other,
+                true,
+                reason,
+                message,
+                generation,
+                at,
+            ),
+            false => conditions::clear(status_conditions, other),
         }
     }
     status

@@ -1,4 +1,4 @@
-# Manifests that are taken, and a part of the `spec` that they become with the defaults; `null` is what is not there. See ../refused.
+# Valid manifests. `becomes` is a subset of the `spec` after defaulting, where `null` means absent. See ../refused.rs.
 # becomes: {"replicas": null, "paused": false, "listeners": [{"name": "plain", "port": 9092, "type": "internal"}], "monitoring": {"podMonitor": true}, "networkPolicy": {"enabled": true}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
 ---

@@ -1,24 +1,27 @@
-//! Fetch: record batches from some partitions, as they are stored.
+//! Fetch: returns record batches from partitions, exactly as they are stored.
 //!
-//! [`session`] knows what a client has asked for before (KIP-227) and tells what an answer may leave out; [`read`] reads
-//! partitions, and [`ahead`] what will be asked for next; [`near`] says whether a client had better read from a follower (KIP-392); here is what is waited for: an
-//! answer goes out when `min_bytes` are there, when a partition has an error or something new to say, or after
-//! `max_wait_ms`.
+//! This module implements the long poll. A response is sent once `min_bytes` are available, a
+//! partition has an error or a redirect to report, or `max_wait_ms` has elapsed.
+//!
+//! - [`session`] implements incremental fetch sessions (KIP-227).
+//! - [`read`] reads the partitions.
+//! - [`read_ahead`] prefetches the records that a client is likely to request next.
+//! - [`replica_selector`] redirects consumers to a follower in their rack (KIP-392).
 
-mod ahead;
-mod near;
 mod read;
+mod read_ahead;
+mod replica_selector;
 mod session;
 
-pub use ahead::Ahead;
-pub use session::Sessions;
+pub use read_ahead::ReadAhead;
+pub use session::FetchSessions;
 
-use super::{Call, Reply, code, topics};
-use millrace_partition::Mark;
-use millrace_common::planted::{self, Planted};
-use millrace_quota::Kind;
+use super::{Reply, RequestContext, code, topics};
 use bytes::Bytes;
 use futures_util::future::select_all;
+use millrace_common::injected::{self, InjectedBug};
+use millrace_partition::FetchIsolation;
+use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
@@ -26,166 +29,185 @@ use millrace_wire::messages::fetch_response::{
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::traits::Encodable as _;
 use millrace_wire::messages::{BrokerId, FetchRequest, FetchResponse, TopicName, Uuid};
-use near::Reader;
-use read::{Limits, Part, Partition, Place};
-use session::{Begun, Wanted};
+use read::{FetchLimits, LookupEnv, PartitionLookup, PartitionResult};
+use replica_selector::RackSelector;
+use session::{FetchContext, FetchTarget};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// From here on topics are named by id.
-pub const BY_ID: i16 = 13;
+/// The first version that identifies topics by ID.
+pub const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 
-/// From here on consumers may read from followers, and say where they stand.
-const BY_RACK: i16 = 11;
+/// The first version in which consumers send their rack and may read from followers.
+const FIRST_VERSION_WITH_RACK: i16 = 11;
 
-/// Clients of before do not know KAFKA_STORAGE_ERROR, and would not look for another leader.
-const WITH_STORAGE_ERRORS: i16 = 6;
+/// Earlier clients do not know KAFKA_STORAGE_ERROR, and would not look for a new leader on it.
+const FIRST_VERSION_WITH_STORAGE_ERROR: i16 = 6;
 
-/// From here on it is told where brokers are reached.
-const WITH_NODES: i16 = 16;
+/// The first version that includes broker endpoints.
+const FIRST_VERSION_WITH_ENDPOINTS: i16 = 16;
 
 const READ_COMMITTED: i8 = 1;
 
-/// Records of an answer that has fewer are copied into its frame.
-const COPIED_BYTES: usize = 32 << 10;
+/// If a response has fewer record bytes than this, they are copied into the frame.
+const MIN_ZERO_COPY_BYTES: usize = 32 << 10;
 
-/// An answer is in memory whole, and is not on its way while it is read: a client that would take more than this gets it sooner in several.
-const AMPLE_BYTES: u64 = 8 << 20;
+/// Soft limit on a response's size. A response is read fully into memory before it is sent, so
+/// several smaller responses reach the client sooner than one large one.
+const SOFT_MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
-/// The longest wait, whatever a client asks for: it is told that there is nothing, and asks again. One that is gone holds its place for so long.
+/// Upper bound on `max_wait_ms`. The client then gets an empty response and fetches again. This
+/// limits how long a dead client holds its connection slot.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
-/// A partition in a request or a session: by name before [`BY_ID`], by id from there on.
+/// Identifies a partition in a request or session: by topic name before
+/// [`FIRST_VERSION_WITH_TOPIC_IDS`], and by topic ID from then on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Key {
+pub struct PartitionKey {
     pub name: TopicName,
     pub id: Uuid,
     pub partition: i32,
 }
 
-pub async fn handle(call: &Call, request: FetchRequest) -> Reply<FetchResponse> {
-    let begun = match call.broker.sessions.begin(&request) {
-        Ok(begun) => begun,
-        Err(error) => return Reply::Answer(failed(error)),
+pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchResponse> {
+    let fetch_context = match ctx.broker.sessions.begin(&request) {
+        Ok(fetch_context) => fetch_context,
+        Err(error) => return Reply::Response(error_response(error)),
     };
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0);
     let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0);
-    let most_bytes = call.most_bytes(Kind::Fetch).unwrap_or(u64::MAX);
-    let limits = Limits {
+    let quota_bytes = ctx.max_bytes(QuotaKind::Fetch).unwrap_or(u64::MAX);
+    let limits = FetchLimits {
         max_bytes: max_bytes
-            .min(u64::try_from(call.broker.config().fetch_max_bytes).unwrap_or(0))
-            .min(ample_bytes(begun.wanted(), min_bytes))
-            .min(most_bytes),
+            .min(u64::try_from(ctx.broker.config().fetch_max_bytes).unwrap_or(0))
+            .min(soft_max_bytes(fetch_context.targets(), min_bytes))
+            .min(quota_bytes),
         mark: match request.isolation_level {
-            _ if planted::is(Planted::ReadAboveCommit) => Mark::LogEnd,
-            READ_COMMITTED => Mark::LastStable,
-            _ => Mark::HighWatermark,
+            _ if injected::is_active(InjectedBug::ReadAboveCommit) => FetchIsolation::LogEnd,
+            READ_COMMITTED => FetchIsolation::LastStable,
+            _ => FetchIsolation::HighWatermark,
         },
-        by_id: call.version >= BY_ID,
-        may_follow: call.version >= BY_RACK && is_consumer(&request),
+        by_id: ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
+        allow_follower: ctx.version >= FIRST_VERSION_WITH_RACK && is_consumer(&request),
     };
-    let reader = Reader::of(call, &request).filter(|_| limits.may_follow);
+    let selector = RackSelector::for_request(ctx, &request).filter(|_| limits.allow_follower);
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     let deadline = Instant::now() + wait;
-    let wish = Wish {
-        wanted: begun.wanted(),
-        reader,
+    let plan = FetchPlan {
+        targets: fetch_context.targets(),
+        selector,
         min_bytes,
         deadline,
     };
-    let parts = fetch(call, &wish, &limits).await;
-    if is_too_much(call, &parts) {
-        // Who is over a quota gets nothing: records would be paid for twice, by who sends them and by who waits for them.
+    let parts = fetch(ctx, &plan, &limits).await;
+    if exceeds_quota(ctx, &parts) {
+        // A client over its quota gets an empty response. Sending the records would cost both the
+        // broker and the client, which must still wait out the throttle time.
         let mut response = FetchResponse::default();
-        response.session_id = call.broker.sessions.put_off(begun);
-        return Reply::Answer(response);
+        response.session_id = ctx.broker.sessions.end_throttled(fetch_context);
+        return Reply::Response(response);
     }
-    Reply::Answer(answer(call, begun, parts))
+    Reply::Response(build_response(ctx, fetch_context, parts))
 }
 
-/// Who asks for more at least, or of one partition, gets that.
-fn ample_bytes(wanted: &[Wanted], min_bytes: u64) -> u64 {
-    let of_one = wanted.iter().map(|one| one.partition.partition_max_bytes);
-    let of_one = u64::try_from(of_one.max().unwrap_or(0)).unwrap_or(0);
-    AMPLE_BYTES.max(min_bytes + of_one)
+/// Returns the soft limit on the response size, raised if the request's `min_bytes` or
+/// per-partition limit needs more.
+fn soft_max_bytes(targets: &[FetchTarget], min_bytes: u64) -> u64 {
+    let max_partition_bytes = targets
+        .iter()
+        .map(|target| target.partition.partition_max_bytes);
+    let max_partition_bytes = u64::try_from(max_partition_bytes.max().unwrap_or(0)).unwrap_or(0);
+    SOFT_MAX_RESPONSE_BYTES.max(min_bytes + max_partition_bytes)
 }
 
-/// Takes the answer of the client's quotas, unless it must not have it.
-fn is_too_much(call: &Call, parts: &[Part]) -> bool {
-    if !call.is_limited(Kind::Fetch) && !call.is_limited(Kind::Request) {
+/// Charges the response against the client's quotas. If a quota is exceeded, refunds the bytes and
+/// returns true.
+fn exceeds_quota(ctx: &RequestContext, parts: &[PartitionResult]) -> bool {
+    if !ctx.has_quota(QuotaKind::Fetch) && !ctx.has_quota(QuotaKind::Request) {
         return false;
     }
-    let has_records = |part: &&Part| part.data.records.as_ref().is_some_and(|r| !r.is_empty());
-    let size = |part: &Part| part.data.compute_size(call.version).unwrap_or(0);
+    let has_records =
+        |part: &&PartitionResult| part.data.records.as_ref().is_some_and(|r| !r.is_empty());
+    let size = |part: &PartitionResult| part.data.compute_size(ctx.version).unwrap_or(0);
     let bytes = parts.iter().filter(has_records).map(size).sum();
-    call.take_bytes(Kind::Fetch, bytes);
-    call.take_time();
-    let is_too_much = call.is_throttled();
-    if is_too_much {
-        call.give_back(Kind::Fetch, bytes);
+    ctx.charge_bytes(QuotaKind::Fetch, bytes);
+    ctx.charge_time();
+    let exceeds_quota = ctx.is_throttled();
+    if exceeds_quota {
+        ctx.refund_bytes(QuotaKind::Fetch, bytes);
     }
-    is_too_much
+    exceeds_quota
 }
 
-/// Not a replica of Kafka's kind, of which there are none here.
+/// Returns whether the request is from a consumer. Brokers replicate through raft and never send
+/// Fetch.
 fn is_consumer(request: &FetchRequest) -> bool {
     request.replica_id.0 < 0 && request.replica_state.replica_id.0 < 0
 }
 
-/// What a client waits for.
-struct Wish<'a> {
-    wanted: &'a [Wanted],
-    reader: Option<Reader>,
+/// The partitions and wait conditions of a fetch.
+struct FetchPlan<'a> {
+    targets: &'a [FetchTarget],
+    selector: Option<RackSelector>,
     min_bytes: u64,
     deadline: Instant,
 }
 
-/// Reads until there is enough, or until the deadline.
-async fn fetch(call: &Call, wish: &Wish<'_>, limits: &Limits) -> Vec<Part> {
-    let (min_bytes, deadline) = (wish.min_bytes, wish.deadline);
+/// Waits until enough bytes are available or the deadline passes, then reads the partitions.
+async fn fetch(
+    ctx: &RequestContext,
+    plan: &FetchPlan<'_>,
+    limits: &FetchLimits,
+) -> Vec<PartitionResult> {
+    let (min_bytes, deadline) = (plan.min_bytes, plan.deadline);
     loop {
-        let (partitions, is_useless) = look_up(call, wish, limits);
+        let (partitions, respond_now) = look_up(ctx, plan, limits);
         let available: u64 = partitions
             .iter()
             .map(|partition| partition.readable_bytes(limits))
             .sum();
-        let is_late = Instant::now() >= deadline || call.broker.stopping.is_cancelled();
-        if is_late
-            || is_useless
-            || wish.wanted.is_empty()
+        let timed_out = Instant::now() >= deadline || ctx.broker.stopping.is_cancelled();
+        if timed_out
+            || respond_now
+            || plan.targets.is_empty()
             || available >= min_bytes.min(limits.max_bytes)
             || available > 0 && min_bytes <= 1
         {
-            return read::all(call, partitions, limits).await;
+            return read::read_all(ctx, partitions, limits).await;
         }
-        let began = Instant::now();
+        let started = Instant::now();
         tokio::select! {
             () = await_more(&partitions, limits, deadline) => {}
-            () = call.broker.stopping.cancelled() => {}
+            () = ctx.broker.stopping.cancelled() => {}
         }
-        call.waited(began.elapsed());
+        ctx.record_wait(started.elapsed());
     }
 }
 
-/// Every partition that is wanted, in the request's order, and whether waiting is of no use.
-fn look_up(call: &Call, wish: &Wish<'_>, limits: &Limits) -> (Vec<Partition>, bool) {
-    let place = Place {
-        broker: &call.broker,
-        hosting: &call.broker.replicas.hosting(),
-        listener: &call.caller.listener,
-        reader: wish.reader.as_ref(),
+/// Looks up the partitions in request order. Also returns whether to respond immediately, because
+/// waiting cannot help.
+fn look_up(
+    ctx: &RequestContext,
+    plan: &FetchPlan<'_>,
+    limits: &FetchLimits,
+) -> (Vec<PartitionLookup>, bool) {
+    let env = LookupEnv {
+        broker: &ctx.broker,
+        hosting: &ctx.broker.replicas.hosted(),
+        listener: &ctx.caller.listener,
+        selector: plan.selector.as_ref(),
     };
-    let wanted = wish.wanted.iter();
-    let partitions: Vec<Partition> = wanted
-        .map(|wanted| Partition::look_up(&place, wanted, limits))
+    let targets = plan.targets.iter();
+    let partitions: Vec<PartitionLookup> = targets
+        .map(|target| PartitionLookup::look_up(&env, target, limits))
         .collect();
-    let is_useless = partitions.iter().any(Partition::must_answer)
-        || !partitions.iter().any(Partition::is_readable);
-    (partitions, is_useless)
+    let respond_now = partitions.iter().any(PartitionLookup::must_respond)
+        || !partitions.iter().any(PartitionLookup::is_readable);
+    (partitions, respond_now)
 }
 
-/// Returns when one of them has more than now, when its leader changes, or at `deadline`.
-async fn await_more(partitions: &[Partition], limits: &Limits, deadline: Instant) {
+/// Waits until a partition has new records or changes leader, or until `deadline`.
+async fn await_more(partitions: &[PartitionLookup], limits: &FetchLimits, deadline: Instant) {
     let waits: Vec<_> = partitions
         .iter()
         .filter_map(|partition| partition.wait_past(limits))
@@ -194,26 +216,30 @@ async fn await_more(partitions: &[Partition], limits: &Limits, deadline: Instant
     match waits.is_empty() {
         true => tokio::time::sleep_until(deadline).await,
         false => {
-            // What ends a wait is looked at by who reads next.
+            // The caller looks up the partitions again, so the reason for waking does not matter.
             let _ = tokio::time::timeout_at(deadline, select_all(waits)).await;
         }
     }
 }
 
-fn answer(call: &Call, begun: Begun, mut parts: Vec<Part>) -> FetchResponse {
-    let by_id = call.version >= BY_ID;
-    let is_moved = tell_leaders(call, &mut parts, by_id);
-    if call.version < WITH_STORAGE_ERRORS {
+fn build_response(
+    ctx: &RequestContext,
+    fetch_context: FetchContext,
+    mut parts: Vec<PartitionResult>,
+) -> FetchResponse {
+    let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let has_leader_hints = add_leader_hints(ctx, &mut parts, by_id);
+    if ctx.version < FIRST_VERSION_WITH_STORAGE_ERROR {
         for part in &mut parts {
             if part.data.error_code == ErrorCode::KafkaStorageError.code() {
                 part.data.error_code = ErrorCode::NotLeaderOrFollower.code();
             }
         }
     }
-    let (session_id, parts) = call.broker.sessions.end(begun, parts);
+    let (session_id, parts) = ctx.broker.sessions.end(fetch_context, parts);
     let mut response = FetchResponse::default();
     response.session_id = session_id;
-    for Part { key, data, .. } in parts {
+    for PartitionResult { key, data, .. } in parts {
         let is_same = |topic: &FetchableTopicResponse| match by_id {
             true => topic.topic_id == key.id,
             false => topic.topic == key.name,
@@ -230,48 +256,50 @@ fn answer(call: &Call, begun: Begun, mut parts: Vec<Part>) -> FetchResponse {
             topic.partitions.push(data);
         }
     }
-    if is_moved && call.version >= WITH_NODES {
-        response.node_endpoints = endpoints(call);
+    if has_leader_hints && ctx.version >= FIRST_VERSION_WITH_ENDPOINTS {
+        response.node_endpoints = endpoints(ctx);
     }
     response
 }
 
-/// Says who leads what is not led here (KIP-951), as far as that is known.
-fn tell_leaders(call: &Call, parts: &mut [Part], by_id: bool) -> bool {
-    let is_refused = |part: &&mut Part| {
+/// Adds the current leader, if known, to partitions that failed with a leadership error (KIP-951).
+/// Returns whether any was added.
+fn add_leader_hints(ctx: &RequestContext, parts: &mut [PartitionResult], by_id: bool) -> bool {
+    let has_leader_error = |part: &&mut PartitionResult| {
         let (moved, fenced) = (ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch);
         [moved.code(), fenced.code()].contains(&part.data.error_code)
     };
-    let mut refused = parts.iter_mut().filter(is_refused).peekable();
-    if refused.peek().is_none() {
+    let mut misdirected = parts.iter_mut().filter(has_leader_error).peekable();
+    if misdirected.peek().is_none() {
         return false;
     }
-    let mut is_moved = false;
-    let hosting = call.broker.replicas.hosting();
-    for Part { key, data, .. } in refused {
+    let mut has_leader_hints = false;
+    let hosting = ctx.broker.replicas.hosted();
+    for PartitionResult { key, data, .. } in misdirected {
         let topic = topics::find(&hosting, &key.name, &key.id, by_id);
-        let told = topic.ok().and_then(|topic| {
-            let here = || topics::led(topic, key.partition, -1).ok();
-            topics::leader_elsewhere(&call.broker, topic, key.partition)
-                .or_else(|| Some((call.broker.id(), here()?.epoch())))
+        let current_leader = topic.ok().and_then(|topic| {
+            let local = || topics::leader_replica(topic, key.partition, -1).ok();
+            topics::leader_elsewhere(&ctx.broker, topic, key.partition)
+                .or_else(|| Some((ctx.broker.id(), local()?.epoch())))
         });
-        if let Some((leader, epoch)) = told {
+        if let Some((leader, epoch)) = current_leader {
             let mut current = LeaderIdAndEpoch::default();
             current.leader_id = BrokerId(leader);
             current.leader_epoch = epoch;
             data.current_leader = current;
-            is_moved = true;
+            has_leader_hints = true;
         }
     }
-    is_moved
+    has_leader_hints
 }
 
-/// Takes the records of an answer out of it, to be sent from where they are; none when there are so few that they are copied sooner.
-pub fn records(response: &mut FetchResponse) -> Vec<Bytes> {
+/// Takes the records out of a response, so that they can be sent without copying. Returns an empty
+/// list if they are small enough that copying is faster.
+pub fn take_records(response: &mut FetchResponse) -> Vec<Bytes> {
     let topics = response.responses.iter();
     let partitions = topics.flat_map(|topic| &topic.partitions);
     let bytes = partitions.map(|partition| partition.records.as_ref().map_or(0, Bytes::len));
-    if bytes.sum::<usize>() < COPIED_BYTES {
+    if bytes.sum::<usize>() < MIN_ZERO_COPY_BYTES {
         return Vec::new();
     }
     let topics = response.responses.iter_mut();
@@ -282,7 +310,7 @@ pub fn records(response: &mut FetchResponse) -> Vec<Bytes> {
         .collect()
 }
 
-fn endpoints(call: &Call) -> Vec<NodeEndpoint> {
+fn endpoints(ctx: &RequestContext) -> Vec<NodeEndpoint> {
     let endpoint = |broker: MetadataResponseBroker| {
         let mut endpoint = NodeEndpoint::default();
         endpoint.node_id = broker.node_id;
@@ -291,13 +319,13 @@ fn endpoints(call: &Call) -> Vec<NodeEndpoint> {
         endpoint.rack = broker.rack;
         endpoint
     };
-    super::metadata::brokers(call)
+    super::metadata::brokers(ctx)
         .into_iter()
         .map(endpoint)
         .collect()
 }
 
-fn failed(error: ErrorCode) -> FetchResponse {
+fn error_response(error: ErrorCode) -> FetchResponse {
     let mut response = FetchResponse::default();
     response.error_code = code(error);
     response

@@ -1,19 +1,19 @@
-//! One partition of a fetch: what can be said of it, and its records.
+//! Looks up the partitions of a fetch and reads their records.
 
-use super::near::Reader;
-use super::session::Wanted;
-use super::{Call, Key, ahead};
+use super::replica_selector::RackSelector;
+use super::session::FetchTarget;
+use super::{PartitionKey, RequestContext, read_ahead};
 use crate::Broker;
-use crate::refusal::Refused;
-use crate::topics::{self, Held};
-use millrace_common::budget::MODEST_BYTES;
-use millrace_replica::ReadError;
-use millrace_metadata::BrokerId;
-use millrace_partition::{Mark, Positions, WaitEnded};
-use millrace_cluster::reconcile::Hosting;
-use millrace_common::ids::Offset;
+use crate::api_error::ApiError;
+use crate::topics::{self, LocalReplica};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use millrace_cluster::reconcile::HostedTopics;
+use millrace_common::budget::MEDIUM_CLASS_BYTES;
+use millrace_common::ids::Offset;
+use millrace_metadata::BrokerId;
+use millrace_partition::{FetchIsolation, Positions, WaitError};
+use millrace_replica::ReadError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
@@ -22,169 +22,189 @@ use millrace_wire::messages::{self, ProducerId};
 use std::future::Future;
 use std::time::Duration;
 
-/// How long a partition that is being taken away may be found still.
-const GOING: Duration = Duration::from_millis(10);
+/// Backoff after a wait ends because the replica is being removed. Lookups may still find it for a
+/// short time.
+const REMOVAL_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Of smaller answers the next is read as fast as it is asked for.
-const AHEAD_BYTES: u64 = 64 << 10;
+/// Smaller reads are not prefetched, since reading them on demand is fast enough.
+const MIN_READ_AHEAD_BYTES: u64 = 64 << 10;
 
-/// Reads of one request that may wait for the disk at the same time.
-const MAX_TOGETHER: usize = 4;
+/// Maximum concurrent partition reads per request.
+const MAX_CONCURRENT_READS: usize = 4;
 
-/// An answer is nearly full when less than this part of it is left.
-const LAST_PART: u64 = 8;
+/// A response is nearly full when less than its limit divided by this is left.
+const NEARLY_FULL_DIVISOR: u64 = 8;
 
-/// What of a request holds for all its partitions.
+/// The request parameters that apply to all partitions.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct FetchLimits {
     pub max_bytes: u64,
-    /// How far the client may read.
-    pub mark: Mark,
+    /// The offset up to which the client may read.
+    pub mark: FetchIsolation,
     pub by_id: bool,
-    /// Whether replicas that follow will do.
-    pub may_follow: bool,
+    /// Whether followers may serve the fetch.
+    pub allow_follower: bool,
 }
 
-/// Where a fetch looks partitions up.
-pub struct Place<'a> {
+/// The state needed to look up the partitions of a fetch.
+pub struct LookupEnv<'a> {
     pub broker: &'a Broker,
-    pub hosting: &'a Hosting,
-    /// The client's.
+    pub hosting: &'a HostedTopics,
+    /// The listener that the client connected to.
     pub listener: &'a str,
-    pub reader: Option<&'a Reader>,
+    pub selector: Option<&'a RackSelector>,
 }
 
-impl Place<'_> {
-    fn find(&self, wanted: &Wanted, limits: &Limits) -> Result<Held, ErrorCode> {
-        let key = &wanted.key;
+impl LookupEnv<'_> {
+    fn find(&self, target: &FetchTarget, limits: &FetchLimits) -> Result<LocalReplica, ErrorCode> {
+        let key = &target.key;
         let topic = topics::find(self.hosting, &key.name, &key.id, limits.by_id)?;
-        let epoch = wanted.partition.current_leader_epoch;
-        match limits.may_follow {
+        let epoch = target.partition.current_leader_epoch;
+        match limits.allow_follower {
             true => {
                 let cluster = self.broker.replicas.cluster();
-                topics::led_or_followed(cluster, topic, key.partition, epoch)
+                topics::readable_replica(cluster, topic, key.partition, epoch)
             }
-            false => topics::led(topic, key.partition, epoch),
+            false => topics::leader_replica(topic, key.partition, epoch),
         }
     }
 
-    /// The broker that the client is to read a partition from, when that is another one.
-    fn nearer(&self, held: &Held, index: i32) -> Option<BrokerId> {
-        let reader = self.reader.filter(|_| held.positions.leads())?;
+    /// Returns the preferred read replica, if it is on another broker.
+    fn preferred_replica(&self, replica: &LocalReplica, index: i32) -> Option<BrokerId> {
+        let selector = self
+            .selector
+            .filter(|_| replica.positions.is_serving_leader())?;
         let index = usize::try_from(index).ok()?;
-        let partition = held.topic.topic.partitions.get(index)?;
-        reader.nearer(self.broker, self.listener, partition)
+        let partition = replica.topic.topic.partitions.get(index)?;
+        selector.preferred_replica(self.broker, self.listener, partition)
     }
 }
 
-/// A partition at the moment it was looked up.
-pub struct Partition {
-    key: Key,
+/// A requested partition and its state at the time of the lookup.
+pub struct PartitionLookup {
+    key: PartitionKey,
     offset: Offset,
     max_bytes: u64,
-    state: State,
+    state: LookupState,
 }
 
-enum State {
-    Refused(ErrorCode),
-    /// The client's log is not this one's from there on (KIP-595).
+enum LookupState {
+    Failed(ErrorCode),
+    /// The client's log diverges from this replica's at `end` (KIP-595).
     Diverges {
-        held: Box<Held>,
+        replica: Box<LocalReplica>,
         epoch: i32,
         end: Offset,
     },
-    Readable(Box<Held>),
-    /// Another broker's replica is nearer to the client.
-    Elsewhere {
-        held: Box<Held>,
-        nearer: BrokerId,
+    Readable(Box<LocalReplica>),
+    /// The client should read from a follower in its rack.
+    Redirected {
+        replica: Box<LocalReplica>,
+        preferred_replica: BrokerId,
     },
 }
 
-/// One partition of an answer.
-pub struct Part {
-    pub key: Key,
+/// One partition of a response.
+pub struct PartitionResult {
+    pub key: PartitionKey,
     pub data: PartitionData,
 }
 
-impl State {
-    fn of(place: &Place<'_>, held: Held, wanted: &Wanted, offset: Offset) -> State {
-        match diverging(&held, wanted.partition.last_fetched_epoch, offset) {
-            Err(error) => return State::Refused(error),
+impl LookupState {
+    fn resolve(
+        env: &LookupEnv<'_>,
+        replica: LocalReplica,
+        target: &FetchTarget,
+        offset: Offset,
+    ) -> LookupState {
+        match diverging(&replica, target.partition.last_fetched_epoch, offset) {
+            Err(error) => return LookupState::Failed(error),
             Ok(Some((epoch, end))) => {
-                return State::Diverges {
-                    held: Box::new(held),
+                return LookupState::Diverges {
+                    replica: Box::new(replica),
                     epoch,
                     end,
                 };
             }
             Ok(None) => {}
         }
-        // What is not committed yet is there, and waited for; and a follower waits for what its leader may have.
-        let is_beyond = held.positions.leads() && offset > held.positions.log_end;
-        if offset < held.positions.log_start || is_beyond {
-            return State::Refused(ErrorCode::OffsetOutOfRange);
+        // Uncommitted offsets are in range, and the fetch waits for them. A follower also accepts
+        // offsets beyond its log end, because the leader may have them.
+        let is_beyond = replica.positions.is_serving_leader() && offset > replica.positions.log_end;
+        if offset < replica.positions.log_start || is_beyond {
+            return LookupState::Failed(ErrorCode::OffsetOutOfRange);
         }
-        match place.nearer(&held, wanted.key.partition) {
-            Some(nearer) => State::Elsewhere {
-                held: Box::new(held),
-                nearer,
+        match env.preferred_replica(&replica, target.key.partition) {
+            Some(preferred_replica) => LookupState::Redirected {
+                replica: Box::new(replica),
+                preferred_replica,
             },
-            None => State::Readable(Box::new(held)),
+            None => LookupState::Readable(Box::new(replica)),
         }
     }
 }
 
-impl Partition {
-    pub fn look_up(place: &Place<'_>, wanted: &Wanted, limits: &Limits) -> Partition {
-        let asked = &wanted.partition;
-        let offset = Offset(asked.fetch_offset);
-        let state = match place.find(wanted, limits) {
-            Err(error) => State::Refused(error),
-            Ok(held) => State::of(place, held, wanted, offset),
+impl PartitionLookup {
+    pub fn look_up(
+        env: &LookupEnv<'_>,
+        target: &FetchTarget,
+        limits: &FetchLimits,
+    ) -> PartitionLookup {
+        let requested = &target.partition;
+        let offset = Offset(requested.fetch_offset);
+        let state = match env.find(target, limits) {
+            Err(error) => LookupState::Failed(error),
+            Ok(replica) => LookupState::resolve(env, replica, target, offset),
         };
-        Partition {
-            key: wanted.key.clone(),
+        PartitionLookup {
+            key: target.key.clone(),
             offset,
-            max_bytes: u64::try_from(asked.partition_max_bytes).unwrap_or(0),
+            max_bytes: u64::try_from(requested.partition_max_bytes).unwrap_or(0),
             state,
         }
     }
 
-    /// Whether there is something to say that more records would not change. As in Kafka, that nothing is known of a
-    /// partition can wait until there is something to say of others: clients ask again for topics that were deleted.
-    pub fn must_answer(&self) -> bool {
+    /// Returns whether the partition has a result that more records would not change. As in Kafka,
+    /// an unknown partition does not end the wait, because clients keep fetching deleted topics.
+    pub fn must_respond(&self) -> bool {
         match &self.state {
-            State::Refused(ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition) => false,
-            State::Refused(_) | State::Diverges { .. } | State::Elsewhere { .. } => true,
-            State::Readable(_) => false,
+            LookupState::Failed(ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition) => {
+                false
+            }
+            LookupState::Failed(_)
+            | LookupState::Diverges { .. }
+            | LookupState::Redirected { .. } => true,
+            LookupState::Readable(_) => false,
         }
     }
 
-    /// Whether each of its batches fits into a small answer. One comes however large it is.
-    fn is_modest(&self) -> bool {
+    /// Returns whether every batch of the topic fits in a small response. The first batch is always
+    /// sent, whatever its size.
+    fn has_small_batches(&self) -> bool {
         match &self.state {
-            State::Readable(held) => held.topic.config.max_message_bytes as usize <= MODEST_BYTES,
+            LookupState::Readable(replica) => {
+                replica.topic.config.max_message_bytes as usize <= MEDIUM_CLASS_BYTES
+            }
             _ => true,
         }
     }
 
     pub fn is_readable(&self) -> bool {
-        matches!(self.state, State::Readable(_))
+        matches!(self.state, LookupState::Readable(_))
     }
 
-    fn has_records(&self, limits: &Limits) -> bool {
-        matches!(&self.state, State::Readable(held) if held.positions.at(limits.mark) > self.offset)
+    fn has_records(&self, limits: &FetchLimits) -> bool {
+        matches!(&self.state, LookupState::Readable(replica) if replica.positions.at(limits.mark) > self.offset)
     }
 
-    /// About how many bytes could be read: exactly as many as there are would take the read itself.
-    pub fn readable_bytes(&self, limits: &Limits) -> u64 {
+    /// Estimates the readable bytes. An exact figure would require the read itself.
+    pub fn readable_bytes(&self, limits: &FetchLimits) -> u64 {
         match &self.state {
-            State::Readable(held) if self.has_records(limits) => {
-                let upto = held.positions.at(limits.mark);
-                let most = self.max_bytes.max(1);
-                let bytes = held.handle.bytes_between(self.offset, upto, most);
-                bytes.clamp(1, most)
+            LookupState::Readable(replica) if self.has_records(limits) => {
+                let limit = replica.positions.at(limits.mark);
+                let max = self.max_bytes.max(1);
+                let bytes = replica.handle.bytes_between(self.offset, limit, max);
+                bytes.clamp(1, max)
             }
             _ => 0,
         }
@@ -192,21 +212,23 @@ impl Partition {
 
     pub fn wait_past(
         &self,
-        limits: &Limits,
-    ) -> Option<impl Future<Output = Result<Positions, WaitEnded>> + Send + use<>> {
+        limits: &FetchLimits,
+    ) -> Option<impl Future<Output = Result<Positions, WaitError>> + Send + use<>> {
         match &self.state {
-            State::Readable(held) => {
-                let handle = held.handle.clone();
+            LookupState::Readable(replica) => {
+                let handle = replica.handle.clone();
                 let mark = limits.mark;
-                let seen = held.positions.at(mark).max(self.offset);
+                let seen = replica.positions.at(mark).max(self.offset);
                 Some(async move {
                     match handle.wait_past(mark, seen).await {
                         Ok(positions) => Ok(positions),
-                        // As many wait as may: this one looks again at its deadline.
-                        Err(WaitEnded::TooMany) => std::future::pending().await,
-                        // Who looks again at once may find it still there, and keep a thread from taking it away.
+                        // The partition has too many waiters, so this fetch checks again at its
+                        // deadline.
+                        Err(WaitError::TooManyWaiters) => std::future::pending().await,
+                        // An immediate retry could still find the replica and spin, starving the
+                        // task that removes it.
                         Err(ended) => {
-                            tokio::time::sleep(GOING).await;
+                            tokio::time::sleep(REMOVAL_BACKOFF).await;
                             Err(ended)
                         }
                     }
@@ -217,113 +239,145 @@ impl Partition {
     }
 }
 
-/// Where the client's log parts from this one, when it says which epoch its last record has.
+/// Returns the epoch and offset at which the client's log diverges from this one, if it sent its
+/// last fetched epoch.
 fn diverging(
-    held: &Held,
+    replica: &LocalReplica,
     last_fetched_epoch: i32,
     offset: Offset,
 ) -> Result<Option<(i32, Offset)>, ErrorCode> {
     if last_fetched_epoch < 0 {
         return Ok(None);
     }
-    match held.handle.view().end_offset_for(last_fetched_epoch) {
+    match replica.handle.view().end_offset_for(last_fetched_epoch) {
         Some((epoch, end)) if epoch < last_fetched_epoch || end < offset => Ok(Some((epoch, end))),
         Some(_) => Ok(None),
-        // No log of ours has such an epoch: the client begins anew.
+        // The epoch is not in this log, so the client must reset its position.
         None => Err(ErrorCode::OffsetOutOfRange),
     }
 }
 
-/// Reads all of them in order, until the request's bytes are used up. The first batch of the first that has one comes even
-/// if it is larger (KIP-74).
-pub async fn all(call: &Call, partitions: Vec<Partition>, limits: &Limits) -> Vec<Part> {
-    let mut left = limits.max_bytes;
+/// Reads the partitions in order until the request's byte limit is reached. The first batch of the
+/// first non-empty partition is returned even if it exceeds the limit (KIP-74).
+pub async fn read_all(
+    ctx: &RequestContext,
+    partitions: Vec<PartitionLookup>,
+    limits: &FetchLimits,
+) -> Vec<PartitionResult> {
+    let mut remaining = limits.max_bytes;
     let readable: u64 = partitions
         .iter()
         .map(|partition| partition.readable_bytes(limits))
         .sum();
-    // At once for all of them: two requests that each hold some and wait for more would wait for ever.
+    // Reserve memory for all partitions at once. Two requests that each hold some and wait for more
+    // would deadlock.
     if readable > 0 {
-        let reads = &call.broker.reads;
-        if !reads.has(readable.min(left) as usize) {
-            // What is kept for this client must not be what it waits for.
-            call.caller.ahead.forget();
-            // Those who read slowly may hold all that there is for large answers. Then others get smaller ones, and need not wait for them.
-            if !reads.has(readable.min(left) as usize)
-                && partitions.iter().all(Partition::is_modest)
+        let reads = &ctx.broker.read_budget;
+        if !reads.is_available(readable.min(remaining) as usize) {
+            // The client must not wait for memory that its own prefetches hold.
+            ctx.caller.read_ahead.clear();
+            // Slow consumers may hold all the memory for large responses. Send a smaller response
+            // instead of waiting for them.
+            if !reads.is_available(readable.min(remaining) as usize)
+                && partitions.iter().all(PartitionLookup::has_small_batches)
             {
-                left = left.min(MODEST_BYTES as u64);
+                remaining = remaining.min(MEDIUM_CLASS_BYTES as u64);
             }
         }
-        call.hold(reads.take(readable.min(left) as usize).await);
+        ctx.hold(reads.reserve(readable.min(remaining) as usize).await);
     }
-    let mut turn = Turn {
-        left,
+    let mut progress = ResponseProgress {
+        remaining,
         is_first: true,
-        is_crowded: readable > left && partitions.len() > 1,
+        is_oversubscribed: readable > remaining && partitions.len() > 1,
     };
     let mut parts = Vec::with_capacity(partitions.len());
     let mut partitions = partitions.into_iter();
     while partitions.len() > 0 {
-        let count = turn.together(partitions.as_slice(), limits);
+        let count = progress.concurrent_reads(partitions.as_slice(), limits);
         let reads = partitions.by_ref().take(count);
-        let mut reads = reads.map(move |partition| one(call, partition, limits, turn));
+        let mut reads =
+            reads.map(move |partition| read_partition(ctx, partition, limits, progress));
         if count > 1 {
-            parts.extend(join_all(reads).await.into_iter().map(|got| turn.count(got)));
+            parts.extend(
+                join_all(reads)
+                    .await
+                    .into_iter()
+                    .map(|read| progress.record(read)),
+            );
         } else if let Some(read) = reads.next() {
-            parts.push(turn.count(read.await));
+            parts.push(progress.record(read.await));
         }
     }
     parts
 }
 
-/// How far an answer has come when it is a partition's turn.
+/// The state of the response while it is being filled.
 #[derive(Clone, Copy)]
-struct Turn {
-    left: u64,
-    /// None before it had records.
+struct ResponseProgress {
+    remaining: u64,
+    /// No earlier partition returned records.
     is_first: bool,
-    /// There is no room for all of them.
-    is_crowded: bool,
+    /// The response has no room for all partitions.
+    is_oversubscribed: bool,
 }
 
-/// What a partition gives an answer.
-struct Got {
-    part: Part,
-    /// The answer is nearly full, and its next batch has no room. Those of the others are not read to see whether one of them has.
-    fills: bool,
+/// The result of reading one partition.
+struct PartitionRead {
+    part: PartitionResult,
+    /// The response is nearly full and this partition's next batch did not fit. The remaining
+    /// partitions are then not read.
+    fills_response: bool,
 }
 
-impl Turn {
-    fn together(&self, next: &[Partition], limits: &Limits) -> usize {
-        match self.is_first || !next.first().is_some_and(|one| one.has_records(limits)) {
+impl ResponseProgress {
+    fn concurrent_reads(&self, next: &[PartitionLookup], limits: &FetchLimits) -> usize {
+        match self.is_first
+            || !next
+                .first()
+                .is_some_and(|lookup| lookup.has_records(limits))
+        {
             true => 1,
-            false => together(next.iter().map(|one| one.max_bytes), self.left),
+            false => concurrent_reads(next.iter().map(|lookup| lookup.max_bytes), self.remaining),
         }
     }
 
-    fn count(&mut self, Got { part, fills }: Got) -> Part {
+    fn record(
+        &mut self,
+        PartitionRead {
+            part,
+            fills_response,
+        }: PartitionRead,
+    ) -> PartitionResult {
         let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
         self.is_first &= bytes == 0;
-        self.left = match fills {
+        self.remaining = match fills_response {
             true => 0,
-            false => self.left.saturating_sub(bytes),
+            false => self.remaining.saturating_sub(bytes),
         };
         part
     }
 }
 
-/// How many of the next partitions are read side by side: one, or those for which enough is `left` whatever the others get.
-fn together(max_bytes: impl Iterator<Item = u64>, left: u64) -> usize {
-    let fitting = max_bytes.take(MAX_TOGETHER).scan(left, |left, bytes| {
-        *left = left.checked_sub(bytes)?;
-        Some(())
-    });
+/// Returns how many of the next partitions to read concurrently: as many as fit in `remaining` at
+/// their maximum size, and at least one.
+fn concurrent_reads(max_bytes: impl Iterator<Item = u64>, remaining: u64) -> usize {
+    let fitting = max_bytes
+        .take(MAX_CONCURRENT_READS)
+        .scan(remaining, |remaining, bytes| {
+            *remaining = remaining.checked_sub(bytes)?;
+            Some(())
+        });
     fitting.count().max(1)
 }
 
-async fn one(call: &Call, partition: Partition, limits: &Limits, turn: Turn) -> Got {
-    let Partition {
+async fn read_partition(
+    ctx: &RequestContext,
+    partition: PartitionLookup,
+    limits: &FetchLimits,
+    progress: ResponseProgress,
+) -> PartitionRead {
+    let PartitionLookup {
         key,
         offset,
         max_bytes,
@@ -332,155 +386,176 @@ async fn one(call: &Call, partition: Partition, limits: &Limits, turn: Turn) -> 
     let mut data = PartitionData::default();
     data.partition_index = key.partition;
     data.records = Some(Bytes::new());
-    // Told to those who read committed records only.
+    // Only `read_committed` consumers get this list.
     data.aborted_transactions = None;
-    let mut fills = false;
+    let mut fills_response = false;
     match state {
-        State::Refused(error) => refuse(&mut data, error),
-        State::Diverges { held, epoch, end } => {
-            tell_positions(&mut data, &held.positions);
+        LookupState::Failed(error) => set_error(&mut data, error),
+        LookupState::Diverges {
+            replica,
+            epoch,
+            end,
+        } => {
+            set_positions(&mut data, &replica.positions);
             let mut diverging = EpochEndOffset::default();
             diverging.epoch = epoch;
             diverging.end_offset = end.0;
             data.diverging_epoch = diverging;
         }
-        State::Elsewhere { held, nearer } => {
-            tell_positions(&mut data, &held.positions);
-            data.preferred_read_replica = messages::BrokerId(nearer);
+        LookupState::Redirected {
+            replica,
+            preferred_replica,
+        } => {
+            set_positions(&mut data, &replica.positions);
+            data.preferred_read_replica = messages::BrokerId(preferred_replica);
         }
-        // A follower's, which lacks what the client has read: its leader may have more to say.
-        State::Readable(held) if offset > held.positions.log_end => {
-            refuse(&mut data, ErrorCode::OffsetNotAvailable);
+        // This follower is behind the client's position. The leader may have the offset.
+        LookupState::Readable(replica) if offset > replica.positions.log_end => {
+            set_error(&mut data, ErrorCode::OffsetNotAvailable);
         }
-        State::Readable(held) => {
-            tell_positions(&mut data, &held.positions);
-            if limits.mark == Mark::LastStable {
+        LookupState::Readable(replica) => {
+            set_positions(&mut data, &replica.positions);
+            if limits.mark == FetchIsolation::LastStable {
                 data.aborted_transactions = Some(Vec::new());
             }
-            let wanted = ahead::Wanted {
-                group: held.handle.group(),
+            let range = read_ahead::ReadRange {
+                group: replica.handle.group(),
                 from: offset,
                 mark: limits.mark,
                 max_bytes,
             };
-            match add_records(call, &held, wanted, turn, &mut data).await {
-                Ok(is_cut) => fills = is_cut && turn.left < limits.max_bytes / LAST_PART,
-                Err(refused) => {
-                    if refused.code != ErrorCode::OffsetOutOfRange {
-                        tracing::error!(topic = held.topic.topic.name, partition = key.partition, %offset, reason = refused.message, "cannot read");
+            match add_records(ctx, &replica, range, progress, &mut data).await {
+                Ok(is_truncated) => {
+                    fills_response =
+                        is_truncated && progress.remaining < limits.max_bytes / NEARLY_FULL_DIVISOR
+                }
+                Err(api_error) => {
+                    if api_error.code != ErrorCode::OffsetOutOfRange {
+                        tracing::error!(topic = replica.topic.topic.name, partition = key.partition, %offset, reason = api_error.message, "failed to read records");
                     }
-                    refuse(&mut data, refused.code);
+                    set_error(&mut data, api_error.code);
                 }
             }
         }
     }
-    let part = Part { key, data };
-    Got { part, fills }
+    let part = PartitionResult { key, data };
+    PartitionRead {
+        part,
+        fills_response,
+    }
 }
 
-/// Those that the answer has room for. Says whether a read has left some out for want of that room.
+/// Adds the records that fit in the response. Returns whether the read was cut short by the
+/// response's size limit.
 async fn add_records(
-    call: &Call,
-    held: &Held,
-    mut wanted: ahead::Wanted,
-    turn: Turn,
+    ctx: &RequestContext,
+    replica: &LocalReplica,
+    mut range: read_ahead::ReadRange,
+    progress: ResponseProgress,
     data: &mut PartitionData,
-) -> Result<bool, Refused> {
-    let (from, upto) = (wanted.from, held.positions.at(wanted.mark));
-    if upto <= from {
+) -> Result<bool, ApiError> {
+    let (from, limit) = (range.from, replica.positions.at(range.mark));
+    if limit <= from {
         return Ok(false);
     }
-    if wanted.max_bytes.min(turn.left) == 0 && !turn.is_first {
-        read_ahead(call, held, wanted);
+    if range.max_bytes.min(progress.remaining) == 0 && !progress.is_first {
+        prefetch(ctx, replica, range);
         return Ok(false);
     }
-    let is_short = turn.left < wanted.max_bytes;
-    wanted.max_bytes = wanted.max_bytes.min(turn.left);
-    let records = read(call, held, wanted, turn.is_first).await?;
-    held.topic.counters.fetched(records.len());
-    if !turn.is_crowded {
-        read_on(call, held, wanted, &records);
+    let is_limited = progress.remaining < range.max_bytes;
+    range.max_bytes = range.max_bytes.min(progress.remaining);
+    let records = read(ctx, replica, range, progress.is_first).await?;
+    replica.topic.counters.fetched(records.len());
+    if !progress.is_oversubscribed {
+        prefetch_next(ctx, replica, range, &records);
     }
-    if wanted.mark == Mark::LastStable {
-        data.aborted_transactions = Some(aborted(held, from, &records));
+    if range.mark == FetchIsolation::LastStable {
+        data.aborted_transactions = Some(aborted_transactions(replica, from, &records));
     }
-    let is_cut = is_short && end_of(&records, from) < upto;
+    let is_truncated = is_limited && next_offset(&records, from) < limit;
     data.records = Some(records);
-    Ok(is_cut)
+    Ok(is_truncated)
 }
 
-/// On a thread that may wait for the disk, unless what is wanted is in memory. Empty when the first batch is larger than `max_bytes` and need not come.
+/// Reads records from a prefetch, from memory, or else from disk on a blocking thread. Returns
+/// nothing if the first batch exceeds `max_bytes`, unless `is_first` is set.
 async fn read(
-    call: &Call,
-    held: &Held,
-    wanted: ahead::Wanted,
+    ctx: &RequestContext,
+    replica: &LocalReplica,
+    range: read_ahead::ReadRange,
     is_first: bool,
-) -> Result<Bytes, Refused> {
-    let ahead::Wanted {
+) -> Result<Bytes, ApiError> {
+    let read_ahead::ReadRange {
         from,
         mark,
         max_bytes,
         ..
-    } = wanted;
+    } = range;
     let fitting = |records: Bytes| match records.len() as u64 > max_bytes && !is_first {
         true => Bytes::new(),
         false => records,
     };
-    if let Some(records) = call.caller.ahead.take(wanted).await {
+    if let Some(records) = ctx.caller.read_ahead.take(range).await {
         return Ok(fitting(records));
     }
-    if let Some(records) = held.handle.read_at_once(from, mark, max_bytes) {
+    if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {
         return Ok(fitting(records));
     }
-    let handle = held.handle.clone();
+    let handle = replica.handle.clone();
     let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
         handle.read(from, mark, max_bytes)
     });
     let records = work
         .await
-        .map_err(|error| Refused::new(ErrorCode::UnknownServerError, error.to_string()))??;
+        .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
     Ok(fitting(records))
 }
 
-/// When the client got about as much as it takes at once.
-fn read_on(call: &Call, held: &Held, got: ahead::Wanted, records: &Bytes) {
-    // One batch may be larger than what the client takes, and than what is counted for it.
-    if (much_of(&got)..=got.max_bytes).contains(&(records.len() as u64)) {
-        let from = end_of(records, got.from);
-        read_ahead(call, held, ahead::Wanted { from, ..got });
+/// Prefetches the records that follow, if this read returned at least about half of the client's
+/// limit.
+fn prefetch_next(
+    ctx: &RequestContext,
+    replica: &LocalReplica,
+    range: read_ahead::ReadRange,
+    records: &Bytes,
+) {
+    // A single batch can exceed the client's limit, and thus the memory that a prefetch reserves.
+    if (prefetch_threshold(&range)..=range.max_bytes).contains(&(records.len() as u64)) {
+        let from = next_offset(records, range.from);
+        prefetch(ctx, replica, read_ahead::ReadRange { from, ..range });
     }
 }
 
-/// When there is about as much as the client takes at once.
-fn read_ahead(call: &Call, held: &Held, wanted: ahead::Wanted) {
-    let (much, upto) = (much_of(&wanted), held.positions.at(wanted.mark));
-    if much <= wanted.max_bytes
-        && !call.caller.ahead.is_full()
-        && held.handle.bytes_between(wanted.from, upto, much) >= much
+/// Prefetches `range` if it holds at least about half of the client's limit.
+fn prefetch(ctx: &RequestContext, replica: &LocalReplica, range: read_ahead::ReadRange) {
+    let (threshold, limit) = (prefetch_threshold(&range), replica.positions.at(range.mark));
+    if threshold <= range.max_bytes
+        && !ctx.caller.read_ahead.is_full()
+        && replica.handle.bytes_between(range.from, limit, threshold) >= threshold
     {
-        let memory = &call.broker.reads;
-        call.caller.ahead.begin(&held.handle, wanted, memory);
+        let memory = &ctx.broker.read_budget;
+        ctx.caller.read_ahead.start(&replica.handle, range, memory);
     }
 }
 
-fn much_of(wanted: &ahead::Wanted) -> u64 {
-    (wanted.max_bytes / 2).max(AHEAD_BYTES)
+fn prefetch_threshold(range: &read_ahead::ReadRange) -> u64 {
+    (range.max_bytes / 2).max(MIN_READ_AHEAD_BYTES)
 }
 
-/// Where the client goes on.
-fn end_of(records: &Bytes, from: Offset) -> Offset {
+/// Returns the offset that the client will fetch next.
+fn next_offset(records: &Bytes, from: Offset) -> Offset {
     let batches = millrace_wire::batch::split(records.clone()).flatten();
     let last = batches.last();
     last.map_or(from, |batch| Offset(batch.header().next_offset()))
 }
 
-fn refuse(data: &mut PartitionData, error: ErrorCode) {
+fn set_error(data: &mut PartitionData, error: ErrorCode) {
     data.error_code = error.code();
     data.high_watermark = -1;
     data.last_stable_offset = -1;
     data.log_start_offset = -1;
     data.records = Some(Bytes::new());
-    // As Kafka tells it, which looks no further then.
+    // Kafka returns an empty list for these errors.
     if matches!(
         error,
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
@@ -497,16 +572,20 @@ fn refuse(data: &mut PartitionData, error: ErrorCode) {
     }
 }
 
-fn tell_positions(data: &mut PartitionData, positions: &Positions) {
+fn set_positions(data: &mut PartitionData, positions: &Positions) {
     data.high_watermark = positions.high_watermark.0;
     data.last_stable_offset = positions.last_stable.0;
     data.log_start_offset = positions.log_start.0;
 }
 
-/// In the order of their first offsets: clients rely on it.
-fn aborted(held: &Held, from: Offset, records: &Bytes) -> Vec<AbortedTransaction> {
-    let to = end_of(records, from);
-    let mut found = held.handle.view().aborted_in(from, to);
+/// Returns the aborted transactions in the range, sorted by first offset as clients require.
+fn aborted_transactions(
+    replica: &LocalReplica,
+    from: Offset,
+    records: &Bytes,
+) -> Vec<AbortedTransaction> {
+    let to = next_offset(records, from);
+    let mut found = replica.handle.view().aborted_in(from, to);
     found.sort_by_key(|transaction| transaction.first_offset);
     let entry = |transaction: &millrace_partition::aborted::AbortedTransaction| {
         let mut entry = AbortedTransaction::default();
@@ -522,8 +601,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_that_are_read_together_cannot_exceed_the_request() {
-        let count = |left| together([10, 10, 30, 1, 1, 1].into_iter(), left);
+    fn concurrent_reads_cannot_exceed_request_limit() {
+        let count = |remaining| concurrent_reads([10, 10, 30, 1, 1, 1].into_iter(), remaining);
         assert_eq!([0, 19, 20, 49, 50, 1000].map(count), [1, 1, 2, 2, 3, 4]);
     }
 }

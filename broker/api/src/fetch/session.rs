@@ -1,8 +1,11 @@
-//! What each client has asked for before, so that it need not repeat it, and what it was told, so that an answer can leave it
-//! out (KIP-227). A client whose session is gone hears so and begins a new one.
+//! Incremental fetch sessions (KIP-227).
+//!
+//! A session caches a client's partitions and the positions last sent for each, so that requests
+//! and responses only carry changes. A client whose session was evicted gets an error and starts a
+//! new one.
 
-use super::Key;
-use super::read::Part;
+use super::PartitionKey;
+use super::read::PartitionResult;
 use crate::text;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_request::FetchPartition;
@@ -11,81 +14,81 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Begins a session.
+/// The epoch that starts a session.
 const INITIAL_EPOCH: i32 = 0;
-/// Without a session, or the end of one.
+/// The epoch that closes a session, or fetches without one.
 const FINAL_EPOCH: i32 = -1;
 
-/// A session that was not used for so long gives its place to any new one (Kafka's value).
-const IDLE: Duration = Duration::from_secs(120);
+/// A session idle for this long can be evicted by any new session (Kafka's value).
+const IDLE_EVICTION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Partitions of all sessions together; beyond, fetches go without one.
-const MAX_PARTITIONS: usize = 500_000;
+/// Maximum partitions across all sessions. Beyond it, fetches are sessionless.
+const MAX_CACHED_PARTITIONS: usize = 500_000;
 
-/// A partition that is to be fetched, and how.
+/// A partition to fetch, with its offset and limits.
 #[derive(Clone, Debug)]
-pub struct Wanted {
-    pub key: Key,
+pub struct FetchTarget {
+    pub key: PartitionKey,
     pub partition: FetchPartition,
 }
 
-/// A fetch that has begun.
+/// A fetch in progress, resolved against its session.
 #[derive(Debug)]
-pub struct Begun {
-    /// 0 without a session.
+pub struct FetchContext {
+    /// 0 for a sessionless fetch.
     session_id: i32,
-    /// Only what has changed is to be told.
+    /// The response includes only partitions that changed.
     is_incremental: bool,
-    wanted: Vec<Wanted>,
+    targets: Vec<FetchTarget>,
 }
 
-impl Begun {
-    pub fn wanted(&self) -> &[Wanted] {
-        &self.wanted
+impl FetchContext {
+    pub fn targets(&self) -> &[FetchTarget] {
+        &self.targets
     }
 }
 
-/// All sessions of this broker.
+/// This broker's fetch session cache.
 #[derive(Debug)]
-pub struct Sessions {
+pub struct FetchSessions {
     slots: usize,
-    inner: Mutex<Inner>,
+    inner: Mutex<SessionCache>,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct SessionCache {
     sessions: HashMap<i32, Session>,
     partitions: usize,
 }
 
 #[derive(Debug)]
 struct Session {
-    /// That the next request must carry.
+    /// The epoch that the next request must carry.
     epoch: i32,
     by_id: bool,
-    used: Instant,
-    next_place: u64,
-    /// In the order in which they are read; one that had records goes to the end.
-    cached: BTreeMap<u64, Cached>,
-    places: HashMap<Key, u64>,
+    last_used: Instant,
+    next_position: u64,
+    /// The partitions in read order. A partition that returns records moves to the end.
+    cached: BTreeMap<u64, CachedPartition>,
+    positions: HashMap<PartitionKey, u64>,
 }
 
 #[derive(Debug)]
-struct Cached {
-    wanted: Wanted,
-    told: Option<Told>,
+struct CachedPartition {
+    target: FetchTarget,
+    last_sent: Option<SentPositions>,
 }
 
-/// What the client knows of a partition.
+/// The positions last sent to the client for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct SentPositions {
     high_watermark: i64,
     log_start: i64,
 }
 
-impl Sessions {
-    pub fn new(slots: usize) -> Sessions {
-        Sessions {
+impl FetchSessions {
+    pub fn new(slots: usize) -> FetchSessions {
+        FetchSessions {
             slots,
             inner: Mutex::default(),
         }
@@ -95,24 +98,25 @@ impl Sessions {
         self.lock().sessions.len()
     }
 
-    /// What is to be fetched: what the request names, or what its session holds once the request has changed it.
-    pub fn begin(&self, request: &FetchRequest) -> Result<Begun, ErrorCode> {
+    /// Resolves the partitions to fetch: those in a full request, or those in the session after
+    /// applying an incremental request.
+    pub fn begin(&self, request: &FetchRequest) -> Result<FetchContext, ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
         let mut inner = self.lock();
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             inner.remove(id);
-            let wanted = wanted(request);
+            let targets = request_targets(request);
             let session_id = match epoch {
-                INITIAL_EPOCH => self.make(&mut inner, &wanted),
+                INITIAL_EPOCH => self.create(&mut inner, &targets),
                 _ => 0,
             };
-            return Ok(Begun {
+            return Ok(FetchContext {
                 session_id,
                 is_incremental: false,
-                wanted,
+                targets,
             });
         }
-        let by_id = names_by_id(request);
+        let by_id = uses_topic_ids(request);
         let before = inner.partitions;
         let session = inner
             .sessions
@@ -124,61 +128,66 @@ impl Sessions {
         if by_id.is_some_and(|by_id| by_id != session.by_id) {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        let had = session.cached.len();
-        session.change(request);
+        let old_len = session.cached.len();
+        session.apply_request(request);
         session.epoch = next_epoch(epoch);
-        session.used = Instant::now();
-        let has = session.cached.len();
-        let wanted = session
+        session.last_used = Instant::now();
+        let new_len = session.cached.len();
+        let targets = session
             .cached
             .values()
-            .map(|cached| cached.wanted.clone())
+            .map(|cached| cached.target.clone())
             .collect();
-        inner.partitions = before - had + has;
-        if inner.partitions > MAX_PARTITIONS {
+        inner.partitions = before - old_len + new_len;
+        if inner.partitions > MAX_CACHED_PARTITIONS {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
-        // A session that holds nothing ends.
-        let session_id = match has {
+        // An empty session is closed.
+        let session_id = match new_len {
             0 => {
                 inner.remove(id);
                 0
             }
             _ => id,
         };
-        Ok(Begun {
+        Ok(FetchContext {
             session_id,
             is_incremental: true,
-            wanted,
+            targets,
         })
     }
 
-    /// The session's id for the answer, and of its parts those that are to be told.
-    pub fn end(&self, begun: Begun, parts: Vec<Part>) -> (i32, Vec<Part>) {
+    /// Returns the response's session ID and the partitions to include in it.
+    pub fn end(
+        &self,
+        context: FetchContext,
+        parts: Vec<PartitionResult>,
+    ) -> (i32, Vec<PartitionResult>) {
         let mut inner = self.lock();
-        let Some(session) = inner.sessions.get_mut(&begun.session_id) else {
-            return (begun.session_id, parts);
+        let Some(session) = inner.sessions.get_mut(&context.session_id) else {
+            return (context.session_id, parts);
         };
-        let told = parts
+        let included = parts
             .into_iter()
-            .filter(|part| session.tell(part) || !begun.is_incremental)
+            .filter(|part| session.record_response(part) || !context.is_incremental)
             .collect();
-        (begun.session_id, told)
+        (context.session_id, included)
     }
 
-    /// The session's id for an answer that is put off: one that was to begin does not, one that goes on has told nothing.
-    pub fn put_off(&self, begun: Begun) -> i32 {
-        if !begun.is_incremental {
-            self.lock().remove(begun.session_id);
+    /// Returns the session ID for an empty, throttled response. A session that this fetch created
+    /// is discarded. An existing session continues, with nothing recorded as sent.
+    pub fn end_throttled(&self, context: FetchContext) -> i32 {
+        if !context.is_incremental {
+            self.lock().remove(context.session_id);
             return 0;
         }
-        begun.session_id
+        context.session_id
     }
 
-    /// The id of a new session, or 0 when there is no place for one.
-    fn make(&self, inner: &mut Inner, wanted: &[Wanted]) -> i32 {
-        if wanted.is_empty() || !self.make_room(inner, wanted.len()) {
+    /// Creates a session and returns its ID, or 0 if the cache is full.
+    fn create(&self, inner: &mut SessionCache, targets: &[FetchTarget]) -> i32 {
+        if targets.is_empty() || !self.evict_for(inner, targets.len()) {
             return 0;
         }
         let id = loop {
@@ -189,23 +198,24 @@ impl Sessions {
         };
         let mut session = Session {
             epoch: next_epoch(INITIAL_EPOCH),
-            by_id: wanted.iter().any(|wanted| !wanted.key.id.is_nil()),
-            used: Instant::now(),
-            next_place: 0,
+            by_id: targets.iter().any(|target| !target.key.id.is_nil()),
+            last_used: Instant::now(),
+            next_position: 0,
             cached: BTreeMap::new(),
-            places: HashMap::new(),
+            positions: HashMap::new(),
         };
-        for wanted in wanted {
-            session.put(wanted.clone());
+        for target in targets {
+            session.put(target.clone());
         }
         inner.partitions += session.cached.len();
         inner.sessions.insert(id, session);
         id
     }
 
-    /// Whether there is a place for a session of so many partitions; ends an idle or a smaller one for it.
-    fn make_room(&self, inner: &mut Inner, partitions: usize) -> bool {
-        if inner.partitions + partitions > MAX_PARTITIONS {
+    /// Returns whether a session of this size fits, evicting an idle or smaller session if
+    /// necessary.
+    fn evict_for(&self, inner: &mut SessionCache, partitions: usize) -> bool {
+        if inner.partitions + partitions > MAX_CACHED_PARTITIONS {
             return false;
         }
         if inner.sessions.len() < self.slots {
@@ -214,8 +224,8 @@ impl Sessions {
         let idle = inner
             .sessions
             .iter()
-            .min_by_key(|(_, session)| session.used);
-        let idle = idle.filter(|(_, session)| session.used.elapsed() > IDLE);
+            .min_by_key(|(_, session)| session.last_used);
+        let idle = idle.filter(|(_, session)| session.last_used.elapsed() > IDLE_EVICTION_TIMEOUT);
         let smaller = || {
             let smallest = inner
                 .sessions
@@ -230,12 +240,12 @@ impl Sessions {
         true
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, SessionCache> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
+impl SessionCache {
     fn remove(&mut self, id: i32) {
         if let Some(session) = self.sessions.remove(&id) {
             self.partitions -= session.cached.len();
@@ -244,50 +254,55 @@ impl Inner {
 }
 
 impl Session {
-    fn change(&mut self, request: &FetchRequest) {
-        for wanted in wanted(request) {
-            self.put(wanted);
+    fn apply_request(&mut self, request: &FetchRequest) {
+        for target in request_targets(request) {
+            self.put(target);
         }
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
-                let key = Key {
+                let key = PartitionKey {
                     name: topic.topic.clone(),
                     id: topic.topic_id,
                     partition: *partition,
                 };
-                if let Some(place) = self.places.remove(&key) {
-                    self.cached.remove(&place);
+                if let Some(position) = self.positions.remove(&key) {
+                    self.cached.remove(&position);
                 }
             }
         }
     }
 
-    fn put(&mut self, wanted: Wanted) {
-        match self.places.get(&wanted.key) {
-            Some(place) => {
-                if let Some(cached) = self.cached.get_mut(place) {
-                    cached.wanted = wanted;
+    fn put(&mut self, target: FetchTarget) {
+        match self.positions.get(&target.key) {
+            Some(position) => {
+                if let Some(cached) = self.cached.get_mut(position) {
+                    cached.target = target;
                 }
             }
             None => {
-                self.places.insert(wanted.key.clone(), self.next_place);
-                let cached = Cached { wanted, told: None };
-                self.cached.insert(self.next_place, cached);
-                self.next_place += 1;
+                self.positions
+                    .insert(target.key.clone(), self.next_position);
+                let cached = CachedPartition {
+                    target,
+                    last_sent: None,
+                };
+                self.cached.insert(self.next_position, cached);
+                self.next_position += 1;
             }
         }
     }
 
-    /// Whether the client must hear of this part; notes that it does.
-    fn tell(&mut self, part: &Part) -> bool {
-        let Some(place) = self.places.get_mut(&part.key) else {
+    /// Returns whether an incremental response must include this partition, and records its
+    /// positions as sent.
+    fn record_response(&mut self, part: &PartitionResult) -> bool {
+        let Some(position) = self.positions.get_mut(&part.key) else {
             return true;
         };
-        let Some(cached) = self.cached.get_mut(place) else {
+        let Some(cached) = self.cached.get_mut(position) else {
             return true;
         };
         let data = &part.data;
-        let now = Told {
+        let current = SentPositions {
             high_watermark: data.high_watermark,
             log_start: data.log_start_offset,
         };
@@ -296,28 +311,28 @@ impl Session {
             .as_ref()
             .is_some_and(|records| !records.is_empty());
         let is_failed = data.error_code != 0;
-        let is_new = cached.told != Some(now);
-        // After an error the client is told everything once more.
-        cached.told = (!is_failed).then_some(now);
-        if has_records && let Some(cached) = self.cached.remove(place) {
-            *place = self.next_place;
-            self.next_place += 1;
-            self.cached.insert(*place, cached);
+        let is_new = cached.last_sent != Some(current);
+        // After an error, the positions are sent again.
+        cached.last_sent = (!is_failed).then_some(current);
+        if has_records && let Some(cached) = self.cached.remove(position) {
+            *position = self.next_position;
+            self.next_position += 1;
+            self.cached.insert(*position, cached);
         }
-        let is_sent_on = data.diverging_epoch.epoch >= 0 || data.preferred_read_replica.0 >= 0;
-        has_records || is_failed || is_new || is_sent_on
+        let is_redirected = data.diverging_epoch.epoch >= 0 || data.preferred_read_replica.0 >= 0;
+        has_records || is_failed || is_new || is_redirected
     }
 }
 
-fn wanted(request: &FetchRequest) -> Vec<Wanted> {
+fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
     let topics = request.topics.iter().flat_map(|topic| {
-        // Copies: a session would keep the whole request otherwise.
+        // Copy the name, or the session would keep the whole request frame alive.
         let name = TopicName(text(&**topic.topic));
         topic.partitions.iter().map(move |partition| {
             let mut partition = partition.clone();
             partition.unknown_tagged_fields.clear();
-            Wanted {
-                key: Key {
+            FetchTarget {
+                key: PartitionKey {
                     name: name.clone(),
                     id: topic.topic_id,
                     partition: partition.partition,
@@ -329,8 +344,8 @@ fn wanted(request: &FetchRequest) -> Vec<Wanted> {
     topics.collect()
 }
 
-/// `None` when the request names no topic.
-fn names_by_id(request: &FetchRequest) -> Option<bool> {
+/// Returns whether the request identifies topics by ID, or `None` if it has no topics.
+fn uses_topic_ids(request: &FetchRequest) -> Option<bool> {
     let topics = request.topics.iter().map(|topic| topic.topic_id);
     let forgotten = request
         .forgotten_topics_data
@@ -339,7 +354,7 @@ fn names_by_id(request: &FetchRequest) -> Option<bool> {
     topics.chain(forgotten).next().map(|id| !id.is_nil())
 }
 
-/// After the last comes 1: 0 begins a session.
+/// Wraps around to 1, because 0 starts a new session.
 fn next_epoch(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }

@@ -13,13 +13,13 @@ fn request(session_id: i32, session_epoch: i32, partitions: &[(&str, i32, i64)])
     request.session_id = session_id;
     request.session_epoch = session_epoch;
     for (topic, partition, offset) in partitions {
-        let mut asked = FetchPartition::default();
-        asked.partition = *partition;
-        asked.fetch_offset = *offset;
-        let mut of = FetchTopic::default();
-        of.topic = name(topic);
-        of.partitions = vec![asked];
-        request.topics.push(of);
+        let mut fetch_partition = FetchPartition::default();
+        fetch_partition.partition = *partition;
+        fetch_partition.fetch_offset = *offset;
+        let mut fetch_topic = FetchTopic::default();
+        fetch_topic.topic = name(topic);
+        fetch_topic.partitions = vec![fetch_partition];
+        request.topics.push(fetch_topic);
     }
     request
 }
@@ -32,12 +32,17 @@ fn forget(mut request: FetchRequest, topic: &str, partition: i32) -> FetchReques
     request
 }
 
-fn part(topic: &str, partition: i32, high_watermark: i64, records: &'static str) -> Part {
+fn part(
+    topic: &str,
+    partition: i32,
+    high_watermark: i64,
+    records: &'static str,
+) -> PartitionResult {
     let mut data = PartitionData::default();
     data.high_watermark = high_watermark;
     data.records = Some(Bytes::from_static(records.as_bytes()));
-    Part {
-        key: Key {
+    PartitionResult {
+        key: PartitionKey {
             name: name(topic),
             id: Uuid::nil(),
             partition,
@@ -46,52 +51,56 @@ fn part(topic: &str, partition: i32, high_watermark: i64, records: &'static str)
     }
 }
 
-fn keys<'a>(parts: impl IntoIterator<Item = &'a Key>) -> Vec<String> {
-    let show = |key: &Key| format!("{}-{}", &*key.name.0, key.partition);
+fn keys<'a>(parts: impl IntoIterator<Item = &'a PartitionKey>) -> Vec<String> {
+    let show = |key: &PartitionKey| format!("{}-{}", &*key.name.0, key.partition);
     parts.into_iter().map(show).collect()
 }
 
-fn asked(begun: &Begun) -> Vec<String> {
-    keys(begun.wanted().iter().map(|wanted| &wanted.key))
+fn target_keys(context: &FetchContext) -> Vec<String> {
+    keys(context.targets().iter().map(|target| &target.key))
 }
 
-fn told(sessions: &Sessions, begun: Begun, parts: Vec<Part>) -> Vec<String> {
-    let (_, parts) = sessions.end(begun, parts);
+fn respond(
+    sessions: &FetchSessions,
+    context: FetchContext,
+    parts: Vec<PartitionResult>,
+) -> Vec<String> {
+    let (_, parts) = sessions.end(context, parts);
     keys(parts.iter().map(|part| &part.key))
 }
 
-fn open(sessions: &Sessions, partitions: &[(&str, i32, i64)]) -> i32 {
-    let begun = sessions
+fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
+    let context = sessions
         .begin(&request(0, 0, partitions))
         .expect("a new session");
     let parts = partitions
         .iter()
         .map(|(topic, partition, _)| part(topic, *partition, 0, ""));
-    let (id, parts) = sessions.end(begun, parts.collect());
+    let (id, parts) = sessions.end(context, parts.collect());
     assert_eq!(
         parts.len(),
         partitions.len(),
-        "a full fetch is answered in full"
+        "a full fetch returns every partition"
     );
     id
 }
 
 #[test]
-fn a_session_remembers_what_was_asked_and_tells_what_is_new() {
-    let sessions = Sessions::new(10);
+fn session_caches_partitions_and_returns_only_changes() {
+    let sessions = FetchSessions::new(10);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0), ("b", 0, 0)]);
     assert_ne!(id, 0);
-    let begun = sessions
+    let context = sessions
         .begin(&request(id, 1, &[]))
         .expect("the next epoch");
-    assert_eq!(asked(&begun), ["a-0", "a-1", "b-0"]);
+    assert_eq!(target_keys(&context), ["a-0", "a-1", "b-0"]);
     let parts = vec![
         part("a", 0, 0, ""),
         part("a", 1, 5, ""),
         part("b", 0, 0, "x"),
     ];
-    assert_eq!(told(&sessions, begun, parts), ["a-1", "b-0"]);
-    let begun = sessions
+    assert_eq!(respond(&sessions, context, parts), ["a-1", "b-0"]);
+    let context = sessions
         .begin(&request(id, 2, &[]))
         .expect("the next epoch");
     let parts = vec![
@@ -99,76 +108,80 @@ fn a_session_remembers_what_was_asked_and_tells_what_is_new() {
         part("a", 1, 5, ""),
         part("b", 0, 0, ""),
     ];
-    assert_eq!(told(&sessions, begun, parts), Vec::<String>::new());
+    assert_eq!(respond(&sessions, context, parts), Vec::<String>::new());
 }
 
 #[test]
-fn a_partition_that_had_records_is_read_last_the_next_time() {
-    let sessions = Sessions::new(10);
+fn partition_with_records_moves_to_end() {
+    let sessions = FetchSessions::new(10);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
-    let begun = sessions
+    let context = sessions
         .begin(&request(id, 1, &[]))
         .expect("the next epoch");
-    told(
+    respond(
         &sessions,
-        begun,
+        context,
         vec![part("a", 0, 9, "x"), part("a", 1, 0, "")],
     );
-    let begun = sessions
+    let context = sessions
         .begin(&request(id, 2, &[]))
         .expect("the next epoch");
-    assert_eq!(asked(&begun), ["a-1", "a-0"]);
+    assert_eq!(target_keys(&context), ["a-1", "a-0"]);
 }
 
 #[test]
 fn partitions_are_added_changed_and_forgotten() {
-    let sessions = Sessions::new(10);
+    let sessions = FetchSessions::new(10);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let change = forget(request(id, 1, &[("a", 1, 7), ("c", 3, 0)]), "a", 0);
-    let begun = sessions.begin(&change).expect("the next epoch");
-    assert_eq!(asked(&begun), ["a-1", "c-3"]);
-    assert_eq!(begun.wanted()[0].partition.fetch_offset, 7);
+    let context = sessions.begin(&change).expect("the next epoch");
+    assert_eq!(target_keys(&context), ["a-1", "c-3"]);
+    assert_eq!(context.targets()[0].partition.fetch_offset, 7);
     let end = forget(forget(request(id, 2, &[]), "a", 1), "c", 3);
-    let begun = sessions.begin(&end).expect("the next epoch");
-    assert_eq!(begun.session_id, 0, "an empty session ends");
+    let context = sessions.begin(&end).expect("the next epoch");
+    assert_eq!(context.session_id, 0, "an empty session ends");
     assert_eq!(sessions.count(), 0);
 }
 
 #[test]
-fn an_unknown_session_and_a_wrong_epoch_are_refused() {
-    let sessions = Sessions::new(10);
-    let refused = |request| sessions.begin(&request).expect_err("it is refused");
+fn unknown_session_and_wrong_epoch_are_rejected() {
+    let sessions = FetchSessions::new(10);
+    let error_for = |request| {
+        sessions
+            .begin(&request)
+            .expect_err("the request should be rejected")
+    };
     assert_eq!(
-        refused(request(77, 1, &[])),
+        error_for(request(77, 1, &[])),
         ErrorCode::FetchSessionIdNotFound
     );
     let id = open(&sessions, &[("a", 0, 0)]);
     assert_eq!(
-        refused(request(id, 2, &[])),
+        error_for(request(id, 2, &[])),
         ErrorCode::InvalidFetchSessionEpoch
     );
     let mut by_id = request(id, 1, &[("", 0, 0)]);
     by_id.topics[0].topic_id = Uuid::from_u128(9);
-    assert_eq!(refused(by_id), ErrorCode::FetchSessionTopicIdError);
+    assert_eq!(error_for(by_id), ErrorCode::FetchSessionTopicIdError);
 }
 
 #[test]
-fn a_final_epoch_ends_the_session_and_fetches_without_one() {
-    let sessions = Sessions::new(10);
+fn final_epoch_closes_session_and_fetches_sessionless() {
+    let sessions = FetchSessions::new(10);
     let id = open(&sessions, &[("a", 0, 0)]);
-    let begun = sessions
+    let context = sessions
         .begin(&request(id, -1, &[("b", 0, 0)]))
         .expect("no session");
     assert_eq!(
-        (begun.session_id, asked(&begun)),
+        (context.session_id, target_keys(&context)),
         (0, vec!["b-0".to_owned()])
     );
     assert_eq!(sessions.count(), 0);
 }
 
 #[test]
-fn a_full_cache_takes_only_larger_sessions() {
-    let sessions = Sessions::new(1);
+fn full_cache_admits_only_larger_sessions() {
+    let sessions = FetchSessions::new(1);
     let first = open(&sessions, &[("a", 0, 0)]);
     assert_eq!(open(&sessions, &[("b", 0, 0)]), 0);
     let larger = open(&sessions, &[("b", 0, 0), ("b", 1, 0)]);
@@ -177,48 +190,48 @@ fn a_full_cache_takes_only_larger_sessions() {
 }
 
 #[test]
-fn an_error_is_told_each_time_and_the_partition_once_more_after_it() {
-    let sessions = Sessions::new(10);
+fn errors_are_always_sent_and_positions_resent_afterwards() {
+    let sessions = FetchSessions::new(10);
     let id = open(&sessions, &[("a", 0, 0)]);
     let failed = || {
         let mut part = part("a", 0, 0, "");
         part.data.error_code = 3;
         part
     };
-    for (epoch, part, is_told) in [
+    for (epoch, part, is_included) in [
         (1, failed(), true),
         (2, failed(), true),
         (3, part("a", 0, 0, ""), true),
         (4, part("a", 0, 0, ""), false),
     ] {
-        let begun = sessions
+        let context = sessions
             .begin(&request(id, epoch, &[]))
             .expect("the next epoch");
         assert_eq!(
-            told(&sessions, begun, vec![part]).len(),
-            usize::from(is_told),
+            respond(&sessions, context, vec![part]).len(),
+            usize::from(is_included),
             "epoch {epoch}"
         );
     }
 }
 
 #[test]
-fn after_the_last_epoch_comes_1() {
+fn epoch_wraps_to_1() {
     assert_eq!(next_epoch(i32::MAX), 1);
 }
 
 #[test]
-fn an_answer_that_is_put_off_begins_no_session_and_goes_on_with_one_that_is() {
-    let sessions = Sessions::new(10);
+fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
+    let sessions = FetchSessions::new(10);
     let partitions = &[("a", 0, 0), ("a", 1, 0)];
-    let begun = sessions.begin(&request(0, 0, partitions));
-    assert_eq!(sessions.put_off(begun.expect("a new session")), 0);
+    let context = sessions.begin(&request(0, 0, partitions));
+    assert_eq!(sessions.end_throttled(context.expect("a new session")), 0);
     assert_eq!(sessions.count(), 0);
     let id = open(&sessions, partitions);
-    let begun = sessions.begin(&request(id, 1, &[]));
-    assert_eq!(sessions.put_off(begun.expect("the next epoch")), id);
-    let begun = sessions.begin(&request(id, 2, &[]));
-    let begun = begun.expect("the epoch after");
+    let context = sessions.begin(&request(id, 1, &[]));
+    assert_eq!(sessions.end_throttled(context.expect("the next epoch")), id);
+    let context = sessions.begin(&request(id, 2, &[]));
+    let context = context.expect("the epoch after");
     let parts = vec![part("a", 0, 7, ""), part("a", 1, 0, "")];
-    assert_eq!(told(&sessions, begun, parts), ["a-0"]);
+    assert_eq!(respond(&sessions, context, parts), ["a-0"]);
 }

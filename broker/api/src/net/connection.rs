@@ -1,15 +1,16 @@
-//! One client: its requests in the order of their arrival, its answers in the same.
+//! One client connection. Requests are started in arrival order, and responses are written in the
+//! same order.
 //!
-//! Kafka takes one request of a connection at a time. So do we, but for appends, which may overlap one another: they are
-//! handed over in order, and wait for the disk together.
+//! Like Kafka, the broker handles one request per connection at a time. The exception is Produce,
+//! which is pipelined: appends are submitted in order and then wait for the disk together.
 
-use super::frame::{self, Ended};
-use super::listen::Limits;
-use crate::{Begun, Broker, Caller, Outcome, Serving};
-use millrace_common::budget::Share;
+use super::frame::{self, ReadFrameError};
+use super::listen::ConnectionLimits;
+use crate::{Broker, Caller, RequestOutcome, ResponseFuture, StartedFlag};
 use bytes::Buf as _;
 use futures_util::future::poll_immediate;
-use millrace_wire::Parts;
+use millrace_common::budget::Reservation;
+use millrace_wire::FrameParts;
 use millrace_wire::frame::decode_request_header;
 use std::future::poll_fn;
 use std::io;
@@ -22,42 +23,43 @@ use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, mpsc};
 use tokio_util::sync::CancellationToken;
 
-/// Requests of one connection that wait for their answers. More are not read.
+/// Maximum requests per connection awaiting a response. At this limit, reading pauses.
 const MAX_IN_FLIGHT: usize = 32;
 
-/// How long a client may leave an answer unread while others wait for the memory it holds. Clients do rest: those of Java read
-/// only while somebody polls.
-const PRESSED_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a client may leave a response unread while other requests wait for its memory. Short
+/// pauses are normal, since Java clients only read inside `poll()`.
+const CONTENDED_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether others may be served beside a request; held until it is answered.
-enum Turn {
+/// Controls whether other requests may run alongside a request. Held until its response is written.
+enum PipelineGuard {
     Shared { _guard: OwnedRwLockReadGuard<()> },
-    Alone { _guard: OwnedRwLockWriteGuard<()> },
+    Exclusive { _guard: OwnedRwLockWriteGuard<()> },
 }
 
 struct InFlight {
-    serving: Serving,
-    /// When it was there before anything had to be waited for.
-    outcome: Option<Outcome>,
-    hold: Hold,
+    future: ResponseFuture,
+    /// Set if the request completed before it was queued.
+    outcome: Option<RequestOutcome>,
+    guards: RequestGuards,
 }
 
-/// What a request keeps from others until its answer is written.
-struct Hold {
-    _turn: Turn,
-    _memory: Option<Share>,
+/// The resources that a request holds until its response is written.
+struct RequestGuards {
+    _pipeline: PipelineGuard,
+    _memory: Option<Reservation>,
 }
 
-/// Serves until the client is gone, until something is wrong, or until `stop`; what was begun is answered. Says why it ended
-/// when that is worth a line.
+/// Serves a connection until the client disconnects, an error occurs or `stop` is canceled.
+/// Requests in flight still get their responses. Returns the reason for closing, if it should be
+/// logged.
 pub async fn serve(
     socket: TcpStream,
     broker: Arc<Broker>,
     caller: Arc<Caller>,
-    limits: Arc<Limits>,
+    limits: Arc<ConnectionLimits>,
     stop: CancellationToken,
 ) -> Option<String> {
-    // A delay costs more than a small packet; an error shows at the next read.
+    // Latency matters more than small packets. Any socket error will surface on the next read.
     let _ = socket.set_nodelay(true);
     let (reader, writer) = socket.into_split();
     let (queue, queued) = mpsc::channel(MAX_IN_FLIGHT);
@@ -65,22 +67,25 @@ pub async fn serve(
     let writes = write_all(writer, queued, limits.idle);
     let (reads, writes) = (std::pin::pin!(reads), std::pin::pin!(writes));
     match futures_util::future::select(reads, writes).await {
-        futures_util::future::Either::Left((ended, writes)) => {
-            // The queue is closed: what is in it is answered yet.
+        futures_util::future::Either::Left((result, writes)) => {
+            // The queue is closed. Finish writing the responses that are still in it.
             match writes.await {
-                Err(why) => Some(why),
-                Ok(()) => worth_a_line(ended),
+                Err(reason) => Some(reason),
+                Ok(()) => loggable_reason(result),
             }
         }
-        futures_util::future::Either::Right((why, _)) => why.err(),
+        futures_util::future::Either::Right((reason, _)) => reason.err(),
     }
 }
 
-fn worth_a_line(ended: Result<(), Ended>) -> Option<String> {
-    match ended {
-        Ok(()) | Err(Ended::Closed | Ended::Torn | Ended::Idle(_)) => None,
-        Err(Ended::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionReset => None,
-        Err(why) => Some(why.to_string()),
+fn loggable_reason(result: Result<(), ReadFrameError>) -> Option<String> {
+    match result {
+        Ok(())
+        | Err(ReadFrameError::Closed | ReadFrameError::Truncated | ReadFrameError::Idle(_)) => None,
+        Err(ReadFrameError::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionReset => {
+            None
+        }
+        Err(reason) => Some(reason.to_string()),
     }
 }
 
@@ -88,66 +93,71 @@ async fn read_all(
     mut reader: OwnedReadHalf,
     broker: Arc<Broker>,
     caller: Arc<Caller>,
-    limits: Arc<Limits>,
+    limits: Arc<ConnectionLimits>,
     stop: CancellationToken,
     queue: mpsc::Sender<InFlight>,
-) -> Result<(), Ended> {
-    let turns = Arc::new(RwLock::new(()));
+) -> Result<(), ReadFrameError> {
+    let pipeline_lock = Arc::new(RwLock::new(()));
     loop {
         let length = tokio::select! {
             () = stop.cancelled() => return Ok(()),
             length = next_length(&mut reader, &limits, &queue) => length?,
         };
-        // Whoever sends on while they are throttled is not read; the socket's buffers fill.
-        if !unmuted(&broker, &caller, &limits, &stop).await? {
+        // A throttled client is not read from. If it keeps sending, the socket buffers fill up.
+        if !wait_until_unmuted(&broker, &caller, &limits, &stop).await? {
             return Ok(());
         }
-        let arrived = match length > frame::FIRST_BYTES {
+        let arrived = match length > frame::UNRESERVED_BYTES {
             true => rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize,
             false => 0,
         };
         let (mut request, memory) =
             frame::read_body(&mut reader, length, arrived, &limits.requests).await?;
         let header = decode_request_header(&mut request);
-        let overlaps = header
+        let is_pipelined = header
             .as_ref()
-            .is_ok_and(|header| crate::may_overlap(header.api_key));
-        let waits = header
+            .is_ok_and(|header| crate::can_pipeline(header.api_key));
+        let waits_for_others = header
             .as_ref()
-            .is_ok_and(|header| crate::waits_for_others(header.api_key));
-        let turn = match overlaps {
-            true => Turn::Shared {
-                _guard: turns.clone().read_owned().await,
+            .is_ok_and(|header| crate::waits_for_other_clients(header.api_key));
+        let pipeline_guard = match is_pipelined {
+            true => PipelineGuard::Shared {
+                _guard: pipeline_lock.clone().read_owned().await,
             },
-            false => Turn::Alone {
-                _guard: turns.clone().write_owned().await,
+            false => PipelineGuard::Exclusive {
+                _guard: pipeline_lock.clone().write_owned().await,
             },
         };
-        // The answer to the one before may have said so meanwhile.
-        if !unmuted(&broker, &caller, &limits, &stop).await? {
+        // The previous request may have muted the connection in the meantime.
+        if !wait_until_unmuted(&broker, &caller, &limits, &stop).await? {
             return Ok(());
         }
-        let begun = Begun::default();
-        let mut serving: Serving = match header {
-            Ok(header) => crate::serve(&broker, &caller, header, request, begun.clone()),
-            Err(error) => Box::pin(std::future::ready(Outcome::Close(error.to_string()))),
+        let started = StartedFlag::default();
+        let mut future: ResponseFuture = match header {
+            Ok(header) => crate::serve(&broker, &caller, header, request, started.clone()),
+            Err(error) => Box::pin(std::future::ready(RequestOutcome::Close(error.to_string()))),
         };
-        // The next request that may overlap with this one follows it, so that appends are in the order of their arrival.
-        let outcome = poll_fn(|context| match serving.as_mut().poll(context) {
+        // Poll a pipelined request until it has started before reading the next one, so that
+        // appends happen in arrival order.
+        let outcome = poll_fn(|context| match future.as_mut().poll(context) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
-            Poll::Pending if overlaps && !begun.is_so() => Poll::Pending,
+            Poll::Pending if is_pipelined && !started.is_started() => Poll::Pending,
             Poll::Pending => Poll::Ready(None),
         })
         .await;
-        // One that waits, for records or for a group, may do so for long, and a small one holds no more than any connection does.
-        // And members that wait for a missing one would hold the memory that it needs to join.
-        let is_light = outcome.is_none() && !overlaps && (waits || length <= frame::FIRST_BYTES);
+        // A request that waits for records or a group may wait for a long time, so release its
+        // memory reservation if it is small: it then uses no more than any idle connection. Group
+        // requests always release it, or waiting members could hold the memory that a missing
+        // member needs to join.
+        let release_memory = outcome.is_none()
+            && !is_pipelined
+            && (waits_for_others || length <= frame::UNRESERVED_BYTES);
         let in_flight = InFlight {
-            serving,
+            future,
             outcome,
-            hold: Hold {
-                _turn: turn,
-                _memory: (!is_light).then_some(memory),
+            guards: RequestGuards {
+                _pipeline: pipeline_guard,
+                _memory: (!release_memory).then_some(memory),
             },
         };
         if queue.send(in_flight).await.is_err() {
@@ -156,57 +166,58 @@ async fn read_all(
     }
 }
 
-/// Returns when the connection may be read from; false when `stop` comes before. A client whose turn comes only after it would
-/// be idle is ended as one that is.
-async fn unmuted(
+/// Waits until the connection is unmuted, and returns false if `stop` is canceled first. A
+/// connection that stays muted for the whole idle timeout is closed as idle.
+async fn wait_until_unmuted(
     broker: &Broker,
     caller: &Caller,
-    limits: &Limits,
+    limits: &ConnectionLimits,
     stop: &CancellationToken,
-) -> Result<bool, Ended> {
-    let mut patience = limits.idle;
-    while let Some(rest) = caller.mute.rest(&broker.quotas) {
+) -> Result<bool, ReadFrameError> {
+    let mut idle_left = limits.idle;
+    while let Some(mute_left) = caller.mute.remaining(&broker.quotas) {
         let _muted = broker.metrics.throttles.mute();
-        let step = rest.min(patience);
+        let step = mute_left.min(idle_left);
         tokio::select! {
             () = stop.cancelled() => return Ok(false),
-            () = tokio::time::sleep(step) => patience -= step,
+            () = tokio::time::sleep(step) => idle_left -= step,
         }
-        if patience.is_zero() {
-            return Err(Ended::Idle(limits.idle));
+        if idle_left.is_zero() {
+            return Err(ReadFrameError::Idle(limits.idle));
         }
     }
     Ok(true)
 }
 
-/// A connection is idle only while no request of it waits for its answer.
+/// Reads the next frame's length. The idle timeout does not apply while requests are in flight.
 async fn next_length(
     reader: &mut OwnedReadHalf,
-    limits: &Limits,
+    limits: &ConnectionLimits,
     queue: &mpsc::Sender<InFlight>,
-) -> Result<usize, Ended> {
+) -> Result<usize, ReadFrameError> {
     loop {
         match frame::read_length(reader, limits.idle, limits.max_request_bytes).await {
-            Err(Ended::Idle(_)) if queue.capacity() < MAX_IN_FLIGHT => {}
+            Err(ReadFrameError::Idle(_)) if queue.capacity() < MAX_IN_FLIGHT => {}
             length => return length,
         }
     }
 }
 
-/// Answers that are there together leave together: appends that shared a sync wake their producer once.
+/// Writes responses in request order. Responses that are ready together are written together, so
+/// appends that shared an fsync wake their producer only once.
 async fn write_all(
     mut writer: impl AsyncWrite + Unpin,
     mut queued: mpsc::Receiver<InFlight>,
-    patience: Duration,
+    write_timeout: Duration,
 ) -> Result<(), String> {
-    let mut answers = Answers::default();
+    let mut batch = ResponseBatch::default();
     loop {
         let mut next = std::pin::pin!(next_outcome(&mut queued));
         let ready = poll_immediate(&mut next).await;
-        let joins = matches!(ready, Some(Some((Outcome::Answer { .. }, _))));
-        if !joins
-            && !std::mem::take(&mut answers)
-                .send(&mut writer, patience)
+        let extends_batch = matches!(ready, Some(Some((RequestOutcome::Response { .. }, _))));
+        if !extends_batch
+            && !std::mem::take(&mut batch)
+                .send(&mut writer, write_timeout)
                 .await?
         {
             return Ok(());
@@ -217,153 +228,178 @@ async fn write_all(
         };
         match next {
             None => return Ok(()),
-            Some((Outcome::NoAnswer, _)) => {}
-            Some((Outcome::Close(why), _)) => return Err(why),
-            Some((Outcome::Answer { frame, held }, hold)) => {
-                answers.frames.append(frame);
-                answers.memory.extend(held);
-                answers.holds.push(hold);
+            Some((RequestOutcome::NoResponse, _)) => {}
+            Some((RequestOutcome::Close(reason), _)) => return Err(reason),
+            Some((
+                RequestOutcome::Response {
+                    frame,
+                    reservations: reservation,
+                },
+                guards,
+            )) => {
+                batch.frames.append(frame);
+                batch.memory.extend(reservation);
+                batch.guards.push(guards);
             }
         }
     }
 }
 
-async fn next_outcome(queued: &mut mpsc::Receiver<InFlight>) -> Option<(Outcome, Hold)> {
+async fn next_outcome(
+    queued: &mut mpsc::Receiver<InFlight>,
+) -> Option<(RequestOutcome, RequestGuards)> {
     let in_flight = queued.recv().await?;
     let outcome = match in_flight.outcome {
         Some(outcome) => outcome,
-        None => in_flight.serving.await,
+        None => in_flight.future.await,
     };
-    Some((outcome, in_flight.hold))
+    Some((outcome, in_flight.guards))
 }
 
-/// No more than were in flight: no request is read while they are gathered.
+/// Responses to write together. Their number is bounded by the requests in flight, because no
+/// request is read while they are collected.
 #[derive(Default)]
-struct Answers {
-    frames: Parts,
-    memory: Vec<Share>,
-    holds: Vec<Hold>,
+struct ResponseBatch {
+    frames: FrameParts,
+    memory: Vec<Reservation>,
+    guards: Vec<RequestGuards>,
 }
 
-impl Answers {
-    /// False when the client is gone.
+impl ResponseBatch {
+    /// Writes the responses. Returns false if the client has disconnected.
     async fn send(
         self,
         writer: &mut (impl AsyncWrite + Unpin),
-        patience: Duration,
+        write_timeout: Duration,
     ) -> Result<bool, String> {
-        let is_wanted = || self.memory.iter().any(Share::is_wanted);
-        match write(writer, self.frames, patience, is_wanted).await {
-            Ok(Written::All) => Ok(true),
+        let is_contended = || self.memory.iter().any(Reservation::has_waiters);
+        match write(writer, self.frames, write_timeout, is_contended).await {
+            Ok(WriteResult::Complete) => Ok(true),
             Err(_) => Ok(false),
-            Ok(Written::Unread) => Err(format!("an answer was not read for {patience:?}")),
-            Ok(Written::Pressed) => Err(format!(
-                "an answer was not read for {PRESSED_PATIENCE:?} while others waited for its memory"
+            Ok(WriteResult::TimedOut) => Err(format!(
+                "the client did not read a response for {write_timeout:?}"
+            )),
+            Ok(WriteResult::TimedOutContended) => Err(format!(
+                "the client did not read a response for {CONTENDED_WRITE_TIMEOUT:?} while other requests waited for its memory"
             )),
         }
     }
 }
 
-enum Written {
-    All,
-    Unread,
-    Pressed,
+enum WriteResult {
+    Complete,
+    TimedOut,
+    TimedOutContended,
 }
 
-/// Writes until nothing is taken for `patience`, or, while `is_wanted`, for less.
+/// Writes `frame`, and stops if the client reads nothing for `write_timeout`. A shorter timeout
+/// applies while `is_contended` is true.
 async fn write(
     writer: &mut (impl AsyncWrite + Unpin),
-    mut frame: Parts,
-    patience: Duration,
-    is_wanted: impl Fn() -> bool,
-) -> io::Result<Written> {
-    let mut unread = Duration::ZERO;
+    mut frame: FrameParts,
+    write_timeout: Duration,
+    is_contended: impl Fn() -> bool,
+) -> io::Result<WriteResult> {
+    let mut stalled_for = Duration::ZERO;
     while frame.has_remaining() {
-        let step = PRESSED_PATIENCE.min(patience);
+        let step = CONTENDED_WRITE_TIMEOUT.min(write_timeout);
         match tokio::time::timeout(step, writer.write_buf(&mut frame)).await {
             Ok(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(written) => {
                 written?;
-                unread = Duration::ZERO;
+                stalled_for = Duration::ZERO;
             }
-            Err(_) if is_wanted() => return Ok(Written::Pressed),
+            Err(_) if is_contended() => return Ok(WriteResult::TimedOutContended),
             Err(_) => {
-                unread += step;
-                if unread >= patience {
-                    return Ok(Written::Unread);
+                stalled_for += step;
+                if stalled_for >= write_timeout {
+                    return Ok(WriteResult::TimedOut);
                 }
             }
         }
     }
-    Ok(Written::All)
+    Ok(WriteResult::Complete)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::budget::Budget;
     use bytes::BytesMut;
+    use millrace_common::budget::MemoryBudget;
 
-    const PATIENCE: Duration = Duration::from_secs(600);
+    const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
 
-    async fn unread(held: &Share) -> (Written, Duration) {
+    async fn write_to_stalled_client(reservation: &Reservation) -> (WriteResult, Duration) {
         let (_client, mut server) = tokio::io::duplex(10);
-        let frame = Parts::from(BytesMut::zeroed(100));
-        let began = tokio::time::Instant::now();
-        let written = write(&mut server, frame, PATIENCE, || held.is_wanted()).await;
-        (written.expect("nothing fails"), began.elapsed())
+        let frame = FrameParts::from(BytesMut::zeroed(100));
+        let start_time = tokio::time::Instant::now();
+        let written = write(&mut server, frame, WRITE_TIMEOUT, || {
+            reservation.has_waiters()
+        })
+        .await;
+        (
+            written.expect("the write should not fail"),
+            start_time.elapsed(),
+        )
     }
 
-    /// What is written within a second of two answers with `behind` after them, and how the connection has ended by then.
-    async fn written_before(behind: Serving) -> (Vec<u8>, Option<Result<(), String>>) {
-        let answer = |bytes: &str| -> Serving {
-            let (frame, held) = (Parts::from(BytesMut::from(bytes)), Vec::new());
-            Box::pin(std::future::ready(Outcome::Answer { frame, held }))
+    /// Queues two responses, then `third`, then a last response. Returns the bytes written within a
+    /// second, and the writer's result if it has finished.
+    async fn written_before(third: ResponseFuture) -> (Vec<u8>, Option<Result<(), String>>) {
+        let respond = |bytes: &str| -> ResponseFuture {
+            let (frame, reservation) = (FrameParts::from(BytesMut::from(bytes)), Vec::new());
+            Box::pin(std::future::ready(RequestOutcome::Response {
+                frame,
+                reservations: reservation,
+            }))
         };
         let (queue, queued) = mpsc::channel(MAX_IN_FLIGHT);
-        for serving in [answer("one"), answer("two"), behind, answer("last")] {
+        for future in [respond("one"), respond("two"), third, respond("last")] {
             let _guard = Arc::new(RwLock::new(())).read_owned().await;
-            let hold = Hold {
-                _turn: Turn::Shared { _guard },
+            let guards = RequestGuards {
+                _pipeline: PipelineGuard::Shared { _guard },
                 _memory: None,
             };
             assert!(
                 queue
                     .try_send(InFlight {
-                        serving,
+                        future,
                         outcome: None,
-                        hold
+                        guards
                     })
                     .is_ok()
             );
         }
         drop(queue);
         let mut written = Vec::new();
-        let writes = write_all(&mut written, queued, PATIENCE);
-        let ended = tokio::time::timeout(Duration::from_secs(1), writes).await;
-        (written, ended.ok())
+        let writes = write_all(&mut written, queued, WRITE_TIMEOUT);
+        let result = tokio::time::timeout(Duration::from_secs(1), writes).await;
+        (written, result.ok())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn answers_leave_in_order_whatever_becomes_of_the_next_request() {
-        let waits = written_before(Box::pin(std::future::pending())).await;
-        assert_eq!(waits, (b"onetwo".to_vec(), None));
-        let closes = written_before(Box::pin(async { Outcome::Close("why".into()) })).await;
+    async fn responses_are_written_in_order_regardless_of_the_next_request() {
+        let waits_for_others = written_before(Box::pin(std::future::pending())).await;
+        assert_eq!(waits_for_others, (b"onetwo".to_vec(), None));
+        let closes = written_before(Box::pin(async { RequestOutcome::Close("why".into()) })).await;
         assert_eq!(closes, (b"onetwo".to_vec(), Some(Err("why".into()))));
-        let silent = written_before(Box::pin(async { Outcome::NoAnswer })).await;
+        let silent = written_before(Box::pin(async { RequestOutcome::NoResponse })).await;
         assert_eq!(silent, (b"onetwolast".to_vec(), Some(Ok(()))));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_may_stay_unread_until_others_wait_for_its_memory() {
-        let budget = Budget::new(0);
-        let held = budget.take(1).await;
-        assert!(matches!(unread(&held).await, (Written::Unread, PATIENCE)));
-        let wait = tokio::spawn(async move { budget.take(1).await });
+    async fn unread_response_times_out_sooner_under_memory_pressure() {
+        let budget = MemoryBudget::new(0);
+        let reservation = budget.reserve(1).await;
+        assert!(matches!(
+            write_to_stalled_client(&reservation).await,
+            (WriteResult::TimedOut, WRITE_TIMEOUT)
+        ));
+        let wait = tokio::spawn(async move { budget.reserve(1).await });
         tokio::task::yield_now().await;
         assert!(matches!(
-            unread(&held).await,
-            (Written::Pressed, PRESSED_PATIENCE)
+            write_to_stalled_client(&reservation).await,
+            (WriteResult::TimedOutContended, CONTENDED_WRITE_TIMEOUT)
         ));
         wait.abort();
     }

@@ -1,147 +1,160 @@
-//! Requests as they come off a socket: a length of four bytes and as many bytes. Memory is taken as bytes arrive, not as
-//! they are announced.
+//! Reads request frames from a socket: a four-byte length, followed by that many bytes. Memory is
+//! reserved as bytes arrive, not based on the announced length.
 
-use millrace_common::budget::{Budget, Share};
 use bytes::{Bytes, BytesMut};
+use millrace_common::budget::{MemoryBudget, Reservation};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Instant, timeout};
 
-/// As much of a frame is read before memory is asked for: most requests are whole by then, and who sends half of one holds
-/// nothing that others wait for.
-pub const FIRST_BYTES: usize = 4 * 1024;
+/// This much of a frame is read before any memory is reserved. Most requests fit in it, and a
+/// client that stalls within it holds no shared memory.
+pub const UNRESERVED_BYTES: usize = 4 * 1024;
 
-/// As much of a frame must have come before memory for all of it is taken. Until then it is twice what has come.
-const PROVEN_BYTES: usize = 64 * 1024;
+/// Once this much of a frame has arrived, memory is reserved for all of it. Until then, the
+/// reservation is twice the bytes received.
+const FULL_RESERVATION_THRESHOLD_BYTES: usize = 64 * 1024;
 
-/// A frame that has begun goes on within this time, or its connection ends: half a frame holds memory that others wait for.
-pub const STALL: Duration = Duration::from_secs(30);
+/// The connection is closed if a partial frame makes no progress for this long, because it holds
+/// shared memory.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The same while others do wait for that memory.
-pub const PRESSED_STALL: Duration = Duration::from_secs(1);
+/// The stall timeout while other requests are waiting for memory.
+pub const CONTENDED_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// While others wait for the memory a frame has to come in at this rate, after [`STALL`].
-const PRESSED_BYTES_PER_SECOND: usize = 256 * 1024;
+/// The minimum receive rate while other requests are waiting for memory, after a grace period of
+/// [`STALL_TIMEOUT`].
+const MIN_CONTENDED_BYTES_PER_SECOND: usize = 256 * 1024;
 
-/// Why there is no further frame.
+/// The reason that no further frame can be read.
 #[derive(Debug, thiserror::Error)]
-pub enum Ended {
-    /// Between two frames: as it should be.
+pub enum ReadFrameError {
+    /// A clean disconnect between two frames.
     #[error("the client closed the connection")]
     Closed,
-    #[error("nothing was sent for {0:?}")]
+    #[error("the connection was idle for {0:?}")]
     Idle(Duration),
     #[error("the connection was closed in the middle of a request")]
-    Torn,
-    #[error("a request stopped in the middle for {STALL:?}")]
+    Truncated,
+    #[error("a partial request stalled for {STALL_TIMEOUT:?}")]
     Stalled,
     #[error(
-        "a request stopped in the middle for {PRESSED_STALL:?} while others waited for its memory"
+        "a partial request stalled for {CONTENDED_STALL_TIMEOUT:?} while other requests waited for its memory"
     )]
-    Pressed,
-    #[error("a request came in too slowly while others waited for its memory")]
-    Slow,
-    #[error("a request of {length} bytes, {}", explain(*.length, *.limit))]
-    Length { length: i32, limit: i32 },
-    #[error("read: {0}")]
+    StalledContended,
+    #[error("a request arrived too slowly while other requests waited for its memory")]
+    TooSlow,
+    #[error("invalid request length of {length} bytes: {}", explain_length(*.length, *.limit))]
+    InvalidLength { length: i32, limit: i32 },
+    #[error("read failed: {0}")]
     Io(#[from] io::Error),
 }
 
-fn explain(length: i32, limit: i32) -> String {
+fn explain_length(length: i32, limit: i32) -> String {
     match length.to_be_bytes() {
         [0x16, 0x03, ..] => {
-            "which is the beginning of TLS: this listener speaks plaintext".to_owned()
+            "this looks like a TLS handshake, but the listener is plaintext".to_owned()
         }
         [b'G', b'E', b'T', b' ']
         | [b'P', b'O', b'S', b'T']
         | [b'H', b'E', b'A', b'D']
         | [b'P', b'U', b'T', b' '] => {
-            "which is the beginning of HTTP: this listener speaks Kafka's protocol".to_owned()
+            "this looks like an HTTP request, but the listener expects the Kafka protocol"
+                .to_owned()
         }
-        _ if length < 0 => "which is less than none".to_owned(),
-        _ => format!("the most is {limit} (socket.request.max.bytes)"),
+        _ if length < 0 => "the length must not be negative".to_owned(),
+        _ => format!("the maximum is {limit} (socket.request.max.bytes)"),
     }
 }
 
-/// Waits for the length of the next frame.
+/// Reads the length of the next frame.
 pub async fn read_length(
     socket: &mut (impl AsyncRead + Unpin),
     idle: Duration,
     limit: i32,
-) -> Result<usize, Ended> {
+) -> Result<usize, ReadFrameError> {
     let mut length = [0; 4];
     let first = timeout(idle, socket.read(&mut length)).await;
-    let mut have = first.map_err(|_| Ended::Idle(idle))??;
-    if have == 0 {
-        return Err(Ended::Closed);
+    let mut received = first.map_err(|_| ReadFrameError::Idle(idle))??;
+    if received == 0 {
+        return Err(ReadFrameError::Closed);
     }
-    while have < length.len() {
-        have += some(timeout(STALL, socket.read(&mut length[have..])).await)?;
+    while received < length.len() {
+        received +=
+            require_progress(timeout(STALL_TIMEOUT, socket.read(&mut length[received..])).await)?;
     }
     let length = i32::from_be_bytes(length);
     match usize::try_from(length) {
         Ok(bytes) if length <= limit => Ok(bytes),
-        _ => Err(Ended::Length { length, limit }),
+        _ => Err(ReadFrameError::InvalidLength { length, limit }),
     }
 }
 
-/// Reads a frame of so many bytes, in one piece where they are known to have `arrived`.
+/// Reads a frame body of `bytes` bytes. Memory is reserved in one step if enough of them have
+/// already `arrived`.
 pub async fn read_body(
     socket: &mut (impl AsyncRead + Unpin),
     bytes: usize,
     arrived: usize,
-    budget: &Budget,
-) -> Result<(Bytes, Share), Ended> {
-    if arrived >= bytes.min(PROVEN_BYTES) {
-        let share = budget.take(bytes).await;
+    budget: &MemoryBudget,
+) -> Result<(Bytes, Reservation), ReadFrameError> {
+    if arrived >= bytes.min(FULL_RESERVATION_THRESHOLD_BYTES) {
+        let reservation = budget.reserve(bytes).await;
         let mut frame = BytesMut::with_capacity(bytes);
-        fill(socket, &mut frame, bytes, Some(&share)).await?;
-        return Ok((frame.freeze(), share));
+        fill(socket, &mut frame, bytes, Some(&reservation)).await?;
+        return Ok((frame.freeze(), reservation));
     }
-    let mut have = bytes.min(FIRST_BYTES);
-    let mut frame = BytesMut::with_capacity(have);
-    fill(socket, &mut frame, have, None).await?;
-    let mut share = budget.take(have).await;
-    while have < bytes {
-        have = match have < PROVEN_BYTES {
-            true => bytes.min(2 * have),
+    let mut reserved = bytes.min(UNRESERVED_BYTES);
+    let mut frame = BytesMut::with_capacity(reserved);
+    fill(socket, &mut frame, reserved, None).await?;
+    let mut reservation = budget.reserve(reserved).await;
+    while reserved < bytes {
+        reserved = match reserved < FULL_RESERVATION_THRESHOLD_BYTES {
+            true => bytes.min(2 * reserved),
             false => bytes,
         };
-        // First given back, then taken: nobody waits for more while he holds some.
-        drop(share);
-        share = budget.take(have).await;
-        frame.reserve(have - frame.len());
-        fill(socket, &mut frame, have, Some(&share)).await?;
+        // To avoid deadlock, release the reservation before waiting for a larger one.
+        drop(reservation);
+        reservation = budget.reserve(reserved).await;
+        frame.reserve(reserved - frame.len());
+        fill(socket, &mut frame, reserved, Some(&reservation)).await?;
     }
-    Ok((frame.freeze(), share))
+    Ok((frame.freeze(), reservation))
 }
 
-/// Reads until the frame has so many bytes; `holding` is what it takes from others meanwhile.
+/// Reads until the frame has `bytes` bytes. `holding` is the memory reservation held in the
+/// meantime.
 async fn fill(
     socket: &mut (impl AsyncRead + Unpin),
     frame: &mut BytesMut,
     bytes: usize,
-    holding: Option<&Share>,
-) -> Result<(), Ended> {
-    let mut silent = Duration::ZERO;
-    let began = Instant::now();
-    let patience = STALL + Duration::from_secs((bytes / PRESSED_BYTES_PER_SECOND) as u64);
+    holding: Option<&Reservation>,
+) -> Result<(), ReadFrameError> {
+    let mut stalled_for = Duration::ZERO;
+    let started = Instant::now();
+    let time_limit =
+        STALL_TIMEOUT + Duration::from_secs((bytes / MIN_CONTENDED_BYTES_PER_SECOND) as u64);
     while frame.len() < bytes {
-        if began.elapsed() > patience && holding.is_some_and(Share::is_wanted) {
-            return Err(Ended::Slow);
+        if started.elapsed() > time_limit && holding.is_some_and(Reservation::has_waiters) {
+            return Err(ReadFrameError::TooSlow);
         }
-        let mut rest = (&mut *socket).take((bytes - frame.len()) as u64);
-        match (timeout(PRESSED_STALL, rest.read_buf(frame)).await, holding) {
+        let mut remaining = (&mut *socket).take((bytes - frame.len()) as u64);
+        match (
+            timeout(CONTENDED_STALL_TIMEOUT, remaining.read_buf(frame)).await,
+            holding,
+        ) {
             (Ok(read), _) => {
-                some(Ok(read))?;
-                silent = Duration::ZERO;
+                require_progress(Ok(read))?;
+                stalled_for = Duration::ZERO;
             }
-            (Err(_), Some(share)) if share.is_wanted() => return Err(Ended::Pressed),
+            (Err(_), Some(reservation)) if reservation.has_waiters() => {
+                return Err(ReadFrameError::StalledContended);
+            }
             (Err(_), _) => {
-                silent += PRESSED_STALL;
-                if silent >= STALL {
-                    return Err(Ended::Stalled);
+                stalled_for += CONTENDED_STALL_TIMEOUT;
+                if stalled_for >= STALL_TIMEOUT {
+                    return Err(ReadFrameError::Stalled);
                 }
             }
         }
@@ -149,10 +162,12 @@ async fn fill(
     Ok(())
 }
 
-fn some(read: Result<io::Result<usize>, tokio::time::error::Elapsed>) -> Result<usize, Ended> {
+fn require_progress(
+    read: Result<io::Result<usize>, tokio::time::error::Elapsed>,
+) -> Result<usize, ReadFrameError> {
     match read {
-        Err(_) => Err(Ended::Stalled),
-        Ok(Ok(0)) => Err(Ended::Torn),
+        Err(_) => Err(ReadFrameError::Stalled),
+        Ok(Ok(0)) => Err(ReadFrameError::Truncated),
         Ok(read) => Ok(read?),
     }
 }
@@ -166,8 +181,8 @@ mod tests {
     const IDLE: Duration = Duration::from_secs(600);
     const LIMIT: i32 = 1 << 20;
 
-    async fn read(mut bytes: &[u8]) -> Result<Bytes, Ended> {
-        let budget = Budget::new(1 << 20);
+    async fn read(mut bytes: &[u8]) -> Result<Bytes, ReadFrameError> {
+        let budget = MemoryBudget::new(1 << 20);
         let length = read_length(&mut bytes, IDLE, LIMIT).await?;
         Ok(read_body(&mut bytes, length, 0, &budget).await?.0)
     }
@@ -179,65 +194,78 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_come_out_as_they_went_in() {
+    async fn frames_round_trip() {
         for length in [
             0,
             1,
-            FIRST_BYTES,
-            FIRST_BYTES + 1,
-            PROVEN_BYTES + 1,
+            UNRESERVED_BYTES,
+            UNRESERVED_BYTES + 1,
+            FULL_RESERVATION_THRESHOLD_BYTES + 1,
             300_000,
         ] {
             let body: Vec<u8> = (0..length).map(|n| n as u8).collect();
             assert_eq!(read(&frame(&body)).await.unwrap(), body);
             let sent = [&body[..], b"next"].concat();
-            let (mut socket, budget) = (&sent[..], Budget::new(8 << 20));
+            let (mut socket, budget) = (&sent[..], MemoryBudget::new(8 << 20));
             let whole = read_body(&mut socket, length, sent.len(), &budget).await;
-            assert!(budget.taken_bytes() >= length);
+            assert!(budget.reserved_bytes() >= length);
             assert_eq!(whole.unwrap().0, body);
             assert_eq!(socket, b"next");
         }
     }
 
     #[tokio::test]
-    async fn the_end_of_the_stream_is_told_from_a_torn_frame() {
-        assert!(matches!(read(&[]).await, Err(Ended::Closed)));
-        assert!(matches!(read(&[0, 0]).await, Err(Ended::Torn)));
-        assert!(matches!(read(&frame(b"abc")[..6]).await, Err(Ended::Torn)));
+    async fn clean_close_is_distinguished_from_truncated_frame() {
+        assert!(matches!(read(&[]).await, Err(ReadFrameError::Closed)));
+        assert!(matches!(
+            read(&[0, 0]).await,
+            Err(ReadFrameError::Truncated)
+        ));
+        assert!(matches!(
+            read(&frame(b"abc")[..6]).await,
+            Err(ReadFrameError::Truncated)
+        ));
     }
 
     #[tokio::test]
-    async fn a_length_that_cannot_be_is_explained() {
-        let why = async |bytes: &[u8]| read(bytes).await.unwrap_err().to_string();
-        assert!(why(b"GET / HTTP/1.1\r\n").await.contains("HTTP"));
-        assert!(why(&[0x16, 0x03, 0x01, 0x02, 0x00]).await.contains("TLS"));
-        assert!(why(&[0xff; 4]).await.contains("less than none"));
+    async fn invalid_length_is_explained() {
+        let error_for = async |bytes: &[u8]| read(bytes).await.unwrap_err().to_string();
+        assert!(error_for(b"GET / HTTP/1.1\r\n").await.contains("HTTP"));
         assert!(
-            why(&i32::MAX.to_be_bytes())
+            error_for(&[0x16, 0x03, 0x01, 0x02, 0x00])
+                .await
+                .contains("TLS")
+        );
+        assert!(error_for(&[0xff; 4]).await.contains("must not be negative"));
+        assert!(
+            error_for(&i32::MAX.to_be_bytes())
                 .await
                 .contains("socket.request.max.bytes")
         );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn half_a_frame_and_silence_ends_and_gives_its_memory_back() {
+    async fn stalled_frame_times_out_and_releases_memory() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = Budget::new(1 << 20);
-        let sent = frame(&vec![7; 2 * PROVEN_BYTES]);
-        client.write_all(&sent[..PROVEN_BYTES + 9]).await.unwrap();
+        let budget = MemoryBudget::new(1 << 20);
+        let sent = frame(&vec![7; 2 * FULL_RESERVATION_THRESHOLD_BYTES]);
+        client
+            .write_all(&sent[..FULL_RESERVATION_THRESHOLD_BYTES + 9])
+            .await
+            .unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-        let ended = read_body(&mut server, length, 0, &budget).await.map(|_| ());
-        assert!(matches!(ended, Err(Ended::Stalled)));
-        assert_eq!(budget.taken_bytes(), 0);
-        let ended = read_length(&mut server, IDLE, LIMIT).await;
-        assert!(matches!(ended, Err(Ended::Idle(_))));
+        let result = read_body(&mut server, length, 0, &budget).await.map(|_| ());
+        assert!(matches!(result, Err(ReadFrameError::Stalled)));
+        assert_eq!(budget.reserved_bytes(), 0);
+        let result = read_length(&mut server, IDLE, LIMIT).await;
+        assert!(matches!(result, Err(ReadFrameError::Idle(_))));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn half_a_frame_makes_room_for_others_soon() {
+    async fn stalled_frame_times_out_sooner_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        // Of this size there is room for one.
-        let budget = Budget::new(8 * PROVEN_BYTES);
+        // The budget is too small for this frame and all the other requests.
+        let budget = MemoryBudget::new(8 * FULL_RESERVATION_THRESHOLD_BYTES);
         let sent = frame(&vec![7; 40_000]);
         client.write_all(&sent[..39_000]).await.unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
@@ -246,24 +274,27 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(10)).await;
             let mut others = Vec::new();
             for _ in 0..3 {
-                others.push(budget.take(40_000).await);
+                others.push(budget.reserve(40_000).await);
             }
         };
-        let began = tokio::time::Instant::now();
-        let (ended, ()) = tokio::join!(half, others);
-        assert!(matches!(ended.map(|_| ()), Err(Ended::Pressed)));
-        assert!(began.elapsed() <= 2 * PRESSED_STALL);
+        let started = tokio::time::Instant::now();
+        let (result, ()) = tokio::join!(half, others);
+        assert!(matches!(
+            result.map(|_| ()),
+            Err(ReadFrameError::StalledContended)
+        ));
+        assert!(started.elapsed() <= 2 * CONTENDED_STALL_TIMEOUT);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_sends_byte_after_byte_makes_room_for_others_too() {
+    async fn slow_sender_is_disconnected_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = Budget::new(8 * PROVEN_BYTES);
+        let budget = MemoryBudget::new(8 * FULL_RESERVATION_THRESHOLD_BYTES);
         let sent = frame(&vec![7; 40_000]);
         let drip = async {
             client.write_all(&sent[..39_000]).await.unwrap();
             for byte in &sent[39_000..] {
-                tokio::time::sleep(PRESSED_STALL / 2).await;
+                tokio::time::sleep(CONTENDED_STALL_TIMEOUT / 2).await;
                 if client.write_all(&[*byte]).await.is_err() {
                     return;
                 }
@@ -278,30 +309,30 @@ mod tests {
         let others = async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             for _ in 0..3 {
-                std::mem::forget(budget.take(40_000).await);
+                std::mem::forget(budget.reserve(40_000).await);
             }
         };
-        let began = Instant::now();
-        let (ended, (), ()) = tokio::join!(read, others, drip);
-        assert!(matches!(ended, Err(Ended::Slow)));
-        assert!(began.elapsed() <= STALL + 2 * PRESSED_STALL);
+        let started = Instant::now();
+        let (result, (), ()) = tokio::join!(read, others, drip);
+        assert!(matches!(result, Err(ReadFrameError::TooSlow)));
+        assert!(started.elapsed() <= STALL_TIMEOUT + 2 * CONTENDED_STALL_TIMEOUT);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_beginning_of_a_frame_holds_no_more_than_twice_what_came() {
+    async fn partial_frame_reserves_at_most_twice_the_received_bytes() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = Budget::new(64 << 20);
+        let budget = MemoryBudget::new(64 << 20);
         let mut sent = (100_i32 << 20).to_be_bytes().to_vec();
         sent.resize(4 + 10_000, 0);
         client.write_all(&sent).await.unwrap();
         let length = read_length(&mut server, IDLE, i32::MAX).await.unwrap();
         let read = read_body(&mut server, length, 10_000, &budget);
         tokio::pin!(read);
-        assert!(timeout(STALL / 2, &mut read).await.is_err());
+        assert!(timeout(STALL_TIMEOUT / 2, &mut read).await.is_err());
         assert!(
-            budget.taken_bytes() <= 2 * 10_000,
+            budget.reserved_bytes() <= 2 * 10_000,
             "{}",
-            budget.taken_bytes()
+            budget.reserved_bytes()
         );
     }
 }

@@ -1,12 +1,12 @@
-//! Accepting connections, as many as may be.
+//! Accepts client connections and enforces the connection limits.
 
 use super::connection;
-use super::pace::{Held, Pace};
+use super::throttle::{ConnectionThrottle, DelayedClosePermit};
 use crate::{Broker, Caller};
-use millrace_common::budget::Budget;
-use millrace_common::complaints::Complaints;
+use millrace_common::budget::MemoryBudget;
+use millrace_common::log_limiter::LogLimiter;
+use millrace_common::metrics::ListenerCounters;
 use millrace_config::BrokerConfig;
-use millrace_common::metrics::Accepting;
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -17,12 +17,12 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long accepting rests when there is no file descriptor left.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Backoff after `accept` fails, typically because file descriptors ran out.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What holds for all connections of a broker.
+/// Limits and counters shared by all of a broker's client connections.
 #[derive(Debug)]
-pub struct Limits {
+pub struct ConnectionLimits {
     /// `connections.max.idle.ms`
     pub idle: Duration,
     /// `socket.request.max.bytes`
@@ -30,22 +30,22 @@ pub struct Limits {
     /// `socket.listen.backlog.size`
     pub backlog: u32,
     /// `queued.max.request.bytes`
-    pub requests: Budget,
-    pub open: Open,
-    pub pace: Pace,
+    pub requests: MemoryBudget,
+    pub open: OpenConnections,
+    pub throttle: ConnectionThrottle,
 }
 
-/// The connections that there are.
+/// The number of open connections per IP address.
 #[derive(Debug, Default)]
-pub struct Open(Mutex<HashMap<IpAddr, usize>>);
+pub struct OpenConnections(Mutex<HashMap<IpAddr, usize>>);
 
-/// One of them.
-struct Counted {
-    limits: Arc<Limits>,
+/// One admitted connection. Dropping it decrements the count.
+struct ConnectionSlot {
+    limits: Arc<ConnectionLimits>,
     address: IpAddr,
 }
 
-impl Open {
+impl OpenConnections {
     pub fn count(&self) -> usize {
         self.0
             .lock()
@@ -55,38 +55,43 @@ impl Open {
     }
 }
 
-impl Limits {
+impl ConnectionLimits {
     fn admit(
-        self: &Arc<Limits>,
+        self: &Arc<ConnectionLimits>,
         config: &BrokerConfig,
         address: IpAddr,
-    ) -> Result<Counted, String> {
+    ) -> Result<ConnectionSlot, String> {
         let count = |limit: i32| usize::try_from(limit).unwrap_or(0);
         let mut open = self.open.0.lock().unwrap_or_else(PoisonError::into_inner);
         let total: usize = open.values().sum();
         if total >= count(config.max_connections) {
-            return Err(format!("there are {total} connections (max.connections)"));
+            return Err(format!(
+                "the broker already has {total} connections (max.connections)"
+            ));
         }
         let by_address = &config.max_connections_by_address;
-        let override_of = by_address.get(&address.to_string());
-        let most = override_of.map_or(count(config.max_connections_per_ip), |most| *most as usize);
-        let of_address = open.entry(address).or_default();
-        if *of_address >= most {
-            let why = format!("it has {of_address} connections (max.connections.per.ip)");
-            if *of_address == 0 {
+        let address_override = by_address.get(&address.to_string());
+        let max =
+            address_override.map_or(count(config.max_connections_per_ip), |max| *max as usize);
+        let address_count = open.entry(address).or_default();
+        if *address_count >= max {
+            let reason = format!(
+                "the address already has {address_count} connections (max.connections.per.ip)"
+            );
+            if *address_count == 0 {
                 open.remove(&address);
             }
-            return Err(why);
+            return Err(reason);
         }
-        *of_address += 1;
-        Ok(Counted {
+        *address_count += 1;
+        Ok(ConnectionSlot {
             limits: self.clone(),
             address,
         })
     }
 }
 
-impl Drop for Counted {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut open = self
             .limits
@@ -103,40 +108,41 @@ impl Drop for Counted {
     }
 }
 
-/// A listener that is bound, and may already have clients waiting.
-pub struct Listening {
+/// A bound listener. Clients may already be waiting in its backlog.
+pub struct BoundListener {
     listener: TcpListener,
     name: Arc<str>,
     pub address: SocketAddr,
 }
 
-/// Binds. Port 0 lets the system choose.
-pub fn listen(name: &str, address: SocketAddr, backlog: u32) -> io::Result<Listening> {
+/// Binds a listener. With port 0, the operating system picks the port.
+pub fn listen(name: &str, address: SocketAddr, backlog: u32) -> io::Result<BoundListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
-    // A broker that starts again finds its port in TIME_WAIT.
+    // Allow a restarted broker to bind while its port is in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     let listener = socket.listen(backlog)?;
-    Ok(Listening {
+    Ok(BoundListener {
         address: listener.local_addr()?,
         listener,
         name: name.into(),
     })
 }
 
-impl Listening {
-    /// Accepts until `stop`; connections end by it, too, and are counted by `tasks`.
+impl BoundListener {
+    /// Accepts connections until `stop` is canceled, which also closes them. Connection tasks are
+    /// spawned on `tasks`.
     pub async fn serve(
         self,
         broker: Arc<Broker>,
-        limits: Arc<Limits>,
+        limits: Arc<ConnectionLimits>,
         stop: CancellationToken,
         tasks: TaskTracker,
     ) {
-        let complaints = Arc::new(Complaints::default());
+        let log_limiter = Arc::new(LogLimiter::default());
         let counters = broker.metrics.connections.listener(&self.name);
         loop {
             let accepted = tokio::select! {
@@ -145,61 +151,61 @@ impl Listening {
             };
             let (socket, address) = match accepted {
                 Ok((socket, address)) => {
-                    // An IPv4 client of a socket for both families is that.
+                    // Convert IPv4-mapped addresses from a dual-stack socket to plain IPv4.
                     let ip = address.ip().to_canonical();
                     (socket, SocketAddr::new(ip, address.port()))
                 }
                 Err(error) => {
-                    complain(
-                        &complaints,
-                        |more| tracing::error!(listener = &*self.name, %error, more, "cannot accept a connection"),
+                    log_limited(
+                        &log_limiter,
+                        |more| tracing::error!(listener = &*self.name, %error, more, "failed to accept a connection"),
                     );
-                    tokio::time::sleep(AGAIN).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             };
-            let wait = limits.pace.wait(&broker);
+            let wait = limits.throttle.accept_delay(&broker);
             if !wait.is_zero() {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(%address, ms = wait.as_millis() as u64, "too many connections a second");
+                tracing::debug!(%address, ms = wait.as_millis() as u64, "broker connection rate exceeded; delaying accept");
                 tokio::select! {
                     () = stop.cancelled() => return,
                     () = tokio::time::sleep(wait) => {}
                 }
             }
-            if let Some(rest) = limits.pace.refuse(&broker, address.ip()) {
+            if let Some(delay) = limits.throttle.close_delay(&broker, address.ip()) {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
-                let ms = rest.as_millis() as u64;
-                tracing::debug!(%address, ms, "too many connections a second of one address");
-                if let Some(held) = limits.pace.hold() {
-                    tasks.spawn(hold(socket, rest, held, stop.clone()));
+                let ms = delay.as_millis() as u64;
+                tracing::debug!(%address, ms, "per-IP connection rate exceeded; closing connection");
+                if let Some(permit) = limits.throttle.try_acquire() {
+                    tasks.spawn(close_after(socket, delay, permit, stop.clone()));
                 }
                 continue;
             }
             match limits.admit(&broker.config(), address.ip()) {
-                Err(why) => {
-                    counters.refused.fetch_add(1, Ordering::Relaxed);
-                    complain(
-                        &complaints,
-                        |more| tracing::warn!(%address, why, more, "connection refused"),
+                Err(reason) => {
+                    counters.rejected.fetch_add(1, Ordering::Relaxed);
+                    log_limited(
+                        &log_limiter,
+                        |more| tracing::warn!(%address, reason, more, "connection rejected"),
                     );
                 }
-                Ok(counted) => {
+                Ok(slot) => {
                     counters.accepted.fetch_add(1, Ordering::Relaxed);
                     let caller = Arc::new(Caller {
                         listener: self.name.clone(),
                         address,
                         mute: Default::default(),
-                        ahead: Default::default(),
+                        read_ahead: Default::default(),
                         software: Default::default(),
                     });
-                    let served = one(
+                    let served = serve_connection(
                         socket,
                         broker.clone(),
                         caller,
-                        counted,
+                        slot,
                         counters.clone(),
-                        complaints.clone(),
+                        log_limiter.clone(),
                         stop.clone(),
                     );
                     tasks.spawn(served);
@@ -209,39 +215,45 @@ impl Listening {
     }
 }
 
-/// Closes a connection after a while, so that its client does not try again at once.
-async fn hold(socket: TcpStream, rest: Duration, held: Held, stop: CancellationToken) {
+/// Closes a connection after `delay`, so that the client does not reconnect immediately.
+async fn close_after(
+    socket: TcpStream,
+    delay: Duration,
+    permit: DelayedClosePermit,
+    stop: CancellationToken,
+) {
     tokio::select! {
         () = stop.cancelled() => {}
-        () = tokio::time::sleep(rest) => {}
+        () = tokio::time::sleep(delay) => {}
     }
-    drop((socket, held));
+    drop((socket, permit));
 }
 
-async fn one(
+async fn serve_connection(
     socket: TcpStream,
     broker: Arc<Broker>,
     caller: Arc<Caller>,
-    counted: Counted,
-    counters: Arc<Accepting>,
-    complaints: Arc<Complaints>,
+    slot: ConnectionSlot,
+    counters: Arc<ListenerCounters>,
+    log_limiter: Arc<LogLimiter>,
     stop: CancellationToken,
 ) {
     let address = caller.address;
-    let limits = counted.limits.clone();
-    if let Some(why) = connection::serve(socket, broker, caller, limits, stop).await {
+    let limits = slot.limits.clone();
+    if let Some(reason) = connection::serve(socket, broker, caller, limits, stop).await {
         counters.aborted.fetch_add(1, Ordering::Relaxed);
-        complain(
-            &complaints,
-            |more| tracing::warn!(%address, why, more, "connection closed"),
+        log_limited(
+            &log_limiter,
+            |more| tracing::warn!(%address, reason, more, "connection closed"),
         );
     }
-    drop(counted);
+    drop(slot);
 }
 
-/// Writes a line when one more may be; `more` is how many like it were left out before.
-fn complain(complaints: &Complaints, line: impl FnOnce(u64)) {
-    if let Some(more) = complaints.next() {
+/// Logs a line if the rate limit allows it. `line` receives the number of similar lines suppressed
+/// before it.
+fn log_limited(log_limiter: &LogLimiter, line: impl FnOnce(u64)) {
+    if let Some(more) = log_limiter.try_acquire() {
         line(more);
     }
 }
@@ -250,10 +262,10 @@ fn complain(complaints: &Complaints, line: impl FnOnce(u64)) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use millrace_config::Sources;
+    use millrace_config::ConfigSources;
 
     fn config() -> BrokerConfig {
-        let sources = Sources {
+        let sources = ConfigSources {
             overrides: [
                 "node.id=1",
                 "listeners=PLAINTEXT://localhost:0",
@@ -264,19 +276,19 @@ mod tests {
             ]
             .map(str::to_owned)
             .into(),
-            ..Sources::default()
+            ..ConfigSources::default()
         };
         BrokerConfig::load(&sources).unwrap().config
     }
 
-    fn limits() -> Arc<Limits> {
-        Arc::new(Limits {
+    fn limits() -> Arc<ConnectionLimits> {
+        Arc::new(ConnectionLimits {
             idle: Duration::from_secs(1),
             max_request_bytes: 1,
             backlog: 1,
-            requests: Budget::new(1),
-            open: Open::default(),
-            pace: Pace::default(),
+            requests: MemoryBudget::new(1),
+            open: OpenConnections::default(),
+            throttle: ConnectionThrottle::default(),
         })
     }
 
@@ -285,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_are_counted_in_all_and_by_address() {
+    fn connections_are_limited_in_total_and_per_address() {
         let (limits, config) = (limits(), config());
         let admit = |last: u8| limits.admit(&config, address(last));
         let first = admit(1).unwrap();
@@ -294,7 +306,7 @@ mod tests {
         let _third = admit(2).unwrap();
         assert!(admit(3).err().unwrap().contains("(max.connections)"));
         drop(first);
-        assert!(admit(9).is_err(), "its override is none");
+        assert!(admit(9).is_err(), "this address has an override of 0");
         let _again = admit(1).unwrap();
         assert_eq!(limits.open.count(), 3);
     }

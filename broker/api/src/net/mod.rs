@@ -1,11 +1,12 @@
-//! Client sockets: frames in, frames out, in order and bounded.
+//! The client network layer: reads request frames and writes response frames, in order and with
+//! bounded memory.
 //!
-//! [`listen`] accepts and counts, [`connection`] serves one client, [`frame`] reads its requests. What a request means is the
-//! business of `api`.
+//! [`listen`] accepts and counts connections, [`connection`] serves one client, and [`frame`] reads
+//! its requests. The API layer interprets them.
 
 mod connection;
 mod frame;
 mod listen;
-mod pace;
+mod throttle;
 
-pub use listen::{Limits, Listening, listen};
+pub use listen::{BoundListener, ConnectionLimits, listen};

@@ -1,25 +1,26 @@
-//! Produce: appends one record batch to each of some partitions.
+//! Produce: appends one record batch to each partition in the request.
 //!
-//! All appends of a request are handed to the engine before [`Call::has_begun`] is said, so that requests of one connection
-//! are appended in their order while several of them wait for the disk.
+//! All appends of a request are submitted to the replica engine before
+//! [`RequestContext::mark_started`] is called. Pipelined requests on a connection are therefore
+//! appended in order, even while several of them wait for the disk.
 
 mod records;
-mod rejected;
-mod sent;
+mod rejection;
+mod single_batch;
 
-pub use records::Inspection;
+pub use records::ValidationPool;
 
-use super::topics::{self, Held};
-use super::{Call, Reply};
-use millrace_common::clock;
-use millrace_replica::AppendError;
-use millrace_metadata::is_internal;
-use millrace_partition::Appended;
-use millrace_quota::Kind;
-use millrace_raft::Failure;
-use millrace_common::ports::Ack;
-use millrace_cluster::reconcile::HostedTopic;
+use super::topics::{self, LocalReplica};
+use super::{Reply, RequestContext};
 use bytes::Bytes;
+use millrace_cluster::reconcile::HostedTopic;
+use millrace_common::clock;
+use millrace_common::ports::Ack;
+use millrace_metadata::is_internal;
+use millrace_partition::AppendInfo;
+use millrace_quota::QuotaKind;
+use millrace_raft::RaftError;
+use millrace_replica::AppendError;
 use millrace_wire::batch::NO_TIMESTAMP;
 use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_wire::messages::produce_response::{
@@ -27,43 +28,45 @@ use millrace_wire::messages::produce_response::{
 };
 use millrace_wire::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicName, Uuid};
 use millrace_wire::{Batch, ErrorCode};
-use records::Wanted;
-use rejected::Rejected;
+use records::BatchPolicy;
+use rejection::ProduceRejection;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// From here on topics are named by id.
-const BY_ID: i16 = 13;
+/// The first version that identifies topics by ID.
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 
-/// A leadership that goes to another broker is on its way for some milliseconds. A client that is told who has it goes there, one that is told
-/// that it is gone waits for longer than that, and asks.
-const NEW_LEADER_PATIENCE: Duration = Duration::from_millis(250);
+/// Maximum wait for the new leader to be known after a leadership change, which takes a few
+/// milliseconds. A client that gets a leader hint retries there at once. Without one, it backs off
+/// for longer and refreshes its metadata.
+const NEW_LEADER_WAIT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How an append went; one that was handed over answers later.
-enum Step {
+/// The state of one partition's append: rejected, or submitted and awaiting its result.
+enum AppendState {
     Rejected {
-        rejected: Rejected,
+        rejected: ProduceRejection,
         log_start: Option<i64>,
     },
-    Waits {
-        led: Box<Held>,
-        answer: oneshot::Receiver<Result<Appended, AppendError>>,
-        /// Until when the client waits for other replicas.
+    Submitted {
+        leader_replica: Box<LocalReplica>,
+        completion: oneshot::Receiver<Result<AppendInfo, AppendError>>,
+        /// When to stop waiting for replication.
         deadline: Option<Instant>,
     },
 }
 
-pub async fn handle(call: &Call, request: ProduceRequest) -> Reply<ProduceResponse> {
-    // Before anything is waited for: the next request of the connection may be read before this one is answered.
-    call.take_bytes(Kind::Produce, call.bytes);
+pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<ProduceResponse> {
+    // Charge the quota before any wait, because the connection may read its next request before
+    // this one completes.
+    ctx.charge_bytes(QuotaKind::Produce, ctx.request_bytes);
     let acks = request.acks;
-    let hosting = call.broker.replicas.hosting();
+    let hosting = ctx.broker.replicas.hosted();
     let now_ms = clock::now_ms();
-    // As in Kafka, none at all is a time that is over at once.
+    // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let mut begun = Vec::with_capacity(request.topic_data.len());
+    let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
             name,
@@ -71,226 +74,263 @@ pub async fn handle(call: &Call, request: ProduceRequest) -> Reply<ProduceRespon
             partition_data,
             ..
         } = topic;
-        let found = topics::find(&hosting, &name, &topic_id, call.version >= BY_ID);
-        let mut steps = Vec::with_capacity(partition_data.len());
+        let found = topics::find(
+            &hosting,
+            &name,
+            &topic_id,
+            ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
+        );
+        let mut appends = Vec::with_capacity(partition_data.len());
         for data in partition_data {
             let index = data.index;
-            let asked = Asked {
+            let params = AppendParams {
                 acks,
                 now_ms,
                 timeout,
             };
-            steps.push((index, begin(call, found, data, asked).await));
+            appends.push((index, start_append(ctx, found, data, params).await));
         }
-        begun.push((name, topic_id, steps));
+        started.push((name, topic_id, appends));
     }
-    call.has_begun();
+    ctx.mark_started();
     if acks == 0 {
-        return unacknowledged(begun);
+        return unacknowledged(started);
     }
     let mut response = ProduceResponse::default();
-    let mut moved = false;
-    // Of all partitions together.
-    let known_by = Instant::now() + NEW_LEADER_PATIENCE;
-    for (name, topic_id, steps) in begun {
+    let mut has_leader_hints = false;
+    // One deadline is shared by all partitions.
+    let hint_deadline = Instant::now() + NEW_LEADER_WAIT_TIMEOUT;
+    for (name, topic_id, appends) in started {
         let mut topic = TopicProduceResponse::default();
-        topic.partition_responses.reserve(steps.len());
-        // One after the other: while the first is waited for the others come, and nobody is woken for them.
-        for (index, step) in steps {
-            topic.partition_responses.push(end(index, step).await);
+        topic.partition_responses.reserve(appends.len());
+        // Await the results in order. Later appends complete while the first is awaited, which
+        // saves wakeups.
+        for (index, state) in appends {
+            topic
+                .partition_responses
+                .push(finish_append(index, state).await);
         }
-        let refused = topic.partition_responses.iter_mut();
-        let refused = refused.filter(|one| one.error_code == ErrorCode::NotLeaderOrFollower.code());
-        for partition in refused {
-            // Says who leads now (KIP-951), when that is known.
-            let found = topics::find(&hosting, &name, &topic_id, call.version >= BY_ID);
+        let misdirected = topic.partition_responses.iter_mut();
+        let misdirected =
+            misdirected.filter(|entry| entry.error_code == ErrorCode::NotLeaderOrFollower.code());
+        for partition in misdirected {
+            // Include the current leader, if known (KIP-951).
+            let found = topics::find(
+                &hosting,
+                &name,
+                &topic_id,
+                ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
+            );
             let Ok(topic) = found else {
                 continue;
             };
-            let heir = topics::heir(&call.broker, topic, partition.index, known_by);
-            if let Some((leader, epoch)) = heir.await {
+            let new_leader =
+                topics::await_new_leader(&ctx.broker, topic, partition.index, hint_deadline);
+            if let Some((leader, epoch)) = new_leader.await {
                 let mut current = LeaderIdAndEpoch::default();
                 current.leader_id = BrokerId(leader);
                 current.leader_epoch = epoch;
                 partition.current_leader = current;
             }
         }
-        moved |= topic
+        has_leader_hints |= topic
             .partition_responses
             .iter()
             .any(|partition| partition.current_leader.leader_id.0 >= 0);
-        match call.version {
-            BY_ID.. => topic.topic_id = topic_id,
+        match ctx.version {
+            FIRST_VERSION_WITH_TOPIC_IDS.. => topic.topic_id = topic_id,
             _ => topic.name = name,
         }
         response.responses.push(topic);
     }
-    if moved && call.version >= 10 {
-        response.node_endpoints = endpoints(call);
+    if has_leader_hints && ctx.version >= 10 {
+        response.node_endpoints = endpoints(ctx);
     }
-    Reply::Answer(response)
+    Reply::Response(response)
 }
 
-/// Nobody waits for an answer. A producer whose records were refused learns of it by the end of its connection.
-fn unacknowledged(begun: Vec<(TopicName, Uuid, Vec<(i32, Step)>)>) -> Reply<ProduceResponse> {
-    for (name, _, steps) in begun {
-        for (partition, step) in steps {
-            if let Step::Rejected { rejected, .. } = step {
-                let Rejected { code, why, .. } = rejected;
+/// Completes an `acks=0` request, which has no response. If any batch was rejected, the connection
+/// is closed to signal the failure.
+fn unacknowledged(
+    started: Vec<(TopicName, Uuid, Vec<(i32, AppendState)>)>,
+) -> Reply<ProduceResponse> {
+    for (name, _, appends) in started {
+        for (partition, state) in appends {
+            if let AppendState::Rejected { rejected, .. } = state {
+                let ProduceRejection { code, reason, .. } = rejected;
                 return Reply::Close(format!(
-                    "records for {}-{partition} with acks=0 were refused: {code}: {why}",
+                    "records for {}-{partition} with acks=0 were rejected: {code}: {reason}",
                     &**name
                 ));
             }
         }
     }
-    Reply::Nothing
+    Reply::NoResponse
 }
 
-/// What holds for every partition of a request.
+/// The request parameters that apply to all partitions.
 #[derive(Clone, Copy)]
-struct Asked {
+struct AppendParams {
     acks: i16,
     now_ms: i64,
     timeout: Duration,
 }
 
-async fn begin(
-    call: &Call,
+async fn start_append(
+    ctx: &RequestContext,
     topic: Result<&Arc<HostedTopic>, ErrorCode>,
     data: PartitionProduceData,
-    asked: Asked,
-) -> Step {
+    params: AppendParams,
+) -> AppendState {
     let index = data.index;
-    let (led, batch, ack) = match check(call, topic, data, asked.acks) {
+    let (leader_replica, batch, ack) = match check(ctx, topic, data, params.acks) {
         Ok(checked) => checked,
         Err(rejected) => {
-            let passes = [ErrorCode::NotLeaderOrFollower, ErrorCode::NotEnoughReplicas];
-            if passes.contains(&rejected.code)
+            let retriable = [ErrorCode::NotLeaderOrFollower, ErrorCode::NotEnoughReplicas];
+            if retriable.contains(&rejected.code)
                 && let Some(handle) = topic.ok().and_then(|topic| topic.partition(index))
             {
-                handle.view().note_refused();
+                handle.view().record_retriable_rejection();
             }
-            return Step::Rejected {
+            return AppendState::Rejected {
                 rejected,
                 log_start: None,
             };
         }
     };
-    let wanted = Wanted::of(&led.topic.config, asked.now_ms);
-    let fit = match batch {
-        Ok(batch) => records::fit(&call.broker.inspection, batch, wanted).await,
+    let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
+    let validated = match batch {
+        Ok(batch) => records::validate_batch(&ctx.broker.validation, batch, policy).await,
         Err(rejected) => Err(rejected),
     };
-    match fit {
-        Err(rejected) => Step::Rejected {
+    match validated {
+        Err(rejected) => AppendState::Rejected {
             rejected,
-            log_start: Some(led.handle.positions().log_start.0),
+            log_start: Some(leader_replica.handle.positions().log_start.0),
         },
-        Ok(batch) => append(led, batch, ack, asked),
+        Ok(batch) => append(leader_replica, batch, ack, params),
     }
 }
 
-/// Hands a batch to the engine.
-fn append(led: Held, batch: Bytes, ack: Ack, asked: Asked) -> Step {
-    let (sender, answer) = oneshot::channel();
-    let (counters, bytes) = (led.topic.counters.clone(), batch.len());
-    let has_others = led.handle.members().len() > 1;
-    led.handle
-        .append_then(batch, asked.now_ms, ack, move |result| {
+/// Submits a batch to the replica engine.
+fn append(
+    leader_replica: LocalReplica,
+    batch: Bytes,
+    ack: Ack,
+    params: AppendParams,
+) -> AppendState {
+    let (sender, completion) = oneshot::channel();
+    let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
+    let is_replicated = leader_replica.handle.members().len() > 1;
+    leader_replica
+        .handle
+        .append_with_callback(batch, params.now_ms, ack, move |result| {
             if let Ok(appended) = &result {
                 let records = appended.last_offset.0 - appended.base_offset.0 + 1;
                 counters.produced(bytes, records.unsigned_abs());
             }
-            // Nobody listens with acks=0, or after the client's timeout.
+            // The receiver is gone with `acks=0` or after the request timed out.
             let _ = sender.send(result);
         });
-    // The timeout bounds the wait for others, not for the disk here: that Kafka's producers wait for, too.
+    // As in Kafka, the timeout bounds the wait for other replicas, not the local disk write.
     let deadline = match ack {
-        Ack::Committed { .. } if has_others => Some(Instant::now() + asked.timeout),
+        Ack::Committed { .. } if is_replicated => Some(Instant::now() + params.timeout),
         Ack::Committed { .. } | Ack::Persisted | Ack::Proposed => None,
     };
-    Step::Waits {
-        led: Box::new(led),
-        answer,
+    AppendState::Submitted {
+        leader_replica: Box::new(leader_replica),
+        completion,
         deadline,
     }
 }
 
-type Checked = (Held, Result<Batch, Rejected>, Ack);
+type CheckedAppend = (LocalReplica, Result<Batch, ProduceRejection>, Ack);
 
-/// Everything but the records. What is wrong with the batch comes after what is wrong with its place.
+/// Validates everything except the records. A batch error is returned inside the result, so that
+/// topic and partition errors take precedence.
 fn check(
-    call: &Call,
+    ctx: &RequestContext,
     topic: Result<&Arc<HostedTopic>, ErrorCode>,
     data: PartitionProduceData,
     acks: i16,
-) -> Result<Checked, Rejected> {
+) -> Result<CheckedAppend, ProduceRejection> {
     if !(-1..=1).contains(&acks) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
     let topic = topic?;
-    let led = topics::led(topic, data.index, -1)?;
-    let batch = sent::only_batch(call.version, data.records.unwrap_or_default());
+    let leader_replica = topics::leader_replica(topic, data.index, -1)?;
+    let batch = single_batch::decode_single_batch(ctx.version, data.records.unwrap_or_default());
     if is_internal(&topic.topic.name) {
-        let why = format!("Cannot append to internal topic {}", topic.topic.name);
-        return Err(Rejected::unseen(ErrorCode::InvalidTopicException, why));
+        let reason = format!(
+            "Topic '{}' is internal, so clients cannot produce to it.",
+            topic.topic.name
+        );
+        return Err(ProduceRejection::without_log_start(
+            ErrorCode::InvalidTopicException,
+            reason,
+        ));
     }
     let is_transactional = |batch: &Batch| batch.header().attributes.is_transactional();
     if batch.as_ref().is_ok_and(is_transactional) {
-        let why = "The partition was not added to a transaction.";
-        return Err(Rejected::unseen(ErrorCode::InvalidTxnState, why).told());
+        let reason =
+            "The batch is transactional, but this partition is not part of an open transaction.";
+        return Err(
+            ProduceRejection::without_log_start(ErrorCode::InvalidTxnState, reason).with_message(),
+        );
     }
     let partition = &topic.topic.partitions[data.index as usize];
     let replicas = partition.replicas.len();
-    let wanted = (topic.config.min_insync_replicas as usize).min(replicas);
-    if acks == -1 && wanted > 1 {
-        let told = call.broker.replicas.cluster().leaders().of(partition.group);
-        let in_sync = told.map_or(1, |lead| lead.in_sync.len());
-        if in_sync < wanted {
-            let why = format!(
-                "The size of the current ISR {in_sync} is insufficient to satisfy the min.isr requirement of {wanted} for partition {}-{}",
+    let min_isr = (topic.config.min_insync_replicas as usize).min(replicas);
+    if acks == -1 && min_isr > 1 {
+        let announced = ctx.broker.replicas.cluster().leaders().get(partition.group);
+        let in_sync = announced.map_or(1, |lead| lead.in_sync.len());
+        if in_sync < min_isr {
+            let reason = format!(
+                "{in_sync} replica(s) are in sync, but min.insync.replicas requires {min_isr} for partition {}-{}.",
                 topic.topic.name, data.index
             );
-            return Err(Rejected::unseen(ErrorCode::NotEnoughReplicas, why));
+            return Err(ProduceRejection::without_log_start(
+                ErrorCode::NotEnoughReplicas,
+                reason,
+            ));
         }
     }
     let ack = match acks {
         0 => Ack::Proposed,
         1 => Ack::Persisted,
-        // More than there are replicas would wait for ever.
-        _ => Ack::Committed { voters: wanted },
+        // `min_isr` is capped at the replica count, or the append would wait forever.
+        _ => Ack::Committed { voters: min_isr },
     };
-    Ok((led, batch, ack))
+    Ok((leader_replica, batch, ack))
 }
 
-async fn end(index: i32, step: Step) -> PartitionProduceResponse {
-    let (led, answer, deadline) = match step {
-        Step::Rejected {
+async fn finish_append(index: i32, state: AppendState) -> PartitionProduceResponse {
+    let (leader_replica, completion, deadline) = match state {
+        AppendState::Rejected {
             rejected,
             log_start,
-        } => return rejected.answer(index, log_start),
-        Step::Waits {
-            led,
-            answer,
+        } => return rejected.into_response(index, log_start),
+        AppendState::Submitted {
+            leader_replica,
+            completion,
             deadline,
-        } => (led, answer, deadline),
+        } => (leader_replica, completion, deadline),
     };
-    let answer = match deadline {
-        None => Ok(answer.await),
-        Some(deadline) => tokio::time::timeout_at(deadline, answer).await,
+    let completion = match deadline {
+        None => Ok(completion.await),
+        Some(deadline) => tokio::time::timeout_at(deadline, completion).await,
     };
-    let rejected = match answer {
-        Ok(Ok(Ok(appended))) => return appended_at(index, &appended),
-        Ok(Ok(Err(error))) => Rejected::from(error),
-        Ok(Err(_)) => AppendError::Failed(Failure::Stopped).into(),
+    let rejected = match completion {
+        Ok(Ok(Ok(appended))) => return success_response(index, &appended),
+        Ok(Ok(Err(error))) => ProduceRejection::from(error),
+        Ok(Err(_)) => AppendError::Failed(RaftError::Stopped).into(),
         Err(_) => ErrorCode::RequestTimedOut.into(),
     };
-    let positions = led.handle.positions();
-    rejected.answer(index, Some(positions.log_start.0))
+    let positions = leader_replica.handle.positions();
+    rejected.into_response(index, Some(positions.log_start.0))
 }
 
-fn appended_at(index: i32, appended: &Appended) -> PartitionProduceResponse {
+fn success_response(index: i32, appended: &AppendInfo) -> PartitionProduceResponse {
     let mut response = PartitionProduceResponse::default();
     response.index = index;
     response.base_offset = appended.base_offset.0;
@@ -299,8 +339,8 @@ fn appended_at(index: i32, appended: &Appended) -> PartitionProduceResponse {
     response
 }
 
-fn endpoints(call: &Call) -> Vec<NodeEndpoint> {
-    let brokers = super::metadata::brokers(call);
+fn endpoints(ctx: &RequestContext) -> Vec<NodeEndpoint> {
+    let brokers = super::metadata::brokers(ctx);
     let endpoint = |broker: millrace_wire::messages::metadata_response::MetadataResponseBroker| {
         let mut endpoint = NodeEndpoint::default();
         endpoint.node_id = broker.node_id;

@@ -1,68 +1,75 @@
-//! Every record that a client sends is looked at before it is appended, as Kafka does: what is stored can be read again, by
-//! consumers and by log compaction. And a topic that asks for a codec gets its records in it.
+//! Validation of produced records.
 //!
-//! Small batches are looked at where the request is served. Whatever takes longer is done on a thread that may be busy, as
-//! many at a time as there are cores, and with a bound on the memory of all their decoders together.
+//! As in Kafka, every record is validated before it is appended, so that consumers and log
+//! compaction can read whatever is stored. Batches are recompressed if the topic requires a
+//! different codec.
+//!
+//! Small batches are validated inline. Larger ones run on blocking threads, at most one per core,
+//! with a shared bound on decoder memory.
 
-use super::rejected::Rejected;
-use millrace_common::budget::Budget;
-use millrace_config::{CompressionType, TimestampType, TopicConfig};
+use super::rejection::ProduceRejection;
 use bytes::{Bytes, BytesMut};
+use millrace_common::budget::MemoryBudget;
+use millrace_config::{CompressionType, TimestampType, TopicConfig};
 use millrace_wire::batch::{
-    self, BatchMut, Produced, RecordRules, RecordsError, RecordsRefusal, TimestampType as Stamped,
+    self, BatchMut, ProducedRecordsError, RecordRules, RecordsError, RecordsSummary,
+    TimestampType as Stamped,
 };
 use millrace_wire::compression::{self, Codec, decoder_memory_bytes};
 use millrace_wire::{Batch, Compression, ErrorCode};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// The most that one batch may hold when decompressed: more than any producer gathers, and what the broker can read again.
+/// Maximum decompressed size of a batch. It exceeds what producers batch in practice, and matches
+/// what the broker can read back.
 pub const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
-/// Uncompressed records of so many bytes are looked at at once: a tenth of a millisecond where they are as small as can be.
-const QUICK_BYTES: usize = 128 << 10;
-/// So are compressed ones of so many bytes, if they decompress to no more than [`QUICK_DECOMPRESSED_BYTES`].
-const QUICK_COMPRESSED_BYTES: usize = 16 << 10;
-const QUICK_DECOMPRESSED_BYTES: usize = 64 << 10;
-/// And if their decoder takes no more than this.
-const QUICK_MEMORY_BYTES: usize = 512 << 10;
+/// Uncompressed batches up to this size are validated inline. That takes 0.1 ms with the smallest
+/// possible records.
+const MAX_INLINE_BYTES: usize = 128 << 10;
+/// Compressed batches up to this size are validated inline if they decompress to at most
+/// [`MAX_INLINE_DECOMPRESSED_BYTES`].
+const MAX_INLINE_COMPRESSED_BYTES: usize = 16 << 10;
+const MAX_INLINE_DECOMPRESSED_BYTES: usize = 64 << 10;
+/// Inline validation also requires a decoder that needs at most this much memory.
+const MAX_INLINE_DECODER_BYTES: usize = 512 << 10;
 
-/// What all decoders and encoders may hold together. Who needs more than all of it waits until he is alone: zstd's highest
-/// level takes 128 MiB to read.
-const MEMORY_BYTES: usize = 64 << 20;
+/// Memory budget for all decoders and encoders together. A batch that needs more than this waits
+/// until it can run alone. Zstd's highest level needs 128 MiB to decode.
+const CODEC_MEMORY_BYTES: usize = 64 << 20;
 
-/// Where batches wait for a thread and for memory.
-pub struct Inspection {
-    turns: Arc<Semaphore>,
-    memory: Budget,
+/// Limits the threads and memory used to validate large batches.
+pub struct ValidationPool {
+    permits: Arc<Semaphore>,
+    memory: MemoryBudget,
 }
 
-impl Default for Inspection {
-    fn default() -> Inspection {
+impl Default for ValidationPool {
+    fn default() -> ValidationPool {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Inspection {
-            turns: Arc::new(Semaphore::new(cores)),
-            memory: Budget::new(MEMORY_BYTES),
+        ValidationPool {
+            permits: Arc::new(Semaphore::new(cores)),
+            memory: MemoryBudget::new(CODEC_MEMORY_BYTES),
         }
     }
 }
 
-/// What a topic makes of the records that are sent to it.
+/// A topic's requirements for produced batches.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct BatchPolicy {
     rules: RecordRules,
-    /// `None` keeps the producer's.
+    /// `None` keeps the producer's codec.
     codec: Option<Codec>,
     keeps_timestamps: bool,
     max_message_bytes: usize,
 }
 
-impl Wanted {
-    pub fn of(config: &TopicConfig, now_ms: i64) -> Wanted {
+impl BatchPolicy {
+    pub fn for_topic(config: &TopicConfig, now_ms: i64) -> BatchPolicy {
         let keeps_timestamps = config.message_timestamp_type == TimestampType::CreateTime;
         let earliest = now_ms.saturating_sub(config.message_timestamp_before_max_ms);
         let latest = now_ms.saturating_add(config.message_timestamp_after_max_ms);
-        Wanted {
+        BatchPolicy {
             rules: RecordRules {
                 needs_keys: config.cleanup_policy.compacts,
                 timestamps: keeps_timestamps.then_some(earliest..=latest),
@@ -74,61 +81,70 @@ impl Wanted {
         }
     }
 
-    /// The codec that this batch must be changed to.
-    fn other_codec(&self, batch: &Batch) -> Option<Codec> {
+    /// Returns the codec to recompress the batch with, if it differs from the batch's own.
+    fn target_codec(&self, batch: &Batch) -> Option<Codec> {
         let found = batch.header().attributes.compression().ok()?;
         self.codec.filter(|codec| codec.compression != found)
     }
 }
 
-fn codec(wanted: CompressionType) -> Option<Codec> {
-    let at = |compression, level| Codec { compression, level };
-    Some(match wanted {
+fn codec(policy: CompressionType) -> Option<Codec> {
+    let with_level = |compression, level| Codec { compression, level };
+    Some(match policy {
         CompressionType::Producer => return None,
         CompressionType::Uncompressed => Compression::None.into(),
-        CompressionType::Gzip(level) => at(Compression::Gzip, level.map(i32::from)),
+        CompressionType::Gzip(level) => with_level(Compression::Gzip, level.map(i32::from)),
         CompressionType::Snappy => Compression::Snappy.into(),
-        CompressionType::Lz4(level) => at(Compression::Lz4, Some(i32::from(level))),
-        CompressionType::Zstd(level) => at(Compression::Zstd, Some(level)),
+        CompressionType::Lz4(level) => with_level(Compression::Lz4, Some(i32::from(level))),
+        CompressionType::Zstd(level) => with_level(Compression::Zstd, Some(level)),
     })
 }
 
-/// The batch as it is to be appended.
-pub async fn fit(inspection: &Inspection, batch: Batch, wanted: Wanted) -> Result<Bytes, Rejected> {
+/// Validates a batch and returns the bytes to append.
+pub async fn validate_batch(
+    pool: &ValidationPool,
+    batch: Batch,
+    policy: BatchPolicy,
+) -> Result<Bytes, ProduceRejection> {
     let bytes = batch.header().size_bytes;
-    if bytes > wanted.max_message_bytes {
-        let limit = wanted.max_message_bytes;
-        let why = format!("the batch has {bytes} bytes, max.message.bytes is {limit}");
-        return Err(Rejected::unseen(ErrorCode::MessageTooLarge, why));
+    if bytes > policy.max_message_bytes {
+        let limit = policy.max_message_bytes;
+        let reason = format!("the batch has {bytes} bytes, max.message.bytes is {limit}");
+        return Err(ProduceRejection::without_log_start(
+            ErrorCode::MessageTooLarge,
+            reason,
+        ));
     }
-    match quickly(&batch, &wanted) {
-        Some(looked) => corrected(batch, looked, &wanted),
-        None => inspection.examine(batch, wanted).await,
+    match validate_inline(&batch, &policy) {
+        Some(validated) => fix_header(batch, validated, &policy),
+        None => pool.validate(batch, policy).await,
     }
 }
 
-/// What the records are, when it takes little to find out.
-fn quickly(batch: &Batch, wanted: &Wanted) -> Option<Result<Produced, RecordsRefusal>> {
+/// Validates the records inline if that is cheap. Returns `None` otherwise.
+fn validate_inline(
+    batch: &Batch,
+    policy: &BatchPolicy,
+) -> Option<Result<RecordsSummary, ProducedRecordsError>> {
     let codec = batch.header().attributes.compression();
-    if wanted.other_codec(batch).is_some() {
+    if policy.target_codec(batch).is_some() {
         return None;
     }
     let payload = batch.payload();
     match codec {
-        // Refused, and in few words.
-        Err(_) => Some(batch.validate_produced_records(&wanted.rules)),
-        Ok(Compression::None) => {
-            (payload.len() <= QUICK_BYTES).then(|| batch.validate_produced_records(&wanted.rules))
-        }
+        // An unknown codec is rejected without reading the records.
+        Err(_) => Some(batch.validate_produced_records(&policy.rules)),
+        Ok(Compression::None) => (payload.len() <= MAX_INLINE_BYTES)
+            .then(|| batch.validate_produced_records(&policy.rules)),
         Ok(codec) => {
-            // Zstd is decompressed in one call, without a window of its own.
-            let is_frugal = codec == Compression::Zstd
-                || decoder_memory_bytes(codec, &payload) <= QUICK_MEMORY_BYTES;
-            if payload.len() > QUICK_COMPRESSED_BYTES || !is_frugal {
+            // Zstd is decompressed in one call, which needs no separate window buffer.
+            let has_small_decoder = codec == Compression::Zstd
+                || decoder_memory_bytes(codec, &payload) <= MAX_INLINE_DECODER_BYTES;
+            if payload.len() > MAX_INLINE_COMPRESSED_BYTES || !has_small_decoder {
                 return None;
             }
-            match compression::decompress(codec, &payload, QUICK_DECOMPRESSED_BYTES) {
-                Ok(section) => Some(batch.validate_decompressed_records(&section, &wanted.rules)),
+            match compression::decompress(codec, &payload, MAX_INLINE_DECOMPRESSED_BYTES) {
+                Ok(section) => Some(batch.validate_decompressed_records(&section, &policy.rules)),
                 Err(compression::Error::TooLarge { .. }) => None,
                 Err(error) => Some(Err(RecordsError::Compression(error).into())),
             }
@@ -136,75 +152,81 @@ fn quickly(batch: &Batch, wanted: &Wanted) -> Option<Result<Produced, RecordsRef
     }
 }
 
-impl Inspection {
-    async fn examine(&self, batch: Batch, wanted: Wanted) -> Result<Bytes, Rejected> {
-        // First a turn, then memory: who has memory waits for nobody. Both are held until the thread is done, though the client
-        // may be gone.
-        let turn = self.turns.clone().acquire_owned().await;
-        let turn = turn.expect("the semaphore is never closed");
-        let share = self.memory.take(memory_bytes(&batch, &wanted)).await;
+impl ValidationPool {
+    async fn validate(&self, batch: Batch, policy: BatchPolicy) -> Result<Bytes, ProduceRejection> {
+        // Acquire the permit before the memory, so that no task waits while holding memory. Both
+        // are held until the thread finishes, even if the client disconnects.
+        let permit = self.permits.clone().acquire_owned().await;
+        let permit = permit.expect("the semaphore is never closed");
+        let reservation = self.memory.reserve(memory_bytes(&batch, &policy)).await;
         let work = tokio::task::spawn_blocking(move || {
-            let _held = (turn, share);
-            let looked = batch.validate_produced_records(&wanted.rules);
-            match (&looked, wanted.other_codec(&batch)) {
+            let _guards = (permit, reservation);
+            let validated = batch.validate_produced_records(&policy.rules);
+            match (&validated, policy.target_codec(&batch)) {
                 (Ok(produced), Some(codec)) => {
-                    batch.verify_crc().map_err(Rejected::corrupt)?;
-                    let limit = wanted.max_message_bytes;
+                    batch.verify_crc().map_err(ProduceRejection::corrupt)?;
+                    let limit = policy.max_message_bytes;
                     let bytes = batch.recompressed(codec, *produced, limit)?;
-                    let batch = Batch::decode(bytes).map_err(Rejected::corrupt)?;
-                    corrected(batch, looked, &wanted)
+                    let batch = Batch::decode(bytes).map_err(ProduceRejection::corrupt)?;
+                    fix_header(batch, validated, &policy)
                 }
-                _ => corrected(batch, looked, &wanted),
+                _ => fix_header(batch, validated, &policy),
             }
         });
         work.await.unwrap_or_else(|error| {
-            let why = format!("looking at the records failed: {error}");
-            Err(Rejected::unseen(ErrorCode::UnknownServerError, why).told())
+            let reason = format!("record validation failed unexpectedly: {error}");
+            Err(
+                ProduceRejection::without_log_start(ErrorCode::UnknownServerError, reason)
+                    .with_message(),
+            )
         })
     }
 }
 
-/// What looking at the batch holds in memory, and writing it in another codec.
-fn memory_bytes(batch: &Batch, wanted: &Wanted) -> usize {
+/// Estimates the memory needed to validate the batch and, if necessary, recompress it.
+fn memory_bytes(batch: &Batch, policy: &BatchPolicy) -> usize {
     let Ok(found) = batch.header().attributes.compression() else {
         return 0;
     };
     let payload = batch.payload();
     let decoder = decoder_memory_bytes(found, &payload);
-    let encoder = match wanted.other_codec(batch) {
+    let encoder = match policy.target_codec(batch) {
         None => 0,
-        // What the records will be is not known yet. Zstd's tables grow with them.
+        // The decompressed size is not known yet, and zstd's tables grow with it.
         Some(codec) => match (codec.compression, found) {
             (Compression::Zstd, Compression::None) => payload.len().saturating_mul(8),
             (Compression::Zstd, _) => payload.len().saturating_mul(64),
-            _ => wanted.max_message_bytes.min(MEMORY_BYTES / 4),
+            _ => policy.max_message_bytes.min(CODEC_MEMORY_BYTES / 4),
         },
     };
     decoder.saturating_add(encoder)
 }
 
-/// The batch with what is wrong in its header put right: its largest timestamp is its records', and they are its producer's.
-fn corrected(
+/// Corrects the batch header if necessary: the max timestamp must match the records, and the
+/// timestamp type must be CreateTime.
+fn fix_header(
     batch: Batch,
-    looked: Result<Produced, RecordsRefusal>,
-    wanted: &Wanted,
-) -> Result<Bytes, Rejected> {
-    let produced = match looked {
+    validated: Result<RecordsSummary, ProducedRecordsError>,
+    policy: &BatchPolicy,
+) -> Result<Bytes, ProduceRejection> {
+    let produced = match validated {
         Ok(produced) => produced,
-        // Records that were damaged on their way are to be sent again, whatever the damage made of them.
-        Err(refusal) => {
-            batch.verify_crc().map_err(Rejected::corrupt)?;
-            return Err(refusal.into());
+        // Check the CRC first: a batch corrupted in transit must get a retriable error, however the
+        // corruption shows up.
+        Err(rejection) => {
+            batch.verify_crc().map_err(ProduceRejection::corrupt)?;
+            return Err(rejection.into());
         }
     };
     let header = batch.header();
-    let is_right = header.attributes.timestamp_type() == Stamped::Create
+    let is_correct = header.attributes.timestamp_type() == Stamped::Create
         && header.max_timestamp_ms == produced.max_timestamp_ms;
-    if !wanted.keeps_timestamps || is_right {
+    if !policy.keeps_timestamps || is_correct {
         return Ok(batch.into_bytes());
     }
-    batch.verify_crc().map_err(Rejected::corrupt)?;
-    set_create_time(batch.into_bytes(), produced.max_timestamp_ms).map_err(Rejected::corrupt)
+    batch.verify_crc().map_err(ProduceRejection::corrupt)?;
+    set_create_time(batch.into_bytes(), produced.max_timestamp_ms)
+        .map_err(ProduceRejection::corrupt)
 }
 
 fn set_create_time(bytes: Bytes, max_timestamp_ms: i64) -> Result<Bytes, batch::Error> {

@@ -1,7 +1,8 @@
-//! What happens if some brokers restart at the same time.
+//! Restart impact: determines whether a set of brokers can restart at the same time.
 //!
-//! Nothing here is hearsay: every broker that is there is asked anew what it leads, and how that stands ([`report`]); who says nothing in time counts
-//! as down. What follows from it is decided without a socket or a clock ([`verdict`]), and what is not known is not safe.
+//! The check does not rely on cached announcements. Every connected broker is asked for a fresh
+//! [`report`] on the groups it leads, and a broker that does not respond in time counts as down.
+//! The [`verdict`] is a pure function of the reports, and treats anything unknown as unsafe.
 
 mod report;
 mod verdict;
@@ -9,18 +10,18 @@ mod verdict;
 #[cfg(test)]
 mod tests;
 
-pub use report::Report;
-pub use verdict::{Concerned, Impact, Named, Situation};
+pub use report::BrokerReport;
+pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};
 
-use super::health::HANG;
-use super::hub::{IMPACT, decode, encode};
+use super::dispatcher::{RESTART_IMPACT, decode, encode};
+use super::health::STALL_THRESHOLD;
 use super::{Cluster, Inner};
-use millrace_replica::{Engine, Handle};
-use millrace_metadata::{self as metadata, BrokerId, GROUP};
-use millrace_common::ports::{GroupId, PeerId};
-use millrace_raft::{Role, Status};
 use futures_util::future::join_all;
-use report::Led;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{self as metadata, BrokerId, GROUP};
+use millrace_raft::{RaftRole, RaftStatus};
+use millrace_replica::{Engine, PartitionHandle};
+use report::GroupReport;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,154 +29,169 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// A replica that keeps up has within this time what was committed when it was asked; any other is behind.
-const KEEPING_UP: Duration = Duration::from_secs(1);
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// A replica counts as behind unless it reaches the commit index as of the request within this
+/// time.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a broker may take to say how it stands.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How long a broker may take to send its report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A partition that is led here, or the metadata.
-struct Asked {
+/// A locally led partition, or the metadata group, whose followers are being checked.
+struct PendingGroup {
     members: Vec<(PeerId, BrokerId)>,
-    /// What was committed when it was looked at first.
+    /// The commit index at the first check.
     committed: Option<u64>,
 }
 
 impl Cluster {
-    /// Clients are served from now on. Before, and from [`Cluster::leave`] on, others do not count on this broker.
-    pub fn serving(&self) {
+    /// Marks this broker as serving clients. Before this call, and after
+    /// [`Cluster::controlled_shutdown`], restart checks do not count on it.
+    pub fn mark_serving(&self) {
         self.inner.is_serving.store(true, Ordering::Relaxed);
     }
 
-    /// How everything stands that these brokers have a replica of.
-    pub async fn situation(&self, of: &BTreeSet<BrokerId>) -> Situation {
-        let question = encode(of);
+    /// Collects reports on all groups that have a replica on one of `brokers`.
+    pub async fn collect_reports(&self, brokers: &BTreeSet<BrokerId>) -> ClusterReport {
+        let request = encode(brokers);
         let others: Vec<BrokerId> = self.inner.up().keys().copied().collect();
-        let ask = async |broker| {
-            let asked = self.peers().ask(broker, IMPACT, question.clone(), PATIENCE);
-            Some((broker, decode::<Report>(broker, &asked.await.ok()?)?))
+        let fetch_report = async |broker| {
+            let response =
+                self.peers()
+                    .request(broker, RESTART_IMPACT, request.clone(), REPORT_TIMEOUT);
+            Some((
+                broker,
+                decode::<BrokerReport>(broker, &response.await.ok()?)?,
+            ))
         };
-        let (own, others) =
-            tokio::join!(self.inner.report(of), join_all(others.into_iter().map(ask)));
+        let (own, others) = tokio::join!(
+            self.inner.report(brokers),
+            join_all(others.into_iter().map(fetch_report))
+        );
         let reports = others.into_iter().flatten();
-        Situation::new(reports.chain([(self.me(), own)]).collect())
+        ClusterReport::new(reports.chain([(self.me(), own)]).collect())
     }
 }
 
 impl Inner {
-    pub(super) async fn report(&self, of: &BTreeSet<BrokerId>) -> Report {
+    pub(super) async fn report(&self, brokers: &BTreeSet<BrokerId>) -> BrokerReport {
         let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
-            return Report::default();
+            return BrokerReport::default();
         };
         let image = metadata.image();
-        let mut report = Report {
+        let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Relaxed),
-            ..Report::default()
+            ..BrokerReport::default()
         };
-        if engine.writing_metadata_for() >= HANG {
-            report.unable.push(GROUP);
+        if engine.metadata_write_duration() >= STALL_THRESHOLD {
+            report.unhealthy.push(GROUP);
         }
         let mut led = HashMap::new();
         let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
         for partition in partitions {
             let replicas = &partition.replicas;
-            if !replicas.contains(&self.me) || !replicas.iter().any(|id| of.contains(id)) {
+            if !replicas.contains(&self.me) || !replicas.iter().any(|id| brokers.contains(id)) {
                 continue;
             }
             let handle = engine.partition(partition.group);
-            let is_able = |handle: &Handle| {
-                !handle.is_offline() && handle.has_room() && handle.writing_for() < HANG
+            let is_healthy = |handle: &PartitionHandle| {
+                !handle.is_offline()
+                    && handle.has_free_space()
+                    && handle.current_write_duration() < STALL_THRESHOLD
             };
-            if !handle.as_ref().is_some_and(is_able) {
-                report.unable.push(partition.group);
+            if !handle.as_ref().is_some_and(is_healthy) {
+                report.unhealthy.push(partition.group);
             }
-            if handle.is_some_and(|handle| handle.positions().leads()) {
+            if handle.is_some_and(|handle| handle.positions().is_serving_leader()) {
                 led.insert(partition.group, partition.members().collect());
             }
         }
         led.insert(GROUP, self.metadata_members());
-        report.led = self.stand(&engine, metadata, led).await;
+        report.led = self.report_led_groups(&engine, metadata, led).await;
         report.version = metadata.image().version;
         report
     }
 
-    /// How those of these groups stand that are led here, as soon as nobody is behind, or as long as it may take to keep up.
-    async fn stand(
+    /// Returns the state of the groups in `led` that are led here. Polls until no follower is
+    /// behind or the catch-up timeout expires.
+    async fn report_led_groups(
         &self,
         engine: &Engine,
-        metadata: &metadata::Handle,
+        metadata: &metadata::MetadataHandle,
         led: HashMap<GroupId, Vec<(PeerId, BrokerId)>>,
-    ) -> Vec<Led> {
-        let asked = |(group, members)| {
+    ) -> Vec<GroupReport> {
+        let to_pending = |(group, members)| {
             let committed = None;
-            (group, Asked { members, committed })
+            (group, PendingGroup { members, committed })
         };
-        let mut open: HashMap<GroupId, Asked> = led.into_iter().map(asked).collect();
-        let mut found = HashMap::new();
-        let deadline = Instant::now() + KEEPING_UP;
+        let mut pending: HashMap<GroupId, PendingGroup> = led.into_iter().map(to_pending).collect();
+        let mut reports = HashMap::new();
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
-            let mut standings = standings(engine, metadata, open.keys().copied()).await;
-            open.retain(|group, asked| {
-                let led = standings.remove(group).and_then(|status| {
-                    let committed = *asked.committed.get_or_insert(status.commit);
-                    self.led(*group, &status, committed, &asked.members)
+            let mut statuses = leader_statuses(engine, metadata, pending.keys().copied()).await;
+            pending.retain(|group, entry| {
+                let led = statuses.remove(group).and_then(|status| {
+                    let committed = *entry.committed.get_or_insert(status.commit);
+                    self.group_report(*group, &status, committed, &entry.members)
                 });
                 let is_settled = led.as_ref().is_some_and(|led| led.behind.is_empty());
-                // What it said before does not hold for who does not lead any more.
-                found.insert(*group, led);
+                // Overwrite the earlier result, which is void if this replica is no longer the
+                // leader.
+                reports.insert(*group, led);
                 !is_settled
             });
-            // The metadata is mostly led by somebody else.
-            let is_done = open
+            // Do not wait for the metadata group if another broker leads it, which is the usual
+            // case.
+            let is_done = pending
                 .keys()
-                .all(|group| *group == GROUP && found[group].is_none());
+                .all(|group| *group == GROUP && reports[group].is_none());
             if is_done || Instant::now() >= deadline {
-                return found.into_values().flatten().collect();
+                return reports.into_values().flatten().collect();
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// `None` where it is not known who is in sync.
-    fn led(
+    /// Builds the report for one group. Returns `None` if its ISR is not known.
+    fn group_report(
         &self,
         group: GroupId,
-        status: &Status,
+        status: &RaftStatus,
         committed: u64,
         members: &[(PeerId, BrokerId)],
-    ) -> Option<Led> {
+    ) -> Option<GroupReport> {
         let in_sync = match group {
             GROUP => None,
             _ => {
-                let told = self.leaders.of(group);
-                let told = told.filter(|lead| lead.broker == self.me && lead.term == status.term);
-                Some(told?.in_sync)
+                let announced = self.leaders.get(group);
+                let announced = announced
+                    .filter(|leader| leader.broker == self.me && leader.term == status.term);
+                Some(announced?.in_sync)
             }
         };
         let is_up = |broker| self.is_up(broker);
         let is_in_sync = |broker| in_sync.as_ref().is_none_or(|ids| ids.contains(&broker));
-        Led::of(group, status, committed, members, is_up, is_in_sync)
+        GroupReport::from_status(group, status, committed, members, is_up, is_in_sync)
     }
 }
 
-/// Of those groups that are led here.
-async fn standings(
+/// Returns the raft status of the given groups that are led here.
+async fn leader_statuses(
     engine: &Engine,
-    metadata: &metadata::Handle,
+    metadata: &metadata::MetadataHandle,
     groups: impl Iterator<Item = GroupId>,
-) -> HashMap<GroupId, Status> {
-    let (sender, mut told) = mpsc::unbounded_channel();
+) -> HashMap<GroupId, RaftStatus> {
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let groups = groups.map(|group| (group, true));
-    engine.look_at_leaders(&Arc::new(groups.collect()), move |group, status| {
+    engine.query_leaders(&Arc::new(groups.collect()), move |group, status| {
         let _ = sender.send((group, status));
     });
-    let mut standings = HashMap::new();
-    while let Some((group, status)) = told.recv().await {
-        standings.insert(group, status);
+    let mut statuses = HashMap::new();
+    while let Some((group, status)) = receiver.recv().await {
+        statuses.insert(group, status);
     }
     let status = metadata.status().await;
-    let leads = status.filter(|status| status.role == Role::Leader);
-    standings.extend(leads.map(|status| (GROUP, status)));
-    standings
+    let leader_status = status.filter(|status| status.role == RaftRole::Leader);
+    statuses.extend(leader_status.map(|status| (GROUP, status)));
+    statuses
 }

@@ -1,36 +1,40 @@
-//! What a broker says of itself, and of what it leads, when it is asked what a restart would do.
+//! The report on itself and the groups it leads that a broker sends in response to a restart impact
+//! request.
 
-use millrace_metadata::BrokerId;
-use millrace_raft::Status;
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::BrokerId;
+use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
 
-/// Later releases may add fields.
+/// One broker's report. Later releases may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
-    /// It neither starts nor ends.
+pub struct BrokerReport {
+    /// The broker is neither starting nor shutting down.
     pub(super) is_serving: bool,
-    /// Of the metadata that it has.
+    /// The version of the broker's metadata image.
     pub(super) version: u64,
-    pub(super) led: Vec<Led>,
-    /// Its replicas of these are not there, are offline, or are on a disk that takes nothing.
-    pub(super) unable: Vec<GroupId>,
+    pub(super) led: Vec<GroupReport>,
+    /// The groups whose local replica is missing, offline, or on a stalled or full disk.
+    #[serde(rename = "unable")]
+    pub(super) unhealthy: Vec<GroupId>,
 }
 
-/// How a group stands, as its leader knows it.
+/// The state of a group as seen by its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Led {
+pub(super) struct GroupReport {
     pub group: GroupId,
     pub term: u64,
-    /// The brokers whose replicas vote.
+    /// The brokers whose replicas are voters.
     pub voters: Vec<BrokerId>,
-    /// Voters that are on no broker any more. They count for what a majority is.
+    /// The number of voters that no longer belong to any broker. They still count toward the size
+    /// of a majority.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lost: usize,
-    /// Those of the voters that are not there.
+    /// The voters whose brokers are down.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub away: Vec<BrokerId>,
-    /// Those that are there, and lack something that is committed.
+    #[serde(rename = "away")]
+    pub down: Vec<BrokerId>,
+    /// The voters that are up but lack committed entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub behind: Vec<BrokerId>,
 }
@@ -39,39 +43,41 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-impl Led {
-    /// `committed` is what a replica must have that is not behind. `None` while the group goes from some voters to others: a majority of both is
-    /// needed then, which does not last.
-    pub fn of(
+impl GroupReport {
+    /// Builds the report from the leader's status. A replica is behind unless it has reached
+    /// `committed`. Returns `None` during a joint membership change, a brief state that needs a
+    /// majority of both voter sets.
+    pub fn from_status(
         group: GroupId,
-        status: &Status,
+        status: &RaftStatus,
         committed: u64,
         members: &[(PeerId, BrokerId)],
         is_up: impl Fn(BrokerId) -> bool,
         is_in_sync: impl Fn(BrokerId) -> bool,
-    ) -> Option<Led> {
+    ) -> Option<GroupReport> {
         if !status.membership.voters_outgoing.is_empty() {
             return None;
         }
-        let mut led = Led {
+        let mut led = GroupReport {
             group,
             term: status.term,
             voters: Vec::new(),
             lost: 0,
-            away: Vec::new(),
+            down: Vec::new(),
             behind: Vec::new(),
         };
         for peer in &status.membership.voters {
-            let Some((_, broker)) = members.iter().find(|(of, _)| of == peer) else {
+            let Some((_, broker)) = members.iter().find(|(id, _)| id == peer) else {
                 led.lost += 1;
                 continue;
             };
             led.voters.push(*broker);
             let mut progress = status.progress.iter();
-            let has_all = progress.any(|one| one.peer == *peer && one.matched >= committed);
+            let is_caught_up =
+                progress.any(|replica| replica.peer == *peer && replica.matched >= committed);
             if !is_up(*broker) {
-                led.away.push(*broker);
-            } else if !has_all || !is_in_sync(*broker) {
+                led.down.push(*broker);
+            } else if !is_caught_up || !is_in_sync(*broker) {
                 led.behind.push(*broker);
             }
         }
@@ -82,21 +88,22 @@ impl Led {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_raft::{Progress, Role};
+    use millrace_raft::{PeerProgress, RaftRole};
     use raft::eraftpb::ConfState;
 
-    /// Peer 10 is on broker 1, and so on; broker 3 is away. How far each voter is.
-    fn led(voters: &[(PeerId, u64)], committed: u64) -> Option<Led> {
-        let progress = |(peer, matched): &(PeerId, u64)| Progress {
+    /// Builds a report from each voter's matched index. Peer 10 is on broker 1, and so on. Broker 3
+    /// is down, and broker 4 is not in the ISR.
+    fn led(voters: &[(PeerId, u64)], committed: u64) -> Option<GroupReport> {
+        let progress = |(peer, matched): &(PeerId, u64)| PeerProgress {
             peer: *peer,
             is_voter: true,
             matched: *matched,
             is_active: true,
             awaits_snapshot: false,
         };
-        let status = Status {
+        let status = RaftStatus {
             peer: 10,
-            role: Role::Leader,
+            role: RaftRole::Leader,
             term: 2,
             leader: 10,
             commit: committed,
@@ -107,29 +114,30 @@ mod tests {
                 voters: voters.iter().map(|(peer, _)| *peer).collect(),
                 ..ConfState::default()
             },
-            is_membership_kept: true,
+            is_membership_durable: true,
             progress: voters.iter().map(progress).collect(),
         };
         let members = [(10, 1), (20, 2), (30, 3), (40, 4)];
         let (is_up, is_in_sync) = (|broker| broker != 3, |broker| broker != 4);
-        Led::of(GroupId(7), &status, committed, &members, is_up, is_in_sync)
+        GroupReport::from_status(GroupId(7), &status, committed, &members, is_up, is_in_sync)
     }
 
     #[test]
-    fn a_leader_says_who_is_away_and_who_is_behind() {
-        let check = |voters: &[(PeerId, u64)], away: &[BrokerId], behind: &[BrokerId]| {
-            let led = led(voters, 9).expect("no change is under way");
-            assert_eq!((&*led.away, &*led.behind), (away, behind), "{voters:?}");
+    fn leader_reports_down_and_lagging_voters() {
+        let check = |voters: &[(PeerId, u64)], down: &[BrokerId], behind: &[BrokerId]| {
+            let led = led(voters, 9).expect("no membership change is in progress");
+            assert_eq!((&*led.down, &*led.behind), (down, behind), "{voters:?}");
         };
         check(&[(10, 9), (20, 9)], &[], &[]);
         check(&[(10, 12), (20, 8), (30, 9)], &[3], &[2]);
-        // Its own disk may be the slowest.
+        // The leader's own disk may be the slowest.
         check(&[(10, 8), (20, 9), (40, 9)], &[], &[1, 4]);
     }
 
     #[test]
-    fn a_voter_that_no_broker_has_any_more_still_counts() {
-        let led = led(&[(10, 9), (20, 9), (99, 9)], 9).expect("no change is under way");
+    fn voter_without_a_broker_still_counts() {
+        let led =
+            led(&[(10, 9), (20, 9), (99, 9)], 9).expect("no membership change is in progress");
         assert_eq!((led.voters, led.lost), (vec![1, 2], 1));
     }
 }

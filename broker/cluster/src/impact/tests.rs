@@ -1,79 +1,79 @@
-//! What is safe, and what is never said to be.
+//! Tests of which restarts are reported as safe.
 
-use super::report::{Led, Report};
-use super::verdict::{Concerned, Impact, Situation};
-use millrace_metadata::{BrokerId, GROUP};
-use millrace_common::ports::GroupId;
+use super::report::{BrokerReport, GroupReport};
+use super::verdict::{ClusterReport, PartitionAssignment, RestartImpact};
 use expect_test::{Expect, expect};
+use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, GROUP};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 const ORDERS: GroupId = GroupId(7);
 
-fn led(group: GroupId, voters: &[BrokerId]) -> Led {
-    Led {
+fn led(group: GroupId, voters: &[BrokerId]) -> GroupReport {
+    GroupReport {
         group,
         term: 3,
         voters: voters.to_vec(),
         lost: 0,
-        away: Vec::new(),
+        down: Vec::new(),
         behind: Vec::new(),
     }
 }
 
-/// Five brokers of which the first three vote on the metadata, and one partition.
-struct World {
-    reports: BTreeMap<BrokerId, Report>,
+/// A cluster of five brokers with one partition. Brokers 1 to 3 are the metadata voters.
+struct TestCluster {
+    reports: BTreeMap<BrokerId, BrokerReport>,
     replicas: Vec<BrokerId>,
     min_in_sync: usize,
 }
 
-impl World {
-    /// Where all is well.
-    fn new(replicas: &[BrokerId]) -> World {
+impl TestCluster {
+    /// Creates a healthy cluster.
+    fn new(replicas: &[BrokerId]) -> TestCluster {
         let serving = |broker| {
             let is_serving = true;
             (
                 broker,
-                Report {
+                BrokerReport {
                     is_serving,
                     version: 5,
-                    ..Report::default()
+                    ..BrokerReport::default()
                 },
             )
         };
-        let mut world = World {
+        let mut cluster = TestCluster {
             reports: (1..=5).map(serving).collect(),
             replicas: replicas.to_vec(),
             min_in_sync: 1,
         };
-        world.report(1).led.push(led(GROUP, &[1, 2, 3]));
-        world.report(replicas[0]).led.push(led(ORDERS, replicas));
-        world
+        cluster.report(1).led.push(led(GROUP, &[1, 2, 3]));
+        cluster.report(replicas[0]).led.push(led(ORDERS, replicas));
+        cluster
     }
 
-    fn report(&mut self, broker: BrokerId) -> &mut Report {
+    fn report(&mut self, broker: BrokerId) -> &mut BrokerReport {
         self.reports.get_mut(&broker).expect("one of the five")
     }
 
-    /// What the leader of the partition says of it.
-    fn orders(&mut self) -> &mut Led {
+    /// Returns the leader's report on the partition.
+    fn orders(&mut self) -> &mut GroupReport {
         let led = self.reports.values_mut().flat_map(|report| &mut report.led);
         let mut orders = led.filter(|led| led.group == ORDERS);
-        orders.next().expect("it is led")
+        orders.next().expect("the partition has a leader")
     }
 
-    /// A broker is lost, as all see it.
-    fn lose(&mut self, broker: BrokerId) {
+    /// Marks a broker as down in every report.
+    fn take_down(&mut self, broker: BrokerId) {
         self.reports.remove(&broker);
         for led in self.reports.values_mut().flat_map(|report| &mut report.led) {
-            led.away.push(broker);
+            led.down.push(broker);
         }
     }
 
-    fn impact(&self, asked: &[BrokerId]) -> Impact {
-        let orders = Concerned {
+    fn impact(&self, requested: &[BrokerId]) -> RestartImpact {
+        let orders = PartitionAssignment {
             topic: "orders",
             partition: 0,
             group: ORDERS,
@@ -81,39 +81,39 @@ impl World {
             replicas: self.replicas.len(),
             min_in_sync: self.min_in_sync,
         };
-        let situation = Situation::new(self.reports.clone());
-        situation.impact(asked, &(1..=5).collect(), &[orders])
+        let situation = ClusterReport::new(self.reports.clone());
+        situation.impact(requested, &(1..=5).collect(), &[orders])
     }
 }
 
-/// What is said of each of these questions.
-fn check(world: &World, asked: &[&[BrokerId]], expected: Expect) {
-    let mut said = String::new();
-    for asked in asked {
-        let impact = world.impact(asked);
-        assert_eq!(impact.safe, impact.together == *asked);
+/// Compares the verdict for each set of brokers with `expected`.
+fn check(cluster: &TestCluster, requested: &[&[BrokerId]], expected: Expect) {
+    let mut output = String::new();
+    for requested in requested {
+        let impact = cluster.impact(requested);
+        assert_eq!(impact.safe, impact.together == *requested);
         let verdict = if impact.safe { "safe" } else { "not safe" };
-        writeln!(said, "{asked:?} {verdict}").expect("a string takes any text");
+        writeln!(output, "{requested:?} {verdict}").expect("writing to a String cannot fail");
         let lists = [
             ("blocked", &impact.blocked_by),
             ("unavailable", &impact.unavailable),
         ];
         for (kind, named) in lists {
-            for one in named {
-                let (broker, topic, why) = (one.broker, &one.topic, &one.reason);
-                writeln!(said, "  {broker} {kind}: {topic}: {why}")
-                    .expect("a string takes any text");
+            for entry in named {
+                let (broker, topic, reason) = (entry.broker, &entry.topic, &entry.reason);
+                writeln!(output, "  {broker} {kind}: {topic}: {reason}")
+                    .expect("writing to a String cannot fail");
             }
         }
     }
-    expected.assert_eq(&said);
+    expected.assert_eq(&output);
 }
 
 #[test]
-fn one_of_three_may_restart_and_two_may_not() {
-    let world = World::new(&[3, 4, 5]);
+fn one_of_three_replicas_may_restart_but_not_two() {
+    let cluster = TestCluster::new(&[3, 4, 5]);
     check(
-        &world,
+        &cluster,
         &[&[4], &[4, 5], &[1, 4], &[1, 2]],
         expect![[r#"
         [4] safe
@@ -128,15 +128,15 @@ fn one_of_three_may_restart_and_two_may_not() {
 
 #[test]
 fn brokers_that_share_nothing_restart_together() {
-    let world = World::new(&[1, 4, 5]);
-    assert_eq!(world.impact(&[1, 2, 3, 4, 5]).together, [1]);
-    assert_eq!(world.impact(&[4, 2, 5, 3, 1]).together, [4, 2]);
+    let cluster = TestCluster::new(&[1, 4, 5]);
+    assert_eq!(cluster.impact(&[1, 2, 3, 4, 5]).together, [1]);
+    assert_eq!(cluster.impact(&[4, 2, 5, 3, 1]).together, [4, 2]);
 }
 
 #[test]
-fn who_is_down_starts_stops_or_is_behind_is_missing_already() {
-    let mut lost = World::new(&[3, 4, 5]);
-    lost.lose(5);
+fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
+    let mut lost = TestCluster::new(&[3, 4, 5]);
+    lost.take_down(5);
     check(
         &lost,
         &[&[4], &[5], &[2]],
@@ -147,7 +147,7 @@ fn who_is_down_starts_stops_or_is_behind_is_missing_already() {
         [2] safe
     "#]],
     );
-    let mut starting = World::new(&[3, 4, 5]);
+    let mut starting = TestCluster::new(&[3, 4, 5]);
     starting.report(5).is_serving = false;
     check(
         &starting,
@@ -157,7 +157,7 @@ fn who_is_down_starts_stops_or_is_behind_is_missing_already() {
           4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 starts, stops, or does not answer
     "#]],
     );
-    let mut behind = World::new(&[3, 4, 5]);
+    let mut behind = TestCluster::new(&[3, 4, 5]);
     behind.orders().behind.push(5);
     check(
         &behind,
@@ -168,17 +168,17 @@ fn who_is_down_starts_stops_or_is_behind_is_missing_already() {
         [5] safe
     "#]],
     );
-    let mut damaged = World::new(&[3, 4, 5]);
-    damaged.report(5).unable.push(ORDERS);
+    let mut corrupt = TestCluster::new(&[3, 4, 5]);
+    corrupt.report(5).unhealthy.push(ORDERS);
     check(
-        &damaged,
+        &corrupt,
         &[&[4]],
         expect![[r#"
         [4] not safe
           4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 has it offline, or on a disk that takes nothing
     "#]],
     );
-    let mut replaced = World::new(&[3, 4]);
+    let mut replaced = TestCluster::new(&[3, 4]);
     replaced.replicas.push(5);
     replaced.orders().lost = 1;
     check(
@@ -192,9 +192,9 @@ fn who_is_down_starts_stops_or_is_behind_is_missing_already() {
 }
 
 #[test]
-fn what_bears_the_loss_of_nobody_is_named_and_keeps_nobody_waiting() {
+fn unavoidable_outage_is_reported_but_does_not_block() {
     check(
-        &World::new(&[4]),
+        &TestCluster::new(&[4]),
         &[&[4], &[5]],
         expect![[r#"
         [4] safe
@@ -202,7 +202,7 @@ fn what_bears_the_loss_of_nobody_is_named_and_keeps_nobody_waiting() {
         [5] safe
     "#]],
     );
-    let mut two = World::new(&[4, 5]);
+    let mut two = TestCluster::new(&[4, 5]);
     check(
         &two,
         &[&[4]],
@@ -210,7 +210,7 @@ fn what_bears_the_loss_of_nobody_is_named_and_keeps_nobody_waiting() {
         [4] safe
     "#]],
     );
-    two.lose(5);
+    two.take_down(5);
     two.report(4).led.clear();
     check(
         &two,
@@ -223,11 +223,11 @@ fn what_bears_the_loss_of_nobody_is_named_and_keeps_nobody_waiting() {
 }
 
 #[test]
-fn writes_that_need_all_replicas_are_no_reason_to_wait_and_their_majority_is() {
-    let mut world = World::new(&[3, 4, 5]);
-    world.min_in_sync = 3;
+fn min_isr_of_all_replicas_does_not_block_but_majority_loss_does() {
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
+    cluster.min_in_sync = 3;
     check(
-        &world,
+        &cluster,
         &[&[4], &[4, 5]],
         expect![[r#"
         [4] safe
@@ -237,7 +237,7 @@ fn writes_that_need_all_replicas_are_no_reason_to_wait_and_their_majority_is() {
           4 unavailable: orders: 2 of 3 replicas would be left, and acks=all needs 3 (min.insync.replicas)
     "#]],
     );
-    let mut five = World::new(&[1, 2, 3, 4, 5]);
+    let mut five = TestCluster::new(&[1, 2, 3, 4, 5]);
     five.min_in_sync = 4;
     check(
         &five,
@@ -251,8 +251,8 @@ fn writes_that_need_all_replicas_are_no_reason_to_wait_and_their_majority_is() {
 }
 
 #[test]
-fn what_nobody_knows_is_not_safe() {
-    let mut leaderless = World::new(&[3, 4, 5]);
+fn unknown_state_is_not_safe() {
+    let mut leaderless = TestCluster::new(&[3, 4, 5]);
     leaderless.report(3).led.clear();
     check(
         &leaderless,
@@ -263,7 +263,7 @@ fn what_nobody_knows_is_not_safe() {
         [2] safe
     "#]],
     );
-    let mut no_metadata = World::new(&[3, 4, 5]);
+    let mut no_metadata = TestCluster::new(&[3, 4, 5]);
     no_metadata.report(1).led.clear();
     check(
         &no_metadata,
@@ -274,7 +274,7 @@ fn what_nobody_knows_is_not_safe() {
     "#]],
     );
     check(
-        &World::new(&[3, 4, 5]),
+        &TestCluster::new(&[3, 4, 5]),
         &[&[4, 6]],
         expect![[r#"
         [4, 6] not safe
@@ -284,20 +284,20 @@ fn what_nobody_knows_is_not_safe() {
 }
 
 #[test]
-fn the_newest_leader_is_believed() {
-    let mut world = World::new(&[3, 4, 5]);
+fn report_with_the_highest_term_wins() {
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
     let mut deposed = led(ORDERS, &[3, 4, 5]);
-    (deposed.term, deposed.away) = (2, vec![3, 5]);
-    world.report(4).led.push(deposed);
-    assert!(world.impact(&[4]).safe);
-    world.orders().term = 1;
-    assert!(!world.impact(&[4]).safe);
+    (deposed.term, deposed.down) = (2, vec![3, 5]);
+    cluster.report(4).led.push(deposed);
+    assert!(cluster.impact(&[4]).safe);
+    cluster.orders().term = 1;
+    assert!(!cluster.impact(&[4]).safe);
 }
 
 #[test]
-fn an_answer_names_some_and_counts_all() {
-    let world = World::new(&[3, 4, 5]);
-    let partition = |index| Concerned {
+fn response_lists_some_partitions_and_counts_all() {
+    let cluster = TestCluster::new(&[3, 4, 5]);
+    let partition = |index| PartitionAssignment {
         topic: "orders",
         partition: index,
         group: GroupId(100 + u64::from(index)),
@@ -305,8 +305,8 @@ fn an_answer_names_some_and_counts_all() {
         replicas: 3,
         min_in_sync: 1,
     };
-    let partitions: Vec<Concerned<'_>> = (0..1_000).map(partition).collect();
-    let situation = Situation::new(world.reports);
+    let partitions: Vec<PartitionAssignment<'_>> = (0..1_000).map(partition).collect();
+    let situation = ClusterReport::new(cluster.reports);
     let impact = situation.impact(&[4], &(1..=5).collect(), &partitions);
     assert_eq!(
         (impact.blocked_by.len(), impact.blocked_by_count),
@@ -314,11 +314,11 @@ fn an_answer_names_some_and_counts_all() {
     );
 }
 
-/// A partition as it is, whatever anybody says.
+/// The actual state of a partition, independent of what brokers report.
 #[derive(Clone, Debug)]
-struct Truth {
+struct PartitionState {
     voters: BTreeSet<BrokerId>,
-    /// Those that lack something.
+    /// The voters that lack committed entries.
     behind: BTreeSet<BrokerId>,
     unable: BTreeSet<BrokerId>,
     min_in_sync: usize,
@@ -326,60 +326,67 @@ struct Truth {
 
 const BROKERS: BrokerId = 7;
 
-fn some() -> impl Strategy<Value = BTreeSet<BrokerId>> {
+fn broker_subset() -> impl Strategy<Value = BTreeSet<BrokerId>> {
     prop::collection::btree_set(1..=BROKERS, 0..3)
 }
 
-fn truth() -> impl Strategy<Value = Truth> {
+fn truth() -> impl Strategy<Value = PartitionState> {
     let voters = prop::collection::btree_set(1..=BROKERS, 1..=5);
-    (voters, some(), some(), 1..=5_usize).prop_map(|(voters, behind, unable, min_in_sync)| Truth {
-        voters,
-        behind,
-        unable,
-        min_in_sync,
-    })
+    (voters, broker_subset(), broker_subset(), 1..=5_usize).prop_map(
+        |(voters, behind, unable, min_in_sync)| PartitionState {
+            voters,
+            behind,
+            unable,
+            min_in_sync,
+        },
+    )
 }
 
-/// What brokers say of these partitions, of which the first is the metadata. Those in `down` say nothing; who leads has a majority.
-fn situation(truths: &[Truth], down: &BTreeSet<BrokerId>) -> Situation {
+/// Builds the reports for these groups, of which the first is the metadata group. Brokers in `down`
+/// send no report, and a group has a leader only if a majority is up.
+fn situation(truths: &[PartitionState], down: &BTreeSet<BrokerId>) -> ClusterReport {
     let up = (1..=BROKERS).filter(|broker| !down.contains(broker));
     let serving = |broker| {
         let is_serving = true;
         (
             broker,
-            Report {
+            BrokerReport {
                 is_serving,
-                ..Report::default()
+                ..BrokerReport::default()
             },
         )
     };
-    let mut reports: BTreeMap<BrokerId, Report> = up.map(serving).collect();
+    let mut reports: BTreeMap<BrokerId, BrokerReport> = up.map(serving).collect();
     for (at, truth) in truths.iter().enumerate() {
         let group = GroupId(GROUP.0 + at as u64);
         let voters: Vec<BrokerId> = truth.voters.iter().copied().collect();
         for broker in &truth.unable {
             if let Some(report) = reports.get_mut(broker) {
-                report.unable.push(group);
+                report.unhealthy.push(group);
             }
         }
-        let there: Vec<BrokerId> = truth.voters.difference(down).copied().collect();
-        if there.len() > voters.len() / 2 {
+        let alive: Vec<BrokerId> = truth.voters.difference(down).copied().collect();
+        if alive.len() > voters.len() / 2 {
             let mut led = led(group, &voters);
-            led.away = truth.voters.intersection(down).copied().collect();
+            led.down = truth.voters.intersection(down).copied().collect();
             led.behind = truth.behind.intersection(&truth.voters).copied().collect();
-            let leader = reports.get_mut(&there[0]).expect("it is there");
+            let leader = reports.get_mut(&alive[0]).expect("the leader is up");
             leader.led.push(led);
         }
     }
-    Situation::new(reports)
+    ClusterReport::new(reports)
 }
 
-fn impact(truths: &[Truth], down: &BTreeSet<BrokerId>, asked: &[BrokerId]) -> Impact {
+fn impact(
+    truths: &[PartitionState],
+    down: &BTreeSet<BrokerId>,
+    requested: &[BrokerId],
+) -> RestartImpact {
     let voters: Vec<Vec<BrokerId>> = truths
         .iter()
         .map(|truth| truth.voters.iter().copied().collect())
         .collect();
-    let concerned = |at: usize| Concerned {
+    let concerned = |at: usize| PartitionAssignment {
         topic: "any",
         partition: at as u32,
         group: GroupId(GROUP.0 + at as u64),
@@ -387,21 +394,21 @@ fn impact(truths: &[Truth], down: &BTreeSet<BrokerId>, asked: &[BrokerId]) -> Im
         replicas: voters[at].len(),
         min_in_sync: truths[at].min_in_sync,
     };
-    let partitions: Vec<Concerned<'_>> = (1..truths.len()).map(concerned).collect();
-    situation(truths, down).impact(asked, &(1..=BROKERS).collect(), &partitions)
+    let partitions: Vec<PartitionAssignment<'_>> = (1..truths.len()).map(concerned).collect();
+    situation(truths, down).impact(requested, &(1..=BROKERS).collect(), &partitions)
 }
 
 proptest! {
     #[test]
-    fn nobody_who_may_restart_takes_the_majority_of_a_partition_away(
+    fn approved_restarts_never_break_a_majority(
         truths in prop::collection::vec(truth(), 1..6),
-        down in some(),
-        asked in Just((1..=BROKERS).collect::<Vec<_>>()).prop_shuffle(),
+        down in broker_subset(),
+        requested in Just((1..=BROKERS).collect::<Vec<_>>()).prop_shuffle(),
         count in 1..=BROKERS as usize,
     ) {
-        let asked = &asked[..count];
-        let impact = impact(&truths, &down, asked);
-        prop_assert_eq!(impact.safe, impact.together == asked);
+        let requested = &requested[..count];
+        let impact = impact(&truths, &down, requested);
+        prop_assert_eq!(impact.safe, impact.together == requested);
         for (at, truth) in truths.iter().enumerate() {
             let replicas = truth.voters.len();
             let goes = |broker: &BrokerId| impact.together.contains(broker);
@@ -420,13 +427,13 @@ proptest! {
     }
 
     #[test]
-    fn where_all_is_well_each_broker_may_restart(truths in prop::collection::vec(truth(), 1..6)) {
-        let well = truths.into_iter().map(|truth| Truth {
+    fn any_single_broker_may_restart_in_a_healthy_cluster(truths in prop::collection::vec(truth(), 1..6)) {
+        let well = truths.into_iter().map(|truth| PartitionState {
             behind: BTreeSet::new(),
             unable: BTreeSet::new(),
             ..truth
         });
-        let well: Vec<Truth> = well.collect();
+        let well: Vec<PartitionState> = well.collect();
         for broker in 1..=BROKERS {
             let impact = impact(&well, &BTreeSet::new(), &[broker]);
             prop_assert!(impact.safe, "{broker}: {impact:?}");

@@ -1,35 +1,38 @@
-//! What a restart would take, decided from what brokers said of themselves.
+//! Computes the impact of a restart from the brokers' reports.
 //!
-//! **Invariant:** whoever may restart leaves each partition a majority of its voters that are there and have all that is committed (of two, one: the
-//! other gives up its vote before it ends), and `min.insync.replicas` of them; but for partitions that bear the loss of nobody, whatever is waited for. Those are named.
+//! **Invariant:** an approved restart leaves every partition with a majority of voters that are up
+//! and have all committed entries, and with at least `min.insync.replicas` of them. With two
+//! replicas, one is enough, because the other is demoted before it shuts down. The exception is a
+//! partition that cannot tolerate the loss of any replica, where waiting would not help. Such
+//! partitions are listed as unavailable.
 
-use super::report::{Led, Report};
-use millrace_metadata::{BrokerId, GROUP};
+use super::report::{BrokerReport, GroupReport};
 use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, GROUP};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-/// How many partitions an answer names of each kind; it counts all of them.
-const MAX_NAMED: usize = 100;
+/// The maximum number of partitions in each list of a response. The counts include all of them.
+const MAX_LISTED_PARTITIONS: usize = 100;
 
-/// The metadata among the partitions, as Kafka calls it.
-const METADATA: &str = "__cluster_metadata";
+/// Kafka's topic name for the metadata log.
+const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// A partition, as the metadata says it is to be.
-pub struct Concerned<'a> {
+/// A partition's replica assignment according to the metadata.
+pub struct PartitionAssignment<'a> {
     pub topic: &'a str,
     pub partition: u32,
     pub group: GroupId,
-    /// Who has a replica, and who is to get or to lose one.
+    /// The brokers that have a replica, including those being added or removed.
     pub brokers: &'a [BrokerId],
-    /// How many are to be there when no reassignment is under way.
+    /// The replication factor, excluding any reassignment in progress.
     pub replicas: usize,
     pub min_in_sync: usize,
 }
 
-/// What the restart of a broker does to a partition.
+/// The effect of one broker's restart on one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Named {
+pub struct AffectedPartition {
     pub broker: BrokerId,
     pub topic: String,
     pub partition: u32,
@@ -38,47 +41,49 @@ pub struct Named {
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Impact {
-    /// Whether all of them may restart at the same time.
+pub struct RestartImpact {
+    /// Whether all requested brokers may restart at the same time.
     pub safe: bool,
-    /// Those of them that may: each that can go with those before it, in the order in which they were asked for.
+    /// The requested brokers that may restart together. They are considered in request order, and
+    /// each is included if it can restart along with those before it.
     pub together: Vec<BrokerId>,
-    /// What keeps each of the others from restarting with these.
-    pub blocked_by: Vec<Named>,
+    /// The partitions that prevent each remaining broker from restarting along with `together`.
+    pub blocked_by: Vec<AffectedPartition>,
     pub blocked_by_count: usize,
-    /// What is away whenever that broker restarts, however long one waits.
-    pub unavailable: Vec<Named>,
+    /// The partitions that become unavailable whenever the broker restarts, so waiting does not
+    /// help.
+    pub unavailable: Vec<AffectedPartition>,
     pub unavailable_count: usize,
-    /// Brokers that do not serve at this moment.
+    /// The brokers that are not currently serving.
     pub down: Vec<BrokerId>,
     pub metadata_leader: Option<BrokerId>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Effect {
-    Nothing,
-    /// It would be another time.
+    NoImpact,
+    /// The restart is unsafe now, but may be safe later.
     Blocked(String),
-    /// It always will be.
+    /// The restart causes an outage no matter when it happens.
     Outage(String),
 }
 
-/// What all brokers said that are there.
-pub struct Situation {
+/// The combined reports of all brokers that responded.
+pub struct ClusterReport {
     serving: BTreeSet<BrokerId>,
-    /// Of each group the newest leader.
-    leaders: HashMap<GroupId, (BrokerId, Led)>,
-    unable: HashSet<(GroupId, BrokerId)>,
-    /// What the leader of the metadata knows of it.
+    /// For each group, the report from the leader with the highest term.
+    leaders: HashMap<GroupId, (BrokerId, GroupReport)>,
+    unhealthy: HashSet<(GroupId, BrokerId)>,
+    /// The active controller's metadata version.
     version: Option<u64>,
 }
 
-impl Situation {
-    pub fn new(reports: BTreeMap<BrokerId, Report>) -> Situation {
-        let mut situation = Situation {
+impl ClusterReport {
+    pub fn new(reports: BTreeMap<BrokerId, BrokerReport>) -> ClusterReport {
+        let mut situation = ClusterReport {
             serving: BTreeSet::new(),
             leaders: HashMap::new(),
-            unable: HashSet::new(),
+            unhealthy: HashSet::new(),
             version: None,
         };
         let mut versions = BTreeMap::new();
@@ -87,8 +92,8 @@ impl Situation {
             if report.is_serving {
                 situation.serving.insert(broker);
             }
-            let unable = report.unable.into_iter().map(|group| (group, broker));
-            situation.unable.extend(unable);
+            let unhealthy = report.unhealthy.into_iter().map(|group| (group, broker));
+            situation.unhealthy.extend(unhealthy);
             for led in report.led {
                 let known = situation.leaders.get(&led.group);
                 if known.is_none_or(|(_, known)| known.term < led.term) {
@@ -101,7 +106,7 @@ impl Situation {
         situation
     }
 
-    /// Of the newest metadata; `None` when nobody leads it.
+    /// Returns the latest metadata version, or `None` if there is no active controller.
     pub fn version(&self) -> Option<u64> {
         self.version
     }
@@ -110,34 +115,35 @@ impl Situation {
         self.leaders.get(&GROUP).map(|(leader, _)| *leader)
     }
 
-    /// `members` are all brokers of the cluster, and `partitions` all that one of `asked` has a replica of, by metadata of [`Situation::version`] or
-    /// newer.
+    /// Computes the impact of restarting `requested`. `members` lists all brokers in the cluster.
+    /// `partitions` lists all partitions with a replica on a requested broker, according to
+    /// metadata at [`ClusterReport::version`] or newer.
     pub fn impact(
         &self,
-        asked: &[BrokerId],
+        requested: &[BrokerId],
         members: &BTreeSet<BrokerId>,
-        partitions: &[Concerned<'_>],
-    ) -> Impact {
+        partitions: &[PartitionAssignment<'_>],
+    ) -> RestartImpact {
         let Some((_, metadata)) = self.leaders.get(&GROUP) else {
-            return self.unknown(asked, members, "nobody leads the metadata");
+            return self.unknown(requested, members, "there is no active controller");
         };
-        let metadata = Concerned {
-            topic: METADATA,
+        let metadata = PartitionAssignment {
+            topic: METADATA_TOPIC,
             partition: 0,
             group: GROUP,
             brokers: &metadata.voters,
             replicas: metadata.voters.len() + metadata.lost,
             min_in_sync: 0,
         };
-        let mut of_broker: HashMap<BrokerId, Vec<&Concerned<'_>>> = HashMap::new();
+        let mut by_broker: HashMap<BrokerId, Vec<&PartitionAssignment<'_>>> = HashMap::new();
         for partition in partitions.iter().chain([&metadata]) {
             for broker in partition.brokers {
-                of_broker.entry(*broker).or_default().push(partition);
+                by_broker.entry(*broker).or_default().push(partition);
             }
         }
-        let mut impact = self.begin(members);
-        let mut gone = BTreeSet::new();
-        for broker in asked {
+        let mut impact = self.empty_impact(members);
+        let mut restarting = BTreeSet::new();
+        for broker in requested {
             let blocked_before = impact.blocked_by_count;
             if !members.contains(broker) {
                 impact.block(
@@ -146,21 +152,21 @@ impl Situation {
                     "no broker with this id has joined the cluster",
                 );
             }
-            gone.insert(*broker);
-            for partition in of_broker.get(broker).into_iter().flatten() {
-                match self.effect(partition, &gone, *broker) {
-                    Effect::Nothing => {}
-                    Effect::Blocked(why) => impact.block(*broker, partition, &why),
-                    Effect::Outage(why) => {
+            restarting.insert(*broker);
+            for partition in by_broker.get(broker).into_iter().flatten() {
+                match self.effect(partition, &restarting, *broker) {
+                    Effect::NoImpact => {}
+                    Effect::Blocked(reason) => impact.block(*broker, partition, &reason),
+                    Effect::Outage(reason) => {
                         impact.unavailable_count += 1;
-                        name(&mut impact.unavailable, *broker, partition, &why);
+                        push_affected(&mut impact.unavailable, *broker, partition, &reason);
                     }
                 }
             }
             match impact.blocked_by_count == blocked_before {
                 true => impact.together.push(*broker),
                 false => {
-                    gone.remove(broker);
+                    restarting.remove(broker);
                 }
             }
         }
@@ -168,96 +174,102 @@ impl Situation {
         impact
     }
 
-    /// The answer when what is known does not do for any other.
-    pub fn unknown(&self, asked: &[BrokerId], members: &BTreeSet<BrokerId>, why: &str) -> Impact {
-        let mut impact = self.begin(members);
-        let metadata = Concerned {
-            topic: METADATA,
+    /// Returns a result that blocks every broker, for when too little is known to decide.
+    pub fn unknown(
+        &self,
+        requested: &[BrokerId],
+        members: &BTreeSet<BrokerId>,
+        reason: &str,
+    ) -> RestartImpact {
+        let mut impact = self.empty_impact(members);
+        let metadata = PartitionAssignment {
+            topic: METADATA_TOPIC,
             partition: 0,
             group: GROUP,
             brokers: &[],
             replicas: 0,
             min_in_sync: 0,
         };
-        for broker in asked {
-            impact.block(*broker, &metadata, why);
+        for broker in requested {
+            impact.block(*broker, &metadata, reason);
         }
         impact
     }
 
-    fn begin(&self, members: &BTreeSet<BrokerId>) -> Impact {
-        Impact {
+    fn empty_impact(&self, members: &BTreeSet<BrokerId>) -> RestartImpact {
+        RestartImpact {
             down: members.difference(&self.serving).copied().collect(),
             metadata_leader: self.metadata_leader(),
-            ..Impact::default()
+            ..RestartImpact::default()
         }
     }
 
-    /// What the restart of `last` adds to that of all the others in `gone`.
+    /// Returns the effect of restarting `last` in addition to the other brokers in `restarting`.
     fn effect(
         &self,
-        partition: &Concerned<'_>,
-        gone: &BTreeSet<BrokerId>,
+        partition: &PartitionAssignment<'_>,
+        restarting: &BTreeSet<BrokerId>,
         last: BrokerId,
     ) -> Effect {
         let majority = |replicas: usize| match replicas {
             2 if partition.group != GROUP => 1,
             replicas => replicas / 2 + 1,
         };
-        // Whether it bears the loss of one when all is well.
-        let or_outage = |wanted: usize, why: String| match partition.replicas > wanted {
-            true => Effect::Blocked(why),
-            false => Effect::Outage(why),
+        // Waiting helps only if the partition can tolerate losing a replica when healthy.
+        let or_outage = |required: usize, reason: String| match partition.replicas > required {
+            true => Effect::Blocked(reason),
+            false => Effect::Outage(reason),
         };
         let Some((_, led)) = self.leaders.get(&partition.group) else {
-            let why = "nobody leads it, or who does cannot say yet who is in sync";
-            // Of two the other one may be gone for good, and could have given up no vote.
-            return or_outage(partition.replicas / 2 + 1, why.to_owned());
+            let reason = "it has no leader, or its leader does not know the ISR yet";
+            // With two replicas, the other may be permanently gone without having been demoted.
+            return or_outage(partition.replicas / 2 + 1, reason.to_owned());
         };
-        // Who has no vote, or is not there, is not missed.
-        if !led.voters.contains(&last) || led.away.contains(&last) {
-            return Effect::Nothing;
+        // Restarting a non-voter, or a broker that is already down, changes nothing.
+        if !led.voters.contains(&last) || led.down.contains(&last) {
+            return Effect::NoImpact;
         }
         let mut left = 0;
         let mut missing = String::new();
-        for broker in led.voters.iter().filter(|broker| !gone.contains(broker)) {
-            match self.lacks(led, *broker) {
+        for broker in led
+            .voters
+            .iter()
+            .filter(|broker| !restarting.contains(broker))
+        {
+            match self.voter_problem(led, *broker) {
                 None => left += 1,
-                Some(what) => missing += &format!("; broker {broker} {what}"),
+                Some(problem) => missing += &format!("; broker {broker} {problem}"),
             }
         }
         if led.lost > 0 {
-            missing += &format!(
-                "; {} are lost, and others are to take their place",
-                led.lost
-            );
+            missing += &format!("; {} are lost and awaiting replacement", led.lost);
         }
         let voters = led.voters.len() + led.lost;
         let needed = majority(voters);
         if left < needed {
-            let why = format!(
+            let reason = format!(
                 "{left} of {voters} replicas would be left, and {needed} are needed{missing}"
             );
-            return or_outage(majority(partition.replicas), why);
+            return or_outage(majority(partition.replicas), reason);
         }
         let needed = partition.min_in_sync.min(partition.replicas);
         if left < needed {
-            let why = format!(
+            let reason = format!(
                 "{left} of {voters} replicas would be left, and acks=all needs {needed} (min.insync.replicas){missing}"
             );
-            return or_outage(needed, why);
+            return or_outage(needed, reason);
         }
-        Effect::Nothing
+        Effect::NoImpact
     }
 
-    /// Why a voter cannot be counted on.
-    fn lacks(&self, led: &Led, broker: BrokerId) -> Option<&'static str> {
-        if led.away.contains(&broker) {
+    /// Returns the reason a voter cannot be counted on, if any.
+    fn voter_problem(&self, led: &GroupReport, broker: BrokerId) -> Option<&'static str> {
+        if led.down.contains(&broker) {
             Some("is down")
         } else if !self.serving.contains(&broker) {
-            Some("starts, stops, or does not answer")
-        } else if self.unable.contains(&(led.group, broker)) {
-            Some("has it offline, or on a disk that takes nothing")
+            Some("is starting, stopping, or not responding")
+        } else if self.unhealthy.contains(&(led.group, broker)) {
+            Some("has the replica offline, or on a stalled or full disk")
         } else if led.behind.contains(&broker) {
             Some("is behind")
         } else {
@@ -266,20 +278,25 @@ impl Situation {
     }
 }
 
-impl Impact {
-    fn block(&mut self, broker: BrokerId, partition: &Concerned<'_>, why: &str) {
+impl RestartImpact {
+    fn block(&mut self, broker: BrokerId, partition: &PartitionAssignment<'_>, reason: &str) {
         self.blocked_by_count += 1;
-        name(&mut self.blocked_by, broker, partition, why);
+        push_affected(&mut self.blocked_by, broker, partition, reason);
     }
 }
 
-fn name(named: &mut Vec<Named>, broker: BrokerId, partition: &Concerned<'_>, why: &str) {
-    if named.len() < MAX_NAMED {
-        named.push(Named {
+fn push_affected(
+    list: &mut Vec<AffectedPartition>,
+    broker: BrokerId,
+    partition: &PartitionAssignment<'_>,
+    reason: &str,
+) {
+    if list.len() < MAX_LISTED_PARTITIONS {
+        list.push(AffectedPartition {
             broker,
             topic: partition.topic.to_owned(),
             partition: partition.partition,
-            reason: why.to_owned(),
+            reason: reason.to_owned(),
         });
     }
 }

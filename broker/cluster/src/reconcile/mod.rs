@@ -1,47 +1,49 @@
-//! Keeps this broker's replicas in step with the metadata: makes those that it is to hold, deletes those of deleted topics,
-//! and hands each its topic's settings.
+//! Reconciles this broker's replicas with the metadata. It creates the replicas assigned to this
+//! broker, deletes those that are no longer assigned, and applies topic configuration changes.
 //!
-//! [`Replicas`] is where requests find a partition. It follows the image by a moment; who has changed the metadata and wants to
-//! see the effect waits with [`Replicas::caught_up`].
+//! Request handlers look up partitions through [`Replicas`], which lags slightly behind the
+//! metadata image. A caller that changes the metadata can wait for the effect with
+//! [`Replicas::caught_up`].
 
-pub mod duty;
-mod effective;
-mod follow;
+pub mod action;
+mod effective_config;
+mod reconciler;
 mod topic;
 
-pub use effective::Effective;
-pub use topic::{HostedTopic, Hosting};
+pub use effective_config::EffectiveConfig;
+pub use topic::{HostedTopic, HostedTopics};
 
 use crate::Cluster;
-use millrace_config::BrokerConfig;
-use millrace_replica::{self as replica, Engine};
-use millrace_metadata as metadata;
 use millrace_common::metrics::Metrics;
+use millrace_config::BrokerConfig;
+use millrace_metadata as metadata;
 use millrace_partition::Role;
+use millrace_replica::{self as replica, Engine};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long a step that failed rests: a full disk is not worth more than a line a second.
-const AGAIN: Duration = Duration::from_secs(1);
+/// The delay before a failed reconciliation is retried. It limits a full disk to one log line per
+/// second.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// How often a broker that starts looks whether it leads already.
-const SETTLING: Duration = Duration::from_millis(5);
+/// How often a starting broker checks whether its partitions have leaders.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Clone)]
 pub struct Replicas {
-    hosting: watch::Receiver<Arc<Hosting>>,
+    hosted: watch::Receiver<Arc<HostedTopics>>,
     engine: Arc<Engine>,
     cluster: Cluster,
 }
 
 impl Replicas {
-    /// Takes the first step before it returns, and follows until `stop`.
+    /// Reconciles once before returning, and then on every metadata change until `stop`.
     pub async fn start(
         engine: Arc<Engine>,
-        metadata: metadata::Handle,
+        metadata: metadata::MetadataHandle,
         cluster: Cluster,
         config: Arc<BrokerConfig>,
         metrics: Arc<Metrics>,
@@ -49,7 +51,7 @@ impl Replicas {
         tasks: &TaskTracker,
     ) -> Replicas {
         let mut images = metadata.watch();
-        let mut follower = follow::Follower::new(
+        let mut reconciler = reconciler::Reconciler::new(
             engine.clone(),
             metadata.clone(),
             cluster.clone(),
@@ -57,8 +59,8 @@ impl Replicas {
             metrics,
         );
         let image = images.borrow_and_update().clone();
-        let (sender, hosting) = watch::channel(Arc::new(Hosting::default()));
-        follower = step(follower, image, &sender).await;
+        let (sender, hosted) = watch::channel(Arc::new(HostedTopics::default()));
+        reconciler = reconcile_once(reconciler, image, &sender).await;
         tasks.spawn(async move {
             loop {
                 let is_complete = sender.borrow().is_complete;
@@ -66,45 +68,46 @@ impl Replicas {
                     match is_complete {
                         true => images.changed().await.is_ok(),
                         false => {
-                            tokio::time::sleep(AGAIN).await;
+                            tokio::time::sleep(RETRY_BACKOFF).await;
                             true
                         }
                     }
                 };
                 tokio::select! {
                     () = stop.cancelled() => return,
-                    go_on = changed => if !go_on { return },
+                    is_open = changed => if !is_open { return },
                 }
                 let image = images.borrow_and_update().clone();
-                follower = step(follower, image, &sender).await;
+                reconciler = reconcile_once(reconciler, image, &sender).await;
             }
         });
         Replicas {
-            hosting,
+            hosted,
             engine,
             cluster,
         }
     }
 
-    /// The topics as of now.
-    pub fn hosting(&self) -> Arc<Hosting> {
-        self.hosting.borrow().clone()
+    /// Returns the current hosted topics.
+    pub fn hosted(&self) -> Arc<HostedTopics> {
+        self.hosted.borrow().clone()
     }
 
-    /// Returns when this broker serves all that it leads, or at `deadline`: clients that come sooner would be sent away.
-    pub async fn settled(&self, deadline: tokio::time::Instant) {
+    /// Waits until every local replica is a serving leader, a follower or offline, or until
+    /// `deadline`. Clients that connect earlier would get not-leader errors.
+    pub async fn wait_for_leaders(&self, deadline: tokio::time::Instant) {
         loop {
-            let hosting = self.hosting();
-            let handles = hosting.topics.values().flat_map(|topic| &topic.partitions);
-            let is_under_way = |handle: &replica::Handle| {
+            let hosted = self.hosted();
+            let handles = hosted.topics.values().flat_map(|topic| &topic.partitions);
+            let is_electing = |handle: &replica::PartitionHandle| {
                 let positions = handle.positions();
                 let follows = matches!(positions.role, Role::Follower { .. });
-                !positions.leads() && !follows && !handle.is_offline()
+                !positions.is_serving_leader() && !follows && !handle.is_offline()
             };
-            if !handles.flatten().any(is_under_way) || tokio::time::Instant::now() >= deadline {
+            if !handles.flatten().any(is_electing) || tokio::time::Instant::now() >= deadline {
                 return;
             }
-            tokio::time::sleep(SETTLING).await;
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 
@@ -116,37 +119,39 @@ impl Replicas {
         &self.engine
     }
 
-    /// The topics as of `version` of the image, or newer, as soon as they are known here. Its deadline is the caller's.
-    pub async fn as_of(&self, version: u64) -> Arc<Hosting> {
-        let mut hosting = self.hosting.clone();
-        // An error is the end of this process.
-        let _ = hosting.wait_for(|hosting| hosting.version >= version).await;
-        self.hosting()
+    /// Waits until the hosted topics reflect at least metadata `version`, and returns them. The
+    /// caller is responsible for a timeout.
+    pub async fn as_of(&self, version: u64) -> Arc<HostedTopics> {
+        let mut hosted = self.hosted.clone();
+        // This fails only when the broker is shutting down.
+        let _ = hosted.wait_for(|hosted| hosted.version >= version).await;
+        self.hosted()
     }
 
-    /// Returns when everything up to `version` of the image is so here. Its deadline is the caller's.
+    /// Waits until metadata `version` is fully reconciled on this broker. The caller is responsible
+    /// for a timeout.
     pub async fn caught_up(&self, version: u64) {
-        let mut hosting = self.hosting.clone();
-        // An error is the end of this process.
-        let _ = hosting
-            .wait_for(|hosting| hosting.version >= version && hosting.is_complete)
+        let mut hosted = self.hosted.clone();
+        // This fails only when the broker is shutting down.
+        let _ = hosted
+            .wait_for(|hosted| hosted.version >= version && hosted.is_complete)
             .await;
     }
 }
 
-/// One step, on a thread that may wait.
-async fn step(
-    mut follower: follow::Follower,
-    image: Arc<metadata::Image>,
-    to: &watch::Sender<Arc<Hosting>>,
-) -> follow::Follower {
+/// Runs one reconciliation on a blocking thread and publishes the result.
+async fn reconcile_once(
+    mut reconciler: reconciler::Reconciler,
+    image: Arc<metadata::MetadataImage>,
+    to: &watch::Sender<Arc<HostedTopics>>,
+) -> reconciler::Reconciler {
     let work = tokio::task::spawn_blocking(move || {
-        let hosting = follower.step(&image);
-        (follower, hosting)
+        let hosted = reconciler.reconcile(&image);
+        (reconciler, hosted)
     });
-    let (follower, hosting) = work
+    let (reconciler, hosted) = work
         .await
-        .expect("a step does not panic, and is not aborted");
-    to.send_replace(Arc::new(hosting));
-    follower
+        .expect("reconciliation neither panics nor is aborted");
+    to.send_replace(Arc::new(hosted));
+    reconciler
 }

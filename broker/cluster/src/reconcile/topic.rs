@@ -1,19 +1,19 @@
-//! What requests see of the topics that this broker hosts.
+//! The hosted topics as seen by request handlers.
 
-use millrace_config::TopicConfig;
-use millrace_replica as replica;
-use millrace_metadata as metadata;
 use millrace_common::metrics::TopicCounters;
+use millrace_config::TopicConfig;
+use millrace_metadata as metadata;
+use millrace_replica as replica;
 use std::collections::HashMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// All topics at one moment.
+/// A point-in-time view of all topics.
 #[derive(Clone, Default)]
-pub struct Hosting {
-    /// Of the image that it follows from.
+pub struct HostedTopics {
+    /// The version of the metadata image that this view reflects.
     pub version: u64,
-    /// Whether everything of that image could be done.
+    /// Whether that image was fully reconciled.
     pub is_complete: bool,
     pub topics: HashMap<Arc<str>, Arc<HostedTopic>>,
     pub(super) names: HashMap<Uuid, Arc<str>>,
@@ -21,14 +21,15 @@ pub struct Hosting {
 
 pub struct HostedTopic {
     pub topic: Arc<metadata::Topic>,
-    /// In effect, with the broker's defaults behind it.
+    /// The effective configuration, including broker defaults.
     pub config: TopicConfig,
-    /// By partition; `None` is held by others, or could not be made yet, or is offline.
-    pub partitions: Vec<Option<replica::Handle>>,
+    /// The local replica of each partition. `None` if the partition has no replica here, or the
+    /// replica is not created yet or is offline.
+    pub partitions: Vec<Option<replica::PartitionHandle>>,
     pub counters: Arc<TopicCounters>,
 }
 
-impl Hosting {
+impl HostedTopics {
     pub fn topic(&self, name: &str) -> Option<&Arc<HostedTopic>> {
         self.topics.get(name)
     }
@@ -39,13 +40,13 @@ impl Hosting {
 }
 
 impl HostedTopic {
-    pub fn partition(&self, index: i32) -> Option<&replica::Handle> {
+    pub fn partition(&self, index: i32) -> Option<&replica::PartitionHandle> {
         let index = usize::try_from(index).ok()?;
         self.partitions.get(index)?.as_ref()
     }
 
-    /// Whether the topic has such a partition, here or elsewhere.
-    pub fn has(&self, index: i32) -> bool {
+    /// Returns true if the topic has this partition, on any broker.
+    pub fn has_partition(&self, index: i32) -> bool {
         usize::try_from(index).is_ok_and(|index| index < self.topic.partitions.len())
     }
 }

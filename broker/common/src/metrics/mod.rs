@@ -1,7 +1,8 @@
-//! What is counted while the broker works. Cheap enough for every request: atomics, and no look-up where records pass.
+//! The broker's counters and histograms. They are cheap enough to update on every request: plain
+//! atomics, with no lookups on the data path.
 //!
-//! [`table`] names everything that `/metrics` shows; `admin` puts numbers to the names. Who counts imports this module,
-//! whatever its layer; this module imports no layer.
+//! [`table`] declares every metric that `/metrics` exposes, and the admin server fills in the
+//! values. Any layer may depend on this module, and it depends on none of them.
 
 mod histogram;
 mod requests;
@@ -9,26 +10,26 @@ pub mod table;
 mod throttles;
 mod topics;
 
-pub use histogram::{BOUNDS_US, Histogram, Times};
-pub use requests::{Accepting, CLOSED, Connections, Requests, Served};
-pub use throttles::{KINDS as THROTTLE_KINDS, Muted, Throttles};
-pub use topics::{OTHER, TopicCounters, Topics, Traffic};
+pub use histogram::{BOUNDS_US, Histogram, HistogramSnapshot};
+pub use requests::{ApiSnapshot, CLOSED, ConnectionMetrics, ListenerCounters, RequestMetrics};
+pub use throttles::{KINDS as THROTTLE_KINDS, MutedGuard, ThrottleMetrics};
+pub use topics::{OTHER, TopicCounters, TopicMetrics, TopicTraffic};
 
 #[derive(Debug)]
 pub struct Metrics {
-    pub requests: Requests,
-    pub connections: Connections,
-    pub topics: Topics,
-    pub throttles: Throttles,
+    pub requests: RequestMetrics,
+    pub connections: ConnectionMetrics,
+    pub topics: TopicMetrics,
+    pub throttles: ThrottleMetrics,
 }
 
 impl Metrics {
     pub fn new(max_topics: usize) -> Metrics {
         Metrics {
-            requests: Requests::default(),
-            connections: Connections::default(),
-            topics: Topics::new(max_topics),
-            throttles: Throttles::default(),
+            requests: RequestMetrics::default(),
+            connections: ConnectionMetrics::default(),
+            topics: TopicMetrics::new(max_topics),
+            throttles: ThrottleMetrics::default(),
         }
     }
 }

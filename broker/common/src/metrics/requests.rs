@@ -1,51 +1,52 @@
-//! Requests by api, and clients' connections by listener.
+//! Request metrics per API, and client connection metrics per listener.
 
-use super::histogram::{Histogram, Times};
+use super::histogram::{Histogram, HistogramSnapshot};
 use millrace_wire::{ApiKey, ErrorCode};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// How a request ended that got no answer because its connection was closed, beside Kafka's error codes.
+/// The error label, alongside Kafka's error names, for a request whose connection was closed
+/// instead of getting a response.
 pub const CLOSED: &str = "CONNECTION_CLOSED";
 
 #[derive(Debug)]
-pub struct Requests {
-    /// By key.
-    apis: Box<[Api]>,
-    /// Bounded by what the protocol knows. Only who fails comes by here.
+pub struct RequestMetrics {
+    /// Indexed by API key.
+    apis: Box<[ApiCounters]>,
+    /// Bounded by the protocol's API keys and error codes. Only failed requests take this lock.
     errors: Mutex<BTreeMap<(ApiKey, &'static str), u64>>,
     in_flight: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Api {
-    times: Histogram,
+struct ApiCounters {
+    latency: Histogram,
     request_bytes: AtomicU64,
     response_bytes: AtomicU64,
 }
 
-/// One api's requests at one moment.
+/// A point-in-time copy of one API's metrics.
 #[derive(Clone, Copy, Debug)]
-pub struct Served {
-    pub times: Times,
+pub struct ApiSnapshot {
+    pub latency: HistogramSnapshot,
     pub request_bytes: u64,
     pub response_bytes: u64,
 }
 
-impl Default for Requests {
-    fn default() -> Requests {
-        Requests {
-            apis: ApiKey::ALL.iter().map(|_| Api::default()).collect(),
+impl Default for RequestMetrics {
+    fn default() -> RequestMetrics {
+        RequestMetrics {
+            apis: ApiKey::ALL.iter().map(|_| ApiCounters::default()).collect(),
             errors: Mutex::default(),
             in_flight: AtomicU64::new(0),
         }
     }
 }
 
-impl Requests {
-    pub fn began(&self, api: ApiKey, request_bytes: usize) {
+impl RequestMetrics {
+    pub fn started(&self, api: ApiKey, request_bytes: usize) {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         if let Some(counters) = self.api(api) {
             counters
@@ -54,21 +55,21 @@ impl Requests {
         }
     }
 
-    /// It is answered, or nobody wants to know any more.
-    pub fn ended(&self) {
+    /// Records that a request completed or was abandoned.
+    pub fn finished(&self) {
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 
-    pub fn answered(&self, api: ApiKey, took: Duration, response_bytes: usize) {
+    pub fn responded(&self, api: ApiKey, elapsed: Duration, response_bytes: usize) {
         if let Some(counters) = self.api(api) {
-            counters.times.record(took);
+            counters.latency.record(elapsed);
             counters
                 .response_bytes
                 .fetch_add(response_bytes as u64, Ordering::Relaxed);
         }
     }
 
-    /// One error field of an answer.
+    /// Counts one error code in a response.
     pub fn failed(&self, api: ApiKey, code: i16) {
         self.count(api, ErrorCode::from(code).name());
     }
@@ -81,10 +82,10 @@ impl Requests {
         self.in_flight.load(Ordering::Relaxed)
     }
 
-    pub fn read(&self, api: ApiKey) -> Option<Served> {
+    pub fn read(&self, api: ApiKey) -> Option<ApiSnapshot> {
         let counters = self.api(api)?;
-        Some(Served {
-            times: counters.times.read(),
+        Some(ApiSnapshot {
+            latency: counters.latency.read(),
             request_bytes: counters.request_bytes.load(Ordering::Relaxed),
             response_bytes: counters.response_bytes.load(Ordering::Relaxed),
         })
@@ -97,7 +98,7 @@ impl Requests {
             .clone()
     }
 
-    fn api(&self, api: ApiKey) -> Option<&Api> {
+    fn api(&self, api: ApiKey) -> Option<&ApiCounters> {
         self.apis.get(usize::try_from(i16::from(api)).ok()?)
     }
 
@@ -108,23 +109,23 @@ impl Requests {
 }
 
 #[derive(Debug, Default)]
-pub struct Connections {
-    listeners: Mutex<BTreeMap<Arc<str>, Arc<Accepting>>>,
+pub struct ConnectionMetrics {
+    listeners: Mutex<BTreeMap<Arc<str>, Arc<ListenerCounters>>>,
 }
 
-/// One listener's connections.
+/// Connection counters of one listener.
 #[derive(Debug, Default)]
-pub struct Accepting {
+pub struct ListenerCounters {
     pub accepted: AtomicU64,
-    pub refused: AtomicU64,
-    /// Too many a second.
+    pub rejected: AtomicU64,
+    /// Throttled by a connection rate limit.
     pub delayed: AtomicU64,
-    /// Closed by the broker with a line in its log.
+    /// Closed by the broker because of an error, which was logged.
     pub aborted: AtomicU64,
 }
 
-impl Connections {
-    pub fn listener(&self, name: &Arc<str>) -> Arc<Accepting> {
+impl ConnectionMetrics {
+    pub fn listener(&self, name: &Arc<str>) -> Arc<ListenerCounters> {
         let mut listeners = self
             .listeners
             .lock()
@@ -132,7 +133,7 @@ impl Connections {
         listeners.entry(name.clone()).or_default().clone()
     }
 
-    pub fn all(&self) -> BTreeMap<Arc<str>, Arc<Accepting>> {
+    pub fn all(&self) -> BTreeMap<Arc<str>, Arc<ListenerCounters>> {
         self.listeners
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -145,20 +146,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_happens_to_one_api_is_counted_for_it_alone() {
-        let requests = Requests::default();
-        requests.began(ApiKey::Fetch, 100);
-        requests.answered(ApiKey::Fetch, Duration::from_millis(3), 7);
+    fn metrics_are_counted_per_api() {
+        let requests = RequestMetrics::default();
+        requests.started(ApiKey::Fetch, 100);
+        requests.responded(ApiKey::Fetch, Duration::from_millis(3), 7);
         requests.failed(ApiKey::Fetch, ErrorCode::OffsetOutOfRange.code());
         requests.failed(ApiKey::Fetch, ErrorCode::OffsetOutOfRange.code());
         requests.closed(ApiKey::Produce);
-        requests.ended();
+        requests.finished();
         let fetch = requests
             .read(ApiKey::Fetch)
             .expect("every api has its counters");
         assert_eq!(
             (
-                fetch.times.count(),
+                fetch.latency.count(),
                 fetch.request_bytes,
                 fetch.response_bytes
             ),
@@ -167,7 +168,7 @@ mod tests {
         let produce = requests
             .read(ApiKey::Produce)
             .expect("every api has its counters");
-        assert_eq!((produce.times.count(), produce.request_bytes), (0, 0));
+        assert_eq!((produce.latency.count(), produce.request_bytes), (0, 0));
         let errors: Vec<_> = requests.errors().into_iter().collect();
         assert_eq!(
             errors,

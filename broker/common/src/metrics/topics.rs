@@ -1,24 +1,25 @@
-//! Traffic by topic, for as many topics as may have a label of their own.
+//! Per-topic traffic counters, with a limit on the number of distinct topic labels.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The label of all topics that have none of their own. A topic of this name is counted with them.
+/// The label shared by all topics beyond the limit. A topic with this name is also counted under
+/// it.
 pub const OTHER: &str = "_other";
 
 #[derive(Debug)]
-pub struct Topics {
+pub struct TopicMetrics {
     max: usize,
-    /// At most `max`.
+    /// Topics with their own label, at most `max`.
     named: Mutex<BTreeMap<Arc<str>, Arc<TopicCounters>>>,
     other: Arc<TopicCounters>,
 }
 
-/// Held by the topic that is hosted, so that a request looks nothing up.
+/// One topic's counters. The hosted topic holds a reference, so requests need no lookup.
 #[derive(Debug)]
 pub struct TopicCounters {
-    /// What it is called in metrics.
+    /// The value of the `topic` label.
     pub label: Arc<str>,
     produced_bytes: AtomicU64,
     produced_batches: AtomicU64,
@@ -26,9 +27,9 @@ pub struct TopicCounters {
     fetched_bytes: AtomicU64,
 }
 
-/// The same at one moment.
+/// A point-in-time copy of a topic's counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Traffic {
+pub struct TopicTraffic {
     pub label: Arc<str>,
     pub produced_bytes: u64,
     pub produced_batches: u64,
@@ -36,17 +37,18 @@ pub struct Traffic {
     pub fetched_bytes: u64,
 }
 
-impl Topics {
-    pub fn new(max: usize) -> Topics {
-        Topics {
+impl TopicMetrics {
+    pub fn new(max: usize) -> TopicMetrics {
+        TopicMetrics {
             max,
             named: Mutex::default(),
             other: Arc::new(TopicCounters::new(OTHER)),
         }
     }
 
-    /// First come, first served: beyond `max` topics share [`OTHER`], until one of them comes again when another was deleted.
-    pub fn of(&self, name: &str) -> Arc<TopicCounters> {
+    /// Returns a topic's counters. The first `max` topics get their own label. Later ones share
+    /// [`OTHER`], unless a deletion has freed a label by the time they are looked up again.
+    pub fn for_topic(&self, name: &str) -> Arc<TopicCounters> {
         let mut named = self.named();
         if let Some(counters) = named.get(name) {
             return counters.clone();
@@ -59,13 +61,13 @@ impl Topics {
         counters
     }
 
-    /// Forgets deleted topics.
-    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
-        self.named().retain(|name, _| is_there(name));
+    /// Drops the counters of deleted topics.
+    pub fn retain(&self, exists: impl Fn(&str) -> bool) {
+        self.named().retain(|name, _| exists(name));
     }
 
-    /// By label; the topics without a label of their own come last.
-    pub fn read(&self) -> Vec<Traffic> {
+    /// Returns all counters sorted by label, with [`OTHER`] last.
+    pub fn read(&self) -> Vec<TopicTraffic> {
         let named = self.named();
         named
             .values()
@@ -90,7 +92,7 @@ impl TopicCounters {
         }
     }
 
-    /// One batch was appended.
+    /// Records one appended batch.
     pub fn produced(&self, bytes: usize, records: u64) {
         self.produced_bytes
             .fetch_add(bytes as u64, Ordering::Relaxed);
@@ -103,9 +105,9 @@ impl TopicCounters {
             .fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    fn read(&self) -> Traffic {
+    fn read(&self) -> TopicTraffic {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Traffic {
+        TopicTraffic {
             label: self.label.clone(),
             produced_bytes: get(&self.produced_bytes),
             produced_batches: get(&self.produced_batches),
@@ -119,7 +121,7 @@ impl TopicCounters {
 mod tests {
     use super::*;
 
-    fn labels(topics: &Topics) -> Vec<String> {
+    fn labels(topics: &TopicMetrics) -> Vec<String> {
         topics
             .read()
             .iter()
@@ -129,12 +131,12 @@ mod tests {
 
     #[test]
     fn topics_beyond_the_bound_are_counted_together() {
-        let topics = Topics::new(2);
-        topics.of("a").produced(10, 1);
-        topics.of("b");
-        topics.of("c").produced(30, 3);
-        topics.of("d").produced(40, 4);
-        topics.of("a").produced(1, 1);
+        let topics = TopicMetrics::new(2);
+        topics.for_topic("a").produced(10, 1);
+        topics.for_topic("b");
+        topics.for_topic("c").produced(30, 3);
+        topics.for_topic("d").produced(40, 4);
+        topics.for_topic("a").produced(1, 1);
         assert_eq!(labels(&topics), ["a", "b", OTHER]);
         let bytes: Vec<u64> = topics
             .read()
@@ -145,19 +147,19 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_topic_gives_its_place_away() {
-        let topics = Topics::new(1);
-        topics.of("a").produced(10, 1);
+    fn deleted_topic_frees_its_label() {
+        let topics = TopicMetrics::new(1);
+        topics.for_topic("a").produced(10, 1);
         topics.retain(|name| name != "a");
-        topics.of("b");
+        topics.for_topic("b");
         assert_eq!(labels(&topics), ["b", OTHER]);
-        assert_eq!(&*topics.of("a").label, OTHER);
+        assert_eq!(&*topics.for_topic("a").label, OTHER);
     }
 
     #[test]
-    fn a_topic_with_the_name_of_the_rest_makes_no_second_series() {
-        let topics = Topics::new(5);
-        topics.of(OTHER).produced(1, 1);
+    fn topic_named_other_gets_no_duplicate_series() {
+        let topics = TopicMetrics::new(5);
+        topics.for_topic(OTHER).produced(1, 1);
         assert_eq!(labels(&topics), [OTHER]);
     }
 }

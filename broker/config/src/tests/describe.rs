@@ -1,12 +1,15 @@
-//! DescribeConfigs. The expectations are what Apache Kafka 4.3.1 answered with the same settings.
+//! DescribeConfigs. The expected values are Apache Kafka 4.3.1's responses for the same settings.
 
 use super::broker;
-use crate::{BrokerConfig, Change, DynamicSettings, Entry, Level, Source, TopicSettings};
+use crate::{
+    BrokerConfig, ConfigChange, ConfigEntry, ConfigSource, DynamicLevel, DynamicSettings,
+    TopicSettings,
+};
 use expect_test::{Expect, expect};
 
-/// Entries whose value was set anywhere, as `name=value SOURCE {synonyms}`.
+/// Compares the named entries, formatted as `name=value SOURCE TYPE {synonyms}`.
 #[track_caller]
-fn check(entries: &[Entry], names: &[&str], expected: Expect) {
+fn check(entries: &[ConfigEntry], names: &[&str], expected: Expect) {
     let mut shown = String::new();
     for entry in entries.iter().filter(|entry| names.contains(&entry.name)) {
         let null = || "null".to_owned();
@@ -32,13 +35,13 @@ fn check(entries: &[Entry], names: &[&str], expected: Expect) {
     expected.assert_eq(&shown);
 }
 
-fn set(pairs: &[(&str, &str)], level: Level) -> DynamicSettings {
-    let (settings, passed_over) = DynamicSettings::from_stored(pairs.iter().copied(), level);
-    assert_eq!(passed_over, []);
+fn set(pairs: &[(&str, &str)], level: DynamicLevel) -> DynamicSettings {
+    let (settings, skipped) = DynamicSettings::from_stored(pairs.iter().copied(), level);
+    assert_eq!(skipped, []);
     settings
 }
 
-fn started() -> BrokerConfig {
+fn static_config() -> BrokerConfig {
     broker(&[
         "log.retention.hours=100",
         "log.segment.bytes=2097152",
@@ -46,19 +49,19 @@ fn started() -> BrokerConfig {
     ])
 }
 
-fn changed() -> BrokerConfig {
+fn with_dynamic_changes() -> BrokerConfig {
     let cluster = [
         ("message.max.bytes", "2000000"),
         ("log.retention.ms", "7000"),
     ];
-    started().with_dynamic(
-        &set(&[("log.segment.bytes", "3145728")], Level::Broker),
-        &set(&cluster, Level::Cluster),
+    static_config().with_dynamic(
+        &set(&[("log.segment.bytes", "3145728")], DynamicLevel::Broker),
+        &set(&cluster, DynamicLevel::Cluster),
     )
 }
 
 #[test]
-fn a_topic_lists_its_own_and_what_lies_behind() {
+fn topic_lists_overrides_and_broker_fallbacks() {
     let names = [
         "max.message.bytes",
         "preallocate",
@@ -67,10 +70,10 @@ fn a_topic_lists_its_own_and_what_lies_behind() {
         "segment.bytes",
         "segment.ms",
     ];
-    let own = [("retention.ms", " 5000 ")];
-    let topic = TopicSettings::new(own, &started()).expect("the settings are valid");
+    let overrides = [("retention.ms", " 5000 ")];
+    let topic = TopicSettings::new(overrides, &static_config()).expect("the settings are valid");
     check(
-        &started().describe_topic(&topic),
+        &static_config().describe_topic(&topic),
         &names,
         expect![[r#"
             max.message.bytes=1048588 DEFAULT_CONFIG INT {DEFAULT_CONFIG:message.max.bytes=1048588}
@@ -81,10 +84,11 @@ fn a_topic_lists_its_own_and_what_lies_behind() {
             segment.ms=3600000 STATIC_BROKER_CONFIG LONG {STATIC_BROKER_CONFIG:log.roll.ms=3600000, DEFAULT_CONFIG:log.roll.hours=168}
         "#]],
     );
-    let own = [("segment.bytes", "5242880")];
-    let topic = TopicSettings::new(own, &changed()).expect("the settings are valid");
+    let overrides = [("segment.bytes", "5242880")];
+    let topic =
+        TopicSettings::new(overrides, &with_dynamic_changes()).expect("the settings are valid");
     check(
-        &changed().describe_topic(&topic),
+        &with_dynamic_changes().describe_topic(&topic),
         &names,
         expect![[r#"
             max.message.bytes=2000000 DYNAMIC_DEFAULT_BROKER_CONFIG INT {DYNAMIC_DEFAULT_BROKER_CONFIG:message.max.bytes=2000000, DEFAULT_CONFIG:message.max.bytes=1048588}
@@ -98,25 +102,28 @@ fn a_topic_lists_its_own_and_what_lies_behind() {
 }
 
 #[test]
-fn of_a_new_topic_it_is_said_where_each_value_comes_from() {
+fn new_topic_reports_the_source_of_each_value() {
     let (config, topic) = (
         broker(&["log.retention.hours=100"]),
         TopicSettings::default(),
     );
-    let source = |entries: Vec<Entry>| {
+    let source = |entries: Vec<ConfigEntry>| {
         let mut entries = entries.into_iter();
         let found = entries.find(|entry| entry.name == "retention.ms");
         found.map(|entry| entry.source)
     };
-    assert_eq!(source(config.describe_topic(&topic)), Some(Source::Default));
+    assert_eq!(
+        source(config.describe_topic(&topic)),
+        Some(ConfigSource::Default)
+    );
     let new = config.describe_new_topic(&topic);
-    assert_eq!(source(new), Some(Source::StaticBroker));
+    assert_eq!(source(new), Some(ConfigSource::StaticBroker));
 }
 
 #[test]
-fn a_broker_lists_what_it_was_given_and_when() {
+fn broker_lists_static_and_dynamic_values() {
     check(
-        &changed().describe(),
+        &with_dynamic_changes().describe(),
         &[
             "broker.id",
             "log.retention.ms",
@@ -145,8 +152,8 @@ fn a_broker_lists_what_it_was_given_and_when() {
 }
 
 #[test]
-fn the_cluster_lists_only_what_was_set_for_all() {
-    let entries = changed().describe_cluster_defaults();
+fn cluster_defaults_list_only_cluster_wide_values() {
+    let entries = with_dynamic_changes().describe_cluster_defaults();
     check(
         &entries,
         &entries.iter().map(|entry| entry.name).collect::<Vec<_>>(),
@@ -158,7 +165,7 @@ fn the_cluster_lists_only_what_was_set_for_all() {
 }
 
 #[test]
-fn what_kafka_lists_nowhere_is_listed_when_it_is_set() {
+fn internal_settings_are_listed_only_when_set() {
     let names = ["zookeeper.connect", "internal.segment.bytes"];
     check(&broker(&[]).describe(), &names, expect![""]);
     check(
@@ -170,8 +177,8 @@ fn what_kafka_lists_nowhere_is_listed_when_it_is_set() {
     );
     let topic = TopicSettings::default();
     check(&broker(&[]).describe_topic(&topic), &names, expect![""]);
-    let own = [("internal.segment.bytes", "100")];
-    let topic = TopicSettings::new(own, &broker(&[])).expect("the setting is known");
+    let overrides = [("internal.segment.bytes", "100")];
+    let topic = TopicSettings::new(overrides, &broker(&[])).expect("the setting is known");
     check(
         &broker(&[]).describe_topic(&topic),
         &names,
@@ -183,11 +190,14 @@ fn what_kafka_lists_nowhere_is_listed_when_it_is_set() {
 
 #[test]
 fn a_deleted_setting_falls_back() {
-    let cluster = set(&[("log.retention.ms", "7000")], Level::Cluster);
-    let gone = cluster
-        .alter([("log.retention.ms", &Change::Delete)], Level::Cluster)
-        .expect("anything may be deleted");
-    assert!(gone.is_empty());
-    let broker = started().with_dynamic(&DynamicSettings::default(), &gone);
+    let cluster = set(&[("log.retention.ms", "7000")], DynamicLevel::Cluster);
+    let cleared = cluster
+        .alter(
+            [("log.retention.ms", &ConfigChange::Delete)],
+            DynamicLevel::Cluster,
+        )
+        .expect("any setting can be deleted");
+    assert!(cleared.is_empty());
+    let broker = static_config().with_dynamic(&DynamicSettings::default(), &cleared);
     assert_eq!(broker.topic_defaults().retention_ms, Some(360_000_000));
 }

@@ -1,11 +1,11 @@
-//! Changing brokers while they run. The words are Kafka's, but for names that Kafka takes without knowing them.
+//! Dynamic broker settings. The rules are Kafka's, except that Kafka accepts unknown names.
 
 use super::broker;
-use crate::{Change, DynamicSettings, Level};
+use crate::{ConfigChange, DynamicLevel, DynamicSettings};
 use expect_test::{Expect, expect};
 
 #[track_caller]
-fn check(level: Level, name: &str, change: Change, expected: Expect) {
+fn check(level: DynamicLevel, name: &str, change: ConfigChange, expected: Expect) {
     let altered = DynamicSettings::default().alter([(name, &change)], level);
     let shown = match altered {
         Ok(settings) => settings
@@ -17,14 +17,14 @@ fn check(level: Level, name: &str, change: Change, expected: Expect) {
     expected.assert_eq(&shown);
 }
 
-fn set(value: &str) -> Change {
-    Change::Set(value.to_owned())
+fn set(value: &str) -> ConfigChange {
+    ConfigChange::Set(value.to_owned())
 }
 
 #[test]
-fn what_may_change_is_taken() {
+fn dynamic_settings_are_accepted() {
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "max.connections",
         set("5"),
         expect![[r#"
@@ -32,15 +32,15 @@ fn what_may_change_is_taken() {
     "#]],
     );
     check(
-        Level::Cluster,
+        DynamicLevel::Cluster,
         "log.cleanup.policy",
-        Change::Append("compact".to_owned()),
+        ConfigChange::Append("compact".to_owned()),
         expect![[r#"
         log.cleanup.policy=delete,compact
     "#]],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "leader.replication.throttled.rate",
         set("1000"),
         expect![[r#"
@@ -50,21 +50,21 @@ fn what_may_change_is_taken() {
 }
 
 #[test]
-fn what_may_not_change_is_refused() {
+fn invalid_dynamic_changes_are_rejected() {
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "log.roll.hours",
         set("3"),
         expect!["Cannot update these configs dynamically: [log.roll.hours]"],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "num.partitions",
         set("3"),
         expect!["Cannot update these configs dynamically: [num.partitions]"],
     );
     check(
-        Level::Cluster,
+        DynamicLevel::Cluster,
         "ssl.keystore.location",
         set("x"),
         expect![
@@ -72,19 +72,19 @@ fn what_may_not_change_is_refused() {
         ],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "message.max.bytes",
         set("-3"),
         expect!["Invalid value -3 for configuration message.max.bytes: Value must be at least 0"],
     );
     check(
-        Level::Cluster,
+        DynamicLevel::Cluster,
         "log.retention.ms",
         set("abc"),
         expect!["Invalid value abc for configuration log.retention.ms: Not a number of type LONG"],
     );
     check(
-        Level::Cluster,
+        DynamicLevel::Cluster,
         "log.retention.ms",
         set("0"),
         expect![
@@ -92,19 +92,19 @@ fn what_may_not_change_is_refused() {
         ],
     );
     check(
-        Level::Cluster,
+        DynamicLevel::Cluster,
         "log.retention.ms",
-        Change::Append("5".to_owned()),
+        ConfigChange::Append("5".to_owned()),
         expect!["Can't APPEND to key log.retention.ms because its type is not LIST."],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "mesage.max.bytes",
         set("3"),
         expect!["Unknown broker config name: mesage.max.bytes; did you mean message.max.bytes?"],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "sasl.jaas.config",
         set("secret"),
         expect![
@@ -112,7 +112,7 @@ fn what_may_not_change_is_refused() {
         ],
     );
     check(
-        Level::Broker,
+        DynamicLevel::Broker,
         "max.connections.per.ip.overrides",
         set("localhost"),
         expect![[
@@ -122,8 +122,8 @@ fn what_may_not_change_is_refused() {
 }
 
 #[test]
-fn one_broker_s_value_wins_over_the_cluster_s() {
-    let of = |value: &str, level| {
+fn per_broker_value_overrides_the_cluster_default() {
+    let dynamic = |value: &str, level| {
         let pairs = [
             ("max.connections", value),
             ("max.connections.per.ip.overrides", "::1:7"),
@@ -133,31 +133,34 @@ fn one_broker_s_value_wins_over_the_cluster_s() {
     let broker = broker(&["max.connections=1"]);
     assert_eq!(broker.max_connections, 1);
     let none = DynamicSettings::default();
-    let changed = broker.with_dynamic(&none, &of("2", Level::Cluster));
+    let changed = broker.with_dynamic(&none, &dynamic("2", DynamicLevel::Cluster));
     assert_eq!(changed.max_connections, 2);
     assert_eq!(changed.max_connections_by_address.get("::1"), Some(&7));
-    let changed = broker.with_dynamic(&of("3", Level::Broker), &of("2", Level::Cluster));
+    let changed = broker.with_dynamic(
+        &dynamic("3", DynamicLevel::Broker),
+        &dynamic("2", DynamicLevel::Cluster),
+    );
     assert_eq!(changed.max_connections, 3);
     assert_eq!(changed.with_dynamic(&none, &none), broker);
 }
 
 #[test]
-fn what_was_stored_and_is_unknown_is_named_and_left_out() {
+fn unknown_stored_settings_are_reported_and_skipped() {
     let pairs = [
         ("max.connections", "5"),
         ("gone", "1"),
         ("num.io.threads", "x"),
     ];
-    let (settings, passed_over) = DynamicSettings::from_stored(pairs, Level::Broker);
+    let (settings, skipped) = DynamicSettings::from_stored(pairs, DynamicLevel::Broker);
     assert_eq!(
         settings.iter().collect::<Vec<_>>(),
         [("max.connections", "5")]
     );
-    assert_eq!(passed_over.len(), 2);
+    assert_eq!(skipped.len(), 2);
 }
 
 #[test]
-fn what_a_broker_bounds_stays_within_its_bounds() {
+fn dynamic_value_must_be_within_static_bounds() {
     let bounds = [
         "group.consumer.min.assignment.interval.ms=500",
         "group.consumer.max.assignment.interval.ms=2000",
@@ -165,7 +168,7 @@ fn what_a_broker_bounds_stays_within_its_bounds() {
     let check = |value: &str, expected: Expect| {
         let change = set(value);
         let changes = [("group.consumer.assignment.interval.ms", &change)];
-        let altered = DynamicSettings::default().alter(changes, Level::Cluster);
+        let altered = DynamicSettings::default().alter(changes, DynamicLevel::Cluster);
         let checked = altered.and_then(|altered| altered.check(&broker(&bounds)));
         let shown = checked.map_or_else(|error| error.to_string(), |()| "ok".to_owned());
         expected.assert_eq(&shown);

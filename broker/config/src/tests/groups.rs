@@ -1,21 +1,21 @@
-//! Settings of groups: single ones, and what the broker is started with. The words are those of Apache Kafka 4.4 for the same change.
+//! Per-group settings and the broker's static group settings. The rules follow Apache Kafka 4.4.
 
 use super::{broker, try_load};
-use crate::{BrokerConfig, Change, GroupSettings, table};
-use crate::setting::Served;
+use crate::setting::Support;
+use crate::{BrokerConfig, ConfigChange, GroupSettings, table};
 use expect_test::{Expect, expect};
 
-/// Each line is a request of its own.
+/// Applies each line of the script as a separate request.
 #[track_caller]
 fn check(broker: &BrokerConfig, script: &[&str], expected: Expect) {
     let mut group = GroupSettings::default();
     let mut shown = String::new();
     for text in script {
-        let changes: Vec<(&str, Change)> = text
+        let changes: Vec<(&str, ConfigChange)> = text
             .split(" & ")
-            .map(|one| match one.split_once('=') {
-                Some((name, value)) => (name, Change::Set(value.to_owned())),
-                None => (one, Change::Delete),
+            .map(|change| match change.split_once('=') {
+                Some((name, value)) => (name, ConfigChange::Set(value.to_owned())),
+                None => (change, ConfigChange::Delete),
             })
             .collect();
         let changes = changes.iter().map(|(name, change)| (*name, change));
@@ -35,7 +35,7 @@ fn check(broker: &BrokerConfig, script: &[&str], expected: Expect) {
 }
 
 #[test]
-fn a_group_s_own_are_within_the_broker_s_bounds() {
+fn group_overrides_must_be_within_broker_bounds() {
     check(
         &broker(&[]),
         &[
@@ -79,12 +79,12 @@ fn a_group_s_own_are_within_the_broker_s_bounds() {
                 [consumer.assignment.interval.ms=0]
         "#]],
     );
-    let strange = [
+    let short_sessions = [
         "group.consumer.min.session.timeout.ms=6000",
         "group.consumer.session.timeout.ms=6000",
     ];
     check(
-        &broker(&strange),
+        &broker(&short_sessions),
         &[
             "consumer.heartbeat.interval.ms=6000",
             "consumer.heartbeat.interval.ms=15000 & consumer.session.timeout.ms=15000",
@@ -105,7 +105,7 @@ fn a_group_s_own_are_within_the_broker_s_bounds() {
 }
 
 #[test]
-fn what_is_no_setting_of_groups_is_refused() {
+fn invalid_group_settings_are_rejected() {
     check(
         &broker(&[]),
         &[
@@ -140,26 +140,26 @@ fn what_is_no_setting_of_groups_is_refused() {
                 errors.deadletterqueue.topic.name is not served: share groups are not served yet
         "#]],
     );
-    let change = Change::Append("5".to_owned());
+    let change = ConfigChange::Append("5".to_owned());
     let changes = [("consumer.session.timeout.ms", &change)];
     let error = GroupSettings::default()
         .alter(changes, &broker(&[]))
-        .expect_err("it is no list");
+        .expect_err("the setting is not a list");
     assert_eq!(
         error.to_string(),
-        "Can't APPEND to key consumer.session.timeout.ms because its type is not LIST."
+        "APPEND works only on list settings, and consumer.session.timeout.ms is not a list"
     );
 }
 
 #[test]
-fn what_is_in_effect_follows_the_bounds() {
+fn stored_overrides_are_clamped_to_current_bounds() {
     let set = [
         ("consumer.session.timeout.ms", "50000"),
         ("consumer.heartbeat.interval.ms", "12000"),
         ("gone", "1"),
     ];
-    let (group, passed_over) = GroupSettings::from_stored(set);
-    assert_eq!(passed_over.len(), 1);
+    let (group, skipped) = GroupSettings::from_stored(set);
+    assert_eq!(skipped.len(), 1);
     let narrow = broker(&[
         "group.consumer.min.session.timeout.ms=55000",
         "group.consumer.session.timeout.ms=55000",
@@ -177,28 +177,28 @@ fn what_is_in_effect_follows_the_bounds() {
 }
 
 #[test]
-fn a_group_s_default_and_the_broker_s_behind_it_agree() {
+fn group_defaults_match_their_broker_fallbacks() {
     let broker = broker(&[]);
     for row in table::GROUP {
         for synonym in row.synonyms {
-            let behind = table::broker_setting(synonym.name).expect("a synonym is in the table");
-            let (is_served, is_behind) = (row.served, behind.served);
+            let fallback = table::broker_setting(synonym.name).expect("a synonym is in the table");
+            let (support, fallback_support) = (row.support, fallback.support);
             assert_eq!(
-                is_served == Served::Served,
-                is_behind == Served::Served,
+                support == Support::Supported,
+                fallback_support == Support::Supported,
                 "{} and {}",
                 row.name,
                 synonym.name
             );
         }
-        let shown = broker.layers.behind(row).map(|value| value.to_string());
-        // That of streams groups is the first of the broker's assignors, whatever they are.
+        let shown = broker.layers.fallback(row).map(|value| value.to_string());
+        // The default assignor for streams groups is the first one in the broker's list.
         let default = row.default.unwrap_or("sticky");
         assert_eq!(shown.as_deref(), Some(default), "{}", row.name);
     }
 }
 
-/// What is wrong with a broker that is started with this.
+/// Compares the startup errors for these overrides.
 #[track_caller]
 fn check_start(overrides: &[&str], expected: Expect) {
     let mut all = vec!["node.id=1"];
@@ -211,7 +211,7 @@ fn check_start(overrides: &[&str], expected: Expect) {
 }
 
 #[test]
-fn a_broker_s_values_are_within_its_bounds() {
+fn broker_values_must_be_within_their_bounds() {
     check_start(
         &["group.consumer.session.timeout.ms=30000"],
         expect![
@@ -254,7 +254,7 @@ fn a_broker_s_values_are_within_its_bounds() {
 }
 
 #[test]
-fn assignors_are_those_that_there_are() {
+fn only_known_assignors_are_accepted() {
     check_start(&["group.consumer.assignors=range"], expect!["it starts"]);
     check_start(
         &["group.consumer.assignors=sticky"],

@@ -1,4 +1,4 @@
-//! What a broker is started with: where it comes from, and what is said of what is wrong.
+//! Loading the static configuration: precedence of sources, errors and warnings.
 
 use super::{broker, try_load};
 use expect_test::{Expect, expect};
@@ -37,7 +37,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
 }
 
 #[test]
-fn all_that_is_wrong_is_said_at_once() {
+fn all_errors_are_reported_together() {
     check(
         "num.partitions=abc\n\nnum.partition=1\nssl.keystore.password=hush\nport=9092\ndelete.topic.enable=yes\n\
          group.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
@@ -65,7 +65,7 @@ fn all_that_is_wrong_is_said_at_once() {
 }
 
 #[test]
-fn a_known_setting_without_effect_is_named() {
+fn ignored_setting_produces_a_warning() {
     check(
         "node.id=1\nnum.network.threads=3\nlog.flush.interval.messages=1\nssl.client.auth=none\nsasl.jaas.config=",
         &[],
@@ -78,7 +78,7 @@ fn a_known_setting_without_effect_is_named() {
 }
 
 #[test]
-fn kafka_s_own_replica_selectors_are_taken_and_no_others() {
+fn only_builtin_replica_selectors_are_accepted() {
     let known = ["LeaderSelector", "RackAwareReplicaSelector"];
     for class in known.map(|name| format!("org.apache.kafka.common.replica.{name}")) {
         let set = format!("replica.selector.class={class}");
@@ -99,7 +99,7 @@ fn kafka_s_own_replica_selectors_are_taken_and_no_others() {
 }
 
 #[test]
-fn a_broker_has_a_number() {
+fn node_id_is_required() {
     check(
         "",
         &[],
@@ -133,14 +133,14 @@ fn a_broker_has_a_number() {
         "#]],
     );
     let config = try_load("broker.id=7", &[], &[])
-        .expect("the older name will do")
+        .expect("broker.id is accepted")
         .config;
     assert_eq!(config.node_id, 7);
     assert_eq!(config.get("node.id"), Some("7".to_owned()));
 }
 
 #[test]
-fn what_kubernetes_and_the_logger_put_into_the_environment_is_passed_over() {
+fn kubernetes_and_logging_variables_are_ignored() {
     check(
         "node.id=1",
         &[
@@ -187,7 +187,7 @@ fn listeners_are_read() {
 }
 
 #[test]
-fn without_a_word_of_listeners_there_is_kafka_s() {
+fn default_listener_matches_kafka() {
     let config = broker(&[]);
     assert_eq!(config.listeners[0].to_string(), "PLAINTEXT://:9092");
     assert_eq!(config.advertised_listeners, config.listeners);
@@ -195,43 +195,43 @@ fn without_a_word_of_listeners_there_is_kafka_s() {
 }
 
 #[test]
-fn bad_listeners_are_refused() {
-    let refused = |overrides: &[&str], expected: Expect| {
+fn invalid_listeners_are_rejected() {
+    let rejected = |overrides: &[&str], expected: Expect| {
         let mut all = vec!["node.id=1"];
         all.extend(overrides);
         check("", &[], &all, expected);
     };
-    refused(
+    rejected(
         &["listeners=localhost:9092"],
         expect![[r#"
         --override: listeners=localhost:9092: "localhost:9092" is no listener; write NAME://host:port, as in PLAINTEXT://localhost:9092
     "#]],
     );
-    refused(
+    rejected(
         &["listeners=PLAINTEXT://:99999"],
         expect![[r#"
         --override: listeners=PLAINTEXT://:99999: "99999" is no port; 0 to 65535 are
     "#]],
     );
-    refused(
+    rejected(
         &["listeners=SASL_SSL://:9092"],
         expect![[r#"
             --override: listeners=SASL_SSL://:9092: SASL_SSL would speak SASL_SSL, and TLS and SASL are not served to clients yet; use PLAINTEXT inside a trusted network
         "#]],
     );
-    refused(
+    rejected(
         &["listeners=OTHER://:9092"],
         expect![[r#"
         --override: listeners=OTHER://:9092: listener OTHER has no protocol; add OTHER:PLAINTEXT to listener.security.protocol.map
     "#]],
     );
-    refused(
+    rejected(
         &["listeners="],
         expect![[r#"
         --override: listeners=: there is none for clients; write one, as in PLAINTEXT://localhost:9092
     "#]],
     );
-    refused(
+    rejected(
         &[
             "listeners=CONTROLLER://:9093",
             "controller.listener.names=CONTROLLER",
@@ -240,13 +240,13 @@ fn bad_listeners_are_refused() {
             --override: listeners=CONTROLLER://:9093: there is none for clients; write one, as in PLAINTEXT://localhost:9092
         "#]],
     );
-    refused(
+    rejected(
         &["listeners=PLAINTEXT://:9092,PLAINTEXT://:9093"],
         expect![[r#"
             --override: listeners=PLAINTEXT://:9092,PLAINTEXT://:9093: listener PLAINTEXT is there twice
         "#]],
     );
-    refused(
+    rejected(
         &[
             "listeners=A://:9092,B://:9092",
             "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
@@ -255,49 +255,49 @@ fn bad_listeners_are_refused() {
             --override: listeners=A://:9092,B://:9092: A and B share port 9092; give each its own
         "#]],
     );
-    refused(
+    rejected(
         &["advertised.listeners=PLAINTEXT://0.0.0.0:9092"],
         expect![[r#"
             --override: advertised.listeners=PLAINTEXT://0.0.0.0:9092: no client can connect to 0.0.0.0; write this machine's name or address
         "#]],
     );
-    refused(
+    rejected(
         &["listener.security.protocol.map=PLAINTEXT"],
         expect![[r#"
         --override: listener.security.protocol.map=PLAINTEXT: "PLAINTEXT" is no NAME:PROTOCOL, as in CONTROLLER:PLAINTEXT
     "#]],
     );
-    refused(
+    rejected(
         &["listener.security.protocol.map=PLAINTEXT:TLS"],
         expect![[r#"
             --override: listener.security.protocol.map=PLAINTEXT:TLS: "TLS" is no protocol; there are PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL
         "#]],
     );
-    refused(
+    rejected(
         &["inter.broker.listener.name=X"],
         expect![[r#"
         --override: inter.broker.listener.name=X: no such listener; there are PLAINTEXT
     "#]],
     );
-    refused(
+    rejected(
         &["security.inter.broker.protocol=SSL"],
         expect![[r#"
             --override: security.inter.broker.protocol=SSL: TLS and SASL are not served yet; use PLAINTEXT inside a trusted network
         "#]],
     );
-    refused(
+    rejected(
         &["process.roles=controller"],
         expect![[r#"
             --override: process.roles=controller: a controller alone is not served: every process is a broker, and brokers hold the metadata; write broker, or broker,controller
         "#]],
     );
-    refused(
+    rejected(
         &["log.dirs="],
         expect![[r#"
         --override: log.dirs=: name at least one directory
     "#]],
     );
-    refused(
+    rejected(
         &["log.dirs=/a,,/b"],
         expect![[r#"
             --override: log.dirs=/a,,/b: Values must not be empty; write a list with commas
@@ -306,7 +306,7 @@ fn bad_listeners_are_refused() {
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_refused() {
+fn conflicting_settings_are_rejected() {
     check(
         "node.id=1\ngroup.consumer.session.timeout.ms=70000\nqueued.max.request.bytes=5\n\
          millrace.log.limit.bytes=134217728\nlog.cleaner.min.compaction.lag.ms=5\nlog.cleaner.max.compaction.lag.ms=4",
@@ -322,11 +322,11 @@ fn settings_that_contradict_each_other_are_refused() {
 }
 
 #[test]
-fn a_port_for_http_is_a_host_and_a_port_or_nothing() {
+fn http_listener_is_host_port_or_empty() {
     let config = try_load("node.id=1", &[], &[])
         .expect("an id is enough")
         .config;
-    let shown = |at: &Option<crate::HostPort>| at.as_ref().map(ToString::to_string);
+    let shown = |address: &Option<crate::HostPort>| address.as_ref().map(ToString::to_string);
     assert_eq!(shown(&config.metrics_listener).as_deref(), Some(":9644"));
     assert_eq!(
         shown(&config.control_listener).as_deref(),
@@ -337,7 +337,7 @@ fn a_port_for_http_is_a_host_and_a_port_or_nothing() {
         "millrace.control.listener=",
     ];
     let config = try_load("node.id=1", &[], &overrides)
-        .expect("both are right")
+        .expect("both values are valid")
         .config;
     assert_eq!(shown(&config.metrics_listener).as_deref(), Some("[::1]:0"));
     assert_eq!(config.control_listener, None);

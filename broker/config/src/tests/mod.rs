@@ -1,4 +1,4 @@
-//! What of the configuration is promised, by subject.
+//! Configuration tests, by subject.
 
 mod describe;
 mod dynamic;
@@ -12,7 +12,7 @@ mod table;
 mod tls;
 mod topics;
 
-use super::{BrokerConfig, Errors, Loaded, Properties, SettingsFile, Sources};
+use super::{BrokerConfig, ConfigErrors, ConfigSources, LoadedConfig, Properties, SettingsFile};
 
 /// Loads `overrides` on top of `node.id=1`.
 #[track_caller]
@@ -29,8 +29,8 @@ fn try_load(
     file: &str,
     environment: &[(&str, &str)],
     overrides: &[&str],
-) -> Result<Loaded, Errors> {
-    BrokerConfig::load(&Sources {
+) -> Result<LoadedConfig, ConfigErrors> {
+    BrokerConfig::load(&ConfigSources {
         overrides: overrides.iter().map(|text| (*text).to_owned()).collect(),
         environment: environment
             .iter()

@@ -1,7 +1,7 @@
-//! Topic names. The words are Kafka's.
+//! Topic name validation and spelling suggestions.
 
+use crate::suggest::similar_names;
 use crate::topic_name::{check_collision, collision_key};
-use crate::nearest::nearest;
 use crate::{table, topic_name};
 use expect_test::{Expect, expect};
 
@@ -13,7 +13,7 @@ fn check(name: &str, expected: Expect) {
 }
 
 #[test]
-fn legal_names_are_taken() {
+fn valid_names_are_accepted() {
     check("quickstart-events", expect!["ok"]);
     check("__consumer_offsets", expect!["ok"]);
     check("a.b_C-9", expect!["ok"]);
@@ -22,7 +22,7 @@ fn legal_names_are_taken() {
 }
 
 #[test]
-fn illegal_names_are_refused_in_kafka_s_words() {
+fn invalid_names_are_rejected() {
     check(
         "",
         expect!["Topic name is invalid: the empty string is not allowed"],
@@ -45,9 +45,7 @@ fn illegal_names_are_refused_in_kafka_s_words() {
     let error = topic_name::check(&long).expect_err("it is too long");
     assert_eq!(
         error.to_string(),
-        format!(
-            "Topic name is invalid: the length of '{long}' is longer than the max allowed length 249"
-        )
+        format!("Invalid topic name '{long}': it may have at most 249 characters")
     );
 }
 
@@ -59,16 +57,16 @@ fn a_dot_and_an_underscore_collide() {
     let error = check_collision("a.b", "a_b").expect_err("they differ in a dot only");
     assert_eq!(
         error.to_string(),
-        "Topic 'a.b' collides with existing topic: a_b"
+        "Topic name 'a.b' collides with 'a_b': names may not differ only in '.' and '_'"
     );
 }
 
 #[test]
-fn a_slip_of_the_pen_finds_its_name() {
-    let near = |name: &str| nearest(name, table::broker_settings().map(|row| row.name));
-    assert_eq!(near("num.partition")[0], "num.partitions");
-    assert_eq!(near("log.retnetion.ms")[0], "log.retention.ms");
-    assert_eq!(near("LISTENERS"), Vec::<&str>::new());
-    assert_eq!(near("frobnicate.the.whole.thing"), Vec::<&str>::new());
-    assert_eq!(near(&"x".repeat(100_000)), Vec::<&str>::new());
+fn misspelled_name_gets_a_suggestion() {
+    let suggest = |name: &str| similar_names(name, table::broker_settings().map(|row| row.name));
+    assert_eq!(suggest("num.partition")[0], "num.partitions");
+    assert_eq!(suggest("log.retnetion.ms")[0], "log.retention.ms");
+    assert_eq!(suggest("LISTENERS"), Vec::<&str>::new());
+    assert_eq!(suggest("frobnicate.the.whole.thing"), Vec::<&str>::new());
+    assert_eq!(suggest(&"x".repeat(100_000)), Vec::<&str>::new());
 }

@@ -1,4 +1,4 @@
-//! Who keeps the metadata, and how brokers find each other.
+//! Settings for the metadata quorum and for inter-broker connections.
 
 use super::{broker, try_load};
 use crate::QuorumVoter;
@@ -7,13 +7,13 @@ use expect_test::{Expect, expect};
 const LISTENERS: &str = "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093";
 const NAMES: &str = "controller.listener.names=CONTROLLER";
 
-/// What is said of node 1 with these settings, which are refused.
+/// Asserts that node 1 rejects these settings with the expected errors.
 #[track_caller]
-fn refused(overrides: &[&str], expected: Expect) {
+fn rejected(overrides: &[&str], expected: Expect) {
     let mut all = vec!["node.id=1", LISTENERS, NAMES];
     all.extend(overrides);
     match try_load("", &[], &all) {
-        Ok(_) => panic!("{overrides:?} were taken"),
+        Ok(_) => panic!("{overrides:?} should have been rejected"),
         Err(errors) => expected.assert_eq(&format!("{errors}\n")),
     }
 }
@@ -41,13 +41,13 @@ fn voters_and_servers_are_read() {
         .map(ToString::to_string)
         .collect();
     assert_eq!(shown, ["a.example:9093", "[::1]:9193"]);
-    assert!(config.is_controller && config.names_other_controllers());
+    assert!(config.is_controller && config.has_other_controllers());
 }
 
 #[test]
-fn voters_that_nobody_could_reach_are_refused() {
+fn invalid_or_unreachable_voters_are_rejected() {
     let voters = |text: &str, expected: Expect| {
-        refused(&[&format!("controller.quorum.voters={text}")], expected);
+        rejected(&[&format!("controller.quorum.voters={text}")], expected);
     };
     voters(
         "1",
@@ -112,9 +112,9 @@ fn voters_that_nobody_could_reach_are_refused() {
 }
 
 #[test]
-fn servers_without_a_host_and_a_port_are_refused() {
+fn bootstrap_servers_need_a_host_and_a_port() {
     let servers = |text: &str, expected: Expect| {
-        refused(
+        rejected(
             &[&format!("controller.quorum.bootstrap.servers={text}")],
             expected,
         );
@@ -141,13 +141,13 @@ fn servers_without_a_host_and_a_port_are_refused() {
 
 #[test]
 fn roles_and_voters_agree() {
-    refused(
+    rejected(
         &["controller.quorum.voters=2@h:9093"],
         expect![[r#"
         --override: controller.quorum.voters=2@h:9093: as a controller, node 1 must be among the voters; add 1@host:port, or write process.roles=broker
     "#]],
     );
-    refused(
+    rejected(
         &[
             "process.roles=broker,controller",
             "controller.quorum.voters=2@h:9093",
@@ -156,19 +156,19 @@ fn roles_and_voters_agree() {
             --override: controller.quorum.voters=2@h:9093: as a controller, node 1 must be among the voters; add 1@host:port, or write process.roles=broker
         "#]],
     );
-    refused(
+    rejected(
         &["process.roles=broker", "controller.quorum.voters=1@h:9093"],
         expect![[r#"
             --override: controller.quorum.voters=1@h:9093: process.roles has just broker, so node 1 must not be among the voters; leave it out, or write process.roles=broker,controller
         "#]],
     );
-    refused(
+    rejected(
         &["process.roles=broker"],
         expect![[r#"
         --override: process.roles=broker: a broker alone needs controllers; name them in controller.quorum.bootstrap.servers or controller.quorum.voters, or write broker,controller
     "#]],
     );
-    refused(
+    rejected(
         &[
             "process.roles=controller",
             "controller.quorum.voters=1@h:9093",
@@ -177,7 +177,7 @@ fn roles_and_voters_agree() {
             --override: process.roles=controller: a controller alone is not served: every process is a broker, and brokers hold the metadata; write broker, or broker,controller
         "#]],
     );
-    refused(
+    rejected(
         &[
             "listeners=PLAINTEXT://:9092",
             "controller.quorum.voters=1@h:9093,2@i:9093",
@@ -190,7 +190,7 @@ fn roles_and_voters_agree() {
 
 #[test]
 fn one_mistake_is_reported_once() {
-    refused(
+    rejected(
         &[
             "process.roles=broker",
             "controller.quorum.bootstrap.servers=h",
@@ -199,7 +199,7 @@ fn one_mistake_is_reported_once() {
         --override: controller.quorum.bootstrap.servers=h: "h" is no server; write each as host:port, as in localhost:9093
     "#]],
     );
-    refused(
+    rejected(
         &[
             "listeners=localhost:9092",
             "controller.quorum.voters=1@h:9093,2@i:9093",
@@ -211,14 +211,14 @@ fn one_mistake_is_reported_once() {
 }
 
 #[test]
-fn a_broker_without_the_role_of_a_controller_only_learns() {
+fn broker_only_node_is_not_a_controller() {
     for quorum in [
         "controller.quorum.voters=2@h:9093",
         "controller.quorum.bootstrap.servers=h:9093",
     ] {
         let config = broker(&["process.roles=broker", quorum]);
         assert!(
-            !config.is_controller && config.names_other_controllers(),
+            !config.is_controller && config.has_other_controllers(),
             "{quorum}"
         );
         assert_eq!(
@@ -229,10 +229,10 @@ fn a_broker_without_the_role_of_a_controller_only_learns() {
 }
 
 #[test]
-fn who_names_only_itself_is_alone() {
+fn node_that_lists_only_itself_is_standalone() {
     let alone = |expected: bool, settings: &[&str]| {
         let config = broker(settings);
-        assert_eq!(!config.names_other_controllers(), expected, "{settings:?}");
+        assert_eq!(!config.has_other_controllers(), expected, "{settings:?}");
     };
     alone(true, &[]);
     alone(true, &["controller.quorum.voters=1@:9093"]);
@@ -244,7 +244,7 @@ fn who_names_only_itself_is_alone() {
             "controller.quorum.voters=1@h:9093,2@i:9093",
         ],
     );
-    let server = |at: &str| format!("controller.quorum.bootstrap.servers={at}");
+    let server = |address: &str| format!("controller.quorum.bootstrap.servers={address}");
     alone(true, &[LISTENERS, NAMES, &server("127.0.0.1:9093")]);
     alone(true, &[LISTENERS, NAMES, &server("localhost:9093")]);
     alone(false, &[LISTENERS, NAMES, &server("localhost:9193")]);
@@ -262,21 +262,24 @@ fn who_names_only_itself_is_alone() {
 }
 
 #[test]
-fn brokers_are_found_at_the_first_of_the_controllers_listeners() {
-    let at = |settings: &[&str]| {
+fn peer_address_is_the_first_controller_listener() {
+    let address = |settings: &[&str]| {
         let config = broker(settings);
-        config.peer_advertised.map(|at| at.to_string())
+        config.peer_advertised.map(|address| address.to_string())
     };
-    assert_eq!(at(&[]), None);
-    assert_eq!(at(&[LISTENERS, NAMES]).as_deref(), Some("127.0.0.1:9093"));
+    assert_eq!(address(&[]), None);
+    assert_eq!(
+        address(&[LISTENERS, NAMES]).as_deref(),
+        Some("127.0.0.1:9093")
+    );
     let everywhere = "listeners=PLAINTEXT://:9092,CONTROLLER://0.0.0.0:9093,OTHER://[::1]:9094";
     assert_eq!(
-        at(&[everywhere, "controller.listener.names=CONTROLLER,OTHER"]).as_deref(),
+        address(&[everywhere, "controller.listener.names=CONTROLLER,OTHER"]).as_deref(),
         Some(":9093")
     );
-    let turned = [everywhere, "controller.listener.names=other,controller"];
-    assert_eq!(at(&turned).as_deref(), Some("[::1]:9094"));
-    let config = broker(&turned);
+    let reordered = [everywhere, "controller.listener.names=other,controller"];
+    assert_eq!(address(&reordered).as_deref(), Some("[::1]:9094"));
+    let config = broker(&reordered);
     let names: Vec<&str> = config
         .peer_listeners
         .iter()
@@ -285,7 +288,7 @@ fn brokers_are_found_at_the_first_of_the_controllers_listeners() {
     assert_eq!(names, ["OTHER", "CONTROLLER"]);
     let advertised = "advertised.listeners=PLAINTEXT://x:9092,CONTROLLER://me.example:19093";
     assert_eq!(
-        at(&[LISTENERS, NAMES, advertised]).as_deref(),
+        address(&[LISTENERS, NAMES, advertised]).as_deref(),
         Some("me.example:19093")
     );
 }
@@ -294,13 +297,16 @@ fn brokers_are_found_at_the_first_of_the_controllers_listeners() {
 fn peers_have_one_secret_or_two() {
     let config = broker(&[]);
     assert!(config.peer_secret_files.is_empty());
-    assert_eq!((config.peer_pulse_ms, config.peer_silence_ms), (100, 2000));
+    assert_eq!(
+        (config.peer_keepalive_ms, config.peer_timeout_ms),
+        (100, 2000)
+    );
     let config = broker(&["millrace.peer.secret.files=/a, /b"]);
     assert_eq!(
         config.peer_secret_files,
         [std::path::Path::new("/a"), std::path::Path::new("/b")]
     );
-    refused(
+    rejected(
         &["millrace.peer.secret.files=/a,/b,/c"],
         expect![[r#"
         --override: millrace.peer.secret.files=/a,/b,/c: there are 3; name the one to use, and one more that is accepted
@@ -309,19 +315,19 @@ fn peers_have_one_secret_or_two() {
 }
 
 #[test]
-fn silence_is_several_pulses() {
-    let config = broker(&["millrace.peer.pulse.ms=500"]);
-    assert_eq!(config.peer_pulse_ms, 500);
-    refused(
-        &["millrace.peer.pulse.ms=501"],
+fn peer_timeout_must_span_several_keepalives() {
+    let config = broker(&["millrace.peer.keepalive.ms=500"]);
+    assert_eq!(config.peer_keepalive_ms, 500);
+    rejected(
+        &["millrace.peer.keepalive.ms=501"],
         expect![[r#"
-        --override: millrace.peer.pulse.ms=501: millrace.peer.silence.ms (2000) must be at least 4 times millrace.peer.pulse.ms (501)
+        --override: millrace.peer.keepalive.ms=501: millrace.peer.timeout.ms (2000) must be at least 4 times millrace.peer.keepalive.ms (501)
     "#]],
     );
-    refused(
-        &["millrace.peer.silence.ms=399"],
+    rejected(
+        &["millrace.peer.timeout.ms=399"],
         expect![[r#"
-        --override: millrace.peer.silence.ms=399: millrace.peer.silence.ms (399) must be at least 4 times millrace.peer.pulse.ms (100)
+        --override: millrace.peer.timeout.ms=399: millrace.peer.timeout.ms (399) must be at least 4 times millrace.peer.keepalive.ms (100)
     "#]],
     );
 }

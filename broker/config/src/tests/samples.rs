@@ -1,6 +1,6 @@
-//! The settings files that tutorials name load as they are.
+//! Checks that the sample settings files used by tutorials load unchanged.
 
-use crate::{BrokerConfig, SettingsFile, Sources};
+use crate::{BrokerConfig, ConfigSources, SettingsFile};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -12,9 +12,9 @@ fn sample(name: &str) -> SettingsFile {
 
 #[track_caller]
 fn load(name: &str) -> (BrokerConfig, Vec<&'static str>) {
-    let sources = Sources {
+    let sources = ConfigSources {
         file: Some(sample(name)),
-        ..Sources::default()
+        ..ConfigSources::default()
     };
     match BrokerConfig::load(&sources) {
         Ok(loaded) => {
@@ -35,7 +35,7 @@ fn the_kraft_sample_loads() {
     let advertised = config.advertised_listeners[0].to_string();
     assert_eq!(advertised, "PLAINTEXT://localhost:9092");
     assert!(warned.is_empty(), "{warned:?}");
-    assert!(config.is_controller && !config.names_other_controllers());
+    assert!(config.is_controller && !config.has_other_controllers());
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn the_samples_of_three_brokers_make_one_cluster() {
         let (config, warned) = load(&format!("cluster/{node}.properties"));
         assert!(warned.is_empty(), "{warned:?}");
         assert_eq!(config.node_id, node);
-        assert!(config.is_controller && config.names_other_controllers());
+        assert!(config.is_controller && config.has_other_controllers());
         config
     });
     let mut ports = BTreeSet::new();
@@ -56,8 +56,11 @@ fn the_samples_of_three_brokers_make_one_cluster() {
             .iter()
             .find(|voter| voter.id == config.node_id);
         let own = own.map(|voter| (voter.host.clone(), voter.port));
-        let at = config.peer_advertised.clone().map(|at| (at.host, at.port));
-        assert_eq!(own, at);
+        let address = config
+            .peer_advertised
+            .clone()
+            .map(|address| (address.host, address.port));
+        assert_eq!(own, address);
         let listeners = config.listeners.iter().chain(&config.peer_listeners);
         let http = config
             .metrics_listener
@@ -66,17 +69,21 @@ fn the_samples_of_three_brokers_make_one_cluster() {
         ports.extend(
             listeners
                 .map(|listener| listener.port)
-                .chain(http.map(|at| at.port)),
+                .chain(http.map(|address| address.port)),
         );
     }
-    assert_eq!(ports.len(), 12, "four of each: {ports:?}");
+    assert_eq!(
+        ports.len(),
+        12,
+        "expected four distinct ports per broker: {ports:?}"
+    );
     let directories: BTreeSet<&PathBuf> =
         configs.iter().flat_map(|config| &config.log_dirs).collect();
     assert_eq!(directories.len(), 3);
 }
 
 #[test]
-fn the_sample_of_zookeeper_s_days_loads() {
+fn the_zookeeper_era_sample_loads() {
     let (config, warned) = load("server.properties");
     assert_eq!(config.node_id, 0);
     assert_eq!(config.log_dirs, [PathBuf::from("/tmp/kafka-logs")]);

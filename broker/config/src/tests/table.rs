@@ -1,12 +1,12 @@
-//! The tables agree with themselves.
+//! Consistency checks for the settings tables.
 
 use super::broker;
 use crate::broker::FIELDS;
-use crate::setting::{Scope, Served, Setting};
+use crate::setting::{Scope, Setting, Support};
 use crate::table;
 use std::collections::BTreeSet;
 
-/// Served settings that several of make one field.
+/// Supported settings that feed derived fields instead of having a field of their own.
 const DERIVED: &[&str] = &[
     "advertised.listeners",
     "broker.id",
@@ -43,8 +43,8 @@ fn all() -> impl Iterator<Item = &'static Setting> {
         .chain(table::GROUP)
 }
 
-fn is_served(row: &&'static Setting) -> bool {
-    row.served == Served::Served
+fn is_supported(row: &&'static Setting) -> bool {
+    row.support == Support::Supported
 }
 
 #[test]
@@ -54,8 +54,8 @@ fn names_and_variables_are_unique() {
     for row in table::broker_settings() {
         assert!(names.insert(row.name), "{} twice", row.name);
         assert!(variables.insert(row.variable()), "{}", row.variable());
-        let is_own = matches!(row.scope, Scope::Topic | Scope::Group);
-        assert!(!is_own, "{}", row.name);
+        let is_topic_or_group = matches!(row.scope, Scope::Topic | Scope::Group);
+        assert!(!is_topic_or_group, "{}", row.name);
     }
     let mut names = BTreeSet::new();
     for row in table::TOPIC {
@@ -70,7 +70,7 @@ fn names_and_variables_are_unique() {
 }
 
 #[test]
-fn every_default_is_valid_and_spelled_as_it_is_shown() {
+fn every_default_is_valid_and_canonical() {
     for row in all() {
         let Some(text) = row.default else { continue };
         match row.parse(text) {
@@ -81,48 +81,48 @@ fn every_default_is_valid_and_spelled_as_it_is_shown() {
 }
 
 #[test]
-fn what_is_served_is_read_and_what_is_read_is_served() {
-    let behind_topics = |name: &str| {
-        let mut rows = table::TOPIC.iter().filter(is_served);
+fn settings_are_read_if_and_only_if_supported() {
+    let is_topic_fallback = |name: &str| {
+        let mut rows = table::TOPIC.iter().filter(is_supported);
         rows.any(|row| row.synonyms.iter().any(|synonym| synonym.name == name))
     };
-    for row in table::broker_settings().filter(is_served) {
+    for row in table::broker_settings().filter(is_supported) {
         let places = [
             FIELDS.contains(&row.name),
             DERIVED.contains(&row.name),
-            behind_topics(row.name),
+            is_topic_fallback(row.name),
         ];
         let count = places.iter().filter(|place| **place).count();
         assert_eq!(count, 1, "{} is read in {count} places", row.name);
     }
     for name in FIELDS.iter().chain(DERIVED) {
         let row = table::broker_setting(name).expect("a field's name is in the table");
-        assert_eq!(row.served, Served::Served, "{name}");
+        assert_eq!(row.support, Support::Supported, "{name}");
     }
 }
 
 #[test]
-fn a_topic_s_default_and_the_broker_s_behind_it_agree() {
+fn topic_defaults_match_their_broker_fallbacks() {
     let broker = broker(&[]);
     for row in table::TOPIC {
         let mut names = BTreeSet::new();
         for synonym in row.synonyms {
-            let behind = table::broker_setting(synonym.name).expect("a synonym is in the table");
+            let fallback = table::broker_setting(synonym.name).expect("a synonym is in the table");
             assert!(names.insert(synonym.name), "{}", row.name);
             assert_eq!(
-                behind.served, row.served,
+                fallback.support, row.support,
                 "{} and {}",
                 row.name, synonym.name
             );
         }
-        let shown = broker.layers.behind(row);
+        let shown = broker.layers.fallback(row);
         assert_eq!(shown, row.default_value(), "{}", row.name);
     }
 }
 
 #[test]
 fn every_bound_of_a_field_fits_the_field() {
-    for row in table::broker_settings().filter(is_served) {
+    for row in table::broker_settings().filter(is_supported) {
         for text in [
             "-9223372036854775808",
             "-1",
@@ -131,14 +131,14 @@ fn every_bound_of_a_field_fits_the_field() {
             "2147483647",
         ] {
             let setting = format!("{}={text}", row.name);
-            // Refused or taken, but never a panic.
+            // The value may be accepted or rejected, but must not cause a panic.
             let _ = super::try_load("", &[], &["node.id=1", &setting]);
         }
     }
 }
 
 #[test]
-fn a_row_says_what_a_reader_needs() {
+fn descriptions_and_reasons_are_well_formed() {
     for row in all() {
         assert!(
             row.doc.ends_with('.') || row.doc.ends_with(')'),
@@ -151,7 +151,7 @@ fn a_row_says_what_a_reader_needs() {
             "{} breaks the reference's table",
             row.name
         );
-        if let Served::Accepted(reason) | Served::Refused(reason) = row.served {
+        if let Support::Ignored(reason) | Support::Rejected(reason) = row.support {
             assert!(reason.len() > 10, "{}", row.name);
             assert!(
                 !reason.contains('|'),

@@ -1,11 +1,11 @@
-//! How brokers are told to speak TLS to each other.
+//! Settings for inter-broker TLS.
 
 use expect_test::{Expect, expect};
 
 use super::{broker, try_load};
-use crate::{Pem, Protocol};
+use crate::{Pem, SecurityProtocol};
 
-const SPOKEN: [&str; 3] = [
+const TLS_LISTENERS: [&str; 3] = [
     "controller.listener.names=CONTROLLER",
     "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
     "listeners=PLAINTEXT://:9092,CONTROLLER://:9093",
@@ -19,51 +19,51 @@ const FILES: [&str; 4] = [
 ];
 
 #[track_caller]
-fn refused(settings: &[&str], expected: Expect) {
+fn rejected(settings: &[&str], expected: Expect) {
     let mut all = vec!["node.id=1"];
     all.extend(settings);
     match try_load("", &[], &all) {
-        Ok(_) => panic!("it is taken"),
+        Ok(_) => panic!("the settings should have been rejected"),
         Err(errors) => expected.assert_eq(&format!("{errors}\n")),
     }
 }
 
 fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
-    [&SPOKEN[..], &FILES[..], more].concat()
+    [&TLS_LISTENERS[..], &FILES[..], more].concat()
 }
 
 #[test]
-fn the_listener_of_brokers_speaks_tls_where_the_map_says_so() {
+fn protocol_map_enables_tls_on_the_peer_listener() {
     let config = broker(&with(&[]));
-    assert_eq!(config.peer_listeners[0].protocol, Protocol::Ssl);
-    let tls = config.peer_tls.expect("it speaks TLS");
+    assert_eq!(config.peer_listeners[0].protocol, SecurityProtocol::Ssl);
+    let tls = config.peer_tls.expect("TLS is enabled");
     assert_eq!(tls.keystore, Pem::File("/tls/keystore.pem".into()));
     assert_eq!(tls.truststore, Pem::File("/tls/ca.pem".into()));
     assert_eq!(
-        (tls.listener.as_str(), tls.checks_hosts),
+        (tls.listener.as_str(), tls.verifies_hostnames),
         ("CONTROLLER", true)
     );
-    // One that is found at no listener dials by the same rules.
-    let dialer = broker(&[&SPOKEN[..2], &FILES[..]].concat());
+    // A broker without a peer listener uses the same settings for outgoing connections.
+    let dialer = broker(&[&TLS_LISTENERS[..2], &FILES[..]].concat());
     assert!(dialer.peer_tls.is_some());
     assert_eq!(broker(&[]).peer_tls, None);
 }
 
 #[test]
-fn what_is_said_of_a_listener_wins() {
+fn per_listener_settings_take_precedence() {
     let config = broker(&with(&[
         "listener.name.controller.ssl.keystore.location=/own.pem",
         "listener.name.controller.ssl.endpoint.identification.algorithm=",
         "listener.name.controller.ssl.client.auth=required",
     ]));
-    let tls = config.peer_tls.expect("it speaks TLS");
+    let tls = config.peer_tls.expect("TLS is enabled");
     assert_eq!(tls.keystore, Pem::File("/own.pem".into()));
-    assert!(!tls.checks_hosts);
+    assert!(!tls.verifies_hostnames);
 }
 
 #[test]
-fn certificates_may_stand_in_the_settings() {
-    let mut settings = SPOKEN.to_vec();
+fn certificates_can_be_inline() {
+    let mut settings = TLS_LISTENERS.to_vec();
     settings.extend([
         "ssl.keystore.type=PEM",
         "ssl.keystore.certificate.chain=chain",
@@ -72,7 +72,7 @@ fn certificates_may_stand_in_the_settings() {
         "ssl.truststore.type=PEM",
         "ssl.truststore.certificates=trusted",
     ]);
-    let tls = broker(&settings).peer_tls.expect("it speaks TLS");
+    let tls = broker(&settings).peer_tls.expect("TLS is enabled");
     assert_eq!(tls.keystore, Pem::Text("key\nchain".to_owned()));
     assert_eq!(tls.truststore, Pem::Text("trusted".to_owned()));
     let shown = format!("{tls:?}");
@@ -83,9 +83,9 @@ fn certificates_may_stand_in_the_settings() {
 }
 
 #[test]
-fn what_is_missing_or_no_pem_is_named_with_what_would_be_right() {
-    refused(
-        &SPOKEN,
+fn invalid_stores_are_reported_with_a_fix() {
+    rejected(
+        &TLS_LISTENERS,
         expect![[r#"
         ssl.keystore.type=JKS: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
         ssl.truststore.type=JKS: only PEM is read; write ssl.truststore.type=PEM, and convert another file by `keytool -list -rfc -keystore truststore.jks > truststore.pem`
@@ -95,26 +95,26 @@ fn what_is_missing_or_no_pem_is_named_with_what_would_be_right() {
         "ssl.keystore.location=/tls/keystore.jks",
         "ssl.truststore.location=/tls/truststore.jks",
     ];
-    refused(
-        &[&SPOKEN[..], &jks[..]].concat(),
+    rejected(
+        &[&TLS_LISTENERS[..], &jks[..]].concat(),
         expect![[r#"
         ssl.keystore.type=JKS: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `keytool -importkeystore -srckeystore /tls/keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
         ssl.truststore.type=JKS: only PEM is read; write ssl.truststore.type=PEM, and convert another file by `keytool -list -rfc -keystore /tls/truststore.jks > truststore.pem`
     "#]],
     );
-    refused(
+    rejected(
         &with(&["ssl.keystore.type=PKCS12"]),
         expect![[r#"
         --override: ssl.keystore.type=PKCS12: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `openssl pkcs12 -in /tls/keystore.pem -nodes -out keystore.pem`
     "#]],
     );
-    refused(
+    rejected(
         &with(&["ssl.keystore.key=key"]),
         expect![[r#"
         --override: ssl.keystore.location=/tls/keystore.pem: ssl.keystore.certificate.chain and ssl.keystore.key say it, too; keep the file or these
     "#]],
     );
-    refused(
+    rejected(
         &with(&["ssl.client.auth=requested"]),
         expect![[r#"
         --override: ssl.client.auth=requested: brokers always show each other certificates; write required, or leave it out
@@ -123,8 +123,8 @@ fn what_is_missing_or_no_pem_is_named_with_what_would_be_right() {
 }
 
 #[test]
-fn tls_that_nobody_would_speak_is_refused() {
-    refused(
+fn unused_or_unsupported_tls_settings_are_rejected() {
+    rejected(
         &FILES,
         expect![[r#"
         --override: ssl.keystore.type=PEM: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
@@ -133,27 +133,27 @@ fn tls_that_nobody_would_speak_is_refused() {
         --override: ssl.truststore.location=/tls/ca.pem: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
     "#]],
     );
-    refused(
+    rejected(
         &["listener.name.plaintext.ssl.key.password=x"],
         expect![[r#"
         --override: listener.name.plaintext.ssl.key.password: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
     "#]],
     );
-    refused(
+    rejected(
         &with(&["listener.name.plaintext.ssl.key.password=x"]),
         expect![[r#"
             --override: listener.name.plaintext.ssl.key.password: TLS is served between brokers only so far, at listener CONTROLLER; leave it out
         "#]],
     );
-    refused(
+    rejected(
         &["listener.security.protocol.map=PLAINTEXT:SSL"],
         expect![[r#"
             listeners=PLAINTEXT://:9092: PLAINTEXT would speak SSL, and TLS and SASL are not served to clients yet; use PLAINTEXT inside a trusted network
         "#]],
     );
-    refused(
+    rejected(
         &[
-            SPOKEN[0],
+            TLS_LISTENERS[0],
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL",
         ],
         expect![[r#"

@@ -1,30 +1,30 @@
-//! Topic settings. The words are those of Apache Kafka 4.3.1 for the same change.
+//! Topic settings. The rules follow Apache Kafka 4.3.1.
 
 use super::broker;
-use crate::{Change, CleanupPolicy, CompressionType, TimestampType, TopicSettings};
+use crate::{CleanupPolicy, CompressionType, ConfigChange, TimestampType, TopicSettings};
 use expect_test::{Expect, expect};
 
-fn parse(text: &str) -> (&str, Change) {
+fn parse(text: &str) -> (&str, ConfigChange) {
     let (operation, rest) = text.split_once(' ').expect("OPERATION name=value");
     let (name, value) = rest.split_once('=').unwrap_or((rest, ""));
     let value = value.to_owned();
     let change = match operation {
-        "SET" => Change::Set(value),
-        "APPEND" => Change::Append(value),
-        "SUBTRACT" => Change::Subtract(value),
-        _ => Change::Delete,
+        "SET" => ConfigChange::Set(value),
+        "APPEND" => ConfigChange::Append(value),
+        "SUBTRACT" => ConfigChange::Subtract(value),
+        _ => ConfigChange::Delete,
     };
     (name, change)
 }
 
-/// Each line is a request of its own.
+/// Applies each line of the script as a separate request.
 #[track_caller]
 fn check(script: &[&str], expected: Expect) {
     let broker = broker(&[]);
     let mut topic = TopicSettings::default();
     let mut shown = String::new();
     for text in script {
-        let changes: Vec<(&str, Change)> = text.split(" & ").map(parse).collect();
+        let changes: Vec<(&str, ConfigChange)> = text.split(" & ").map(parse).collect();
         match topic.alter(
             changes.iter().map(|(name, change)| (*name, change)),
             &broker,
@@ -84,7 +84,7 @@ fn lists_grow_and_shrink() {
 }
 
 #[test]
-fn a_request_is_taken_whole_or_not_at_all() {
+fn changes_are_applied_atomically() {
     check(
         &[
             "SET segment.bytes=5242880 & SET retention.ms= 5 ",
@@ -103,7 +103,7 @@ fn a_request_is_taken_whole_or_not_at_all() {
 }
 
 #[test]
-fn bad_values_are_refused_in_kafka_s_words() {
+fn invalid_values_are_rejected() {
     check(
         &[
             "SET foo=1",
@@ -179,7 +179,7 @@ fn bad_values_are_refused_in_kafka_s_words() {
 }
 
 #[test]
-fn what_kafka_takes_is_taken() {
+fn values_that_kafka_accepts_are_accepted() {
     check(
         &[
             "SET retention.ms=+5 & SET retention.bytes=-7",
@@ -201,7 +201,7 @@ fn what_kafka_takes_is_taken() {
 }
 
 #[test]
-fn what_is_in_effect_is_the_topic_s_or_else_the_broker_s() {
+fn topic_overrides_take_precedence_over_broker_defaults() {
     let broker = broker(&[
         "log.retention.minutes=3",
         "log.cleanup.policy=compact",
@@ -212,13 +212,13 @@ fn what_is_in_effect_is_the_topic_s_or_else_the_broker_s() {
     assert_eq!(defaults.retention_ms, Some(180_000));
     assert_eq!(defaults.max_message_bytes, 77);
     assert_eq!(defaults.compression_type, CompressionType::Zstd(3));
-    let own = [
+    let overrides = [
         ("retention.ms", "-1"),
         ("cleanup.policy", ""),
         ("compression.type", "gzip"),
         ("message.timestamp.type", "LogAppendTime"),
     ];
-    let topic = TopicSettings::new(own, &broker).expect("the settings are valid");
+    let topic = TopicSettings::new(overrides, &broker).expect("the settings are valid");
     let config = crate::TopicConfig::new(&topic, &broker);
     assert_eq!(config.retention_ms, None);
     let neither = CleanupPolicy {
@@ -232,15 +232,15 @@ fn what_is_in_effect_is_the_topic_s_or_else_the_broker_s() {
 }
 
 #[test]
-fn a_broker_s_lag_conflicts_with_a_topic_s() {
+fn topic_min_lag_must_not_exceed_broker_max_lag() {
     let broker = broker(&["log.cleaner.max.compaction.lag.ms=10"]);
-    let refused = TopicSettings::new([("min.compaction.lag.ms", "100")], &broker);
-    assert!(refused.is_err());
+    let result = TopicSettings::new([("min.compaction.lag.ms", "100")], &broker);
+    assert!(result.is_err());
 }
 
 #[test]
-fn what_was_stored_and_is_unknown_is_named_and_left_out() {
-    let (topic, passed_over) = TopicSettings::from_stored([("retention.ms", "5"), ("gone", "1")]);
+fn unknown_stored_settings_are_reported_and_skipped() {
+    let (topic, skipped) = TopicSettings::from_stored([("retention.ms", "5"), ("gone", "1")]);
     assert_eq!(topic.iter().collect::<Vec<_>>(), [("retention.ms", "5")]);
-    assert_eq!(passed_over.len(), 1);
+    assert_eq!(skipped.len(), 1);
 }

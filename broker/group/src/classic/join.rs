@@ -1,133 +1,143 @@
-//! JoinGroup: a member wants to be in the next generation, or learns of the present one.
+//! JoinGroup: a member joins the next generation, or is sent the current one.
 
-use super::state::{Claim, ClassicGroup, State};
-use super::{Client, Member};
-use crate::effects::{Joined, JoinedMember, Ticket};
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+use super::{ClientInfo, Member};
+use crate::effects::{JoinResult, JoinedMember, Ticket};
+use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 
 #[derive(Clone, Debug)]
-pub struct Join {
+pub struct JoinParams {
     pub ticket: Ticket,
-    /// Empty for who has none yet.
+    /// Empty if the client has no member ID yet.
     pub member_id: Name,
-    /// The id that it gets in that case.
+    /// The ID to assign if `member_id` is empty.
     pub new_member_id: Name,
     pub instance_id: Option<Name>,
-    pub client: Client,
+    pub client: ClientInfo,
     pub protocol_type: Name,
     pub protocols: Vec<(Name, Bytes)>,
     pub session_timeout_ms: i32,
     pub rebalance_timeout_ms: i32,
-    /// The client can come back with the id that it is given (KIP-394).
-    pub can_return: bool,
-    /// The client knows that a leader may have nothing to assign (KIP-814).
+    /// The client handles `MEMBER_ID_REQUIRED` by rejoining with the assigned ID (KIP-394).
+    pub supports_member_id_required: bool,
+    /// The client supports telling the leader to skip the assignment (KIP-814).
     pub can_skip_assignment: bool,
 }
 
 impl ClassicGroup {
-    pub fn join(&mut self, scene: &mut Scene<'_>, join: Join) {
+    pub fn join(&mut self, ctx: &mut StepContext<'_>, join: JoinParams) {
         let (ticket, member_id) = (join.ticket, join.member_id.clone());
-        if !self.has_place_for(&member_id, scene.settings.max_size) {
-            self.forget(scene, &member_id);
+        if !self.has_capacity_for(&member_id, ctx.settings.max_size) {
+            self.remove_member(ctx, &member_id);
             let error = ErrorCode::GroupMaxSizeReached;
-            scene
-                .effects
-                .joined(ticket, Joined::failed(error, "".into()));
+            ctx.effects
+                .respond_to_join(ticket, JoinResult::failed(error, "".into()));
             return;
         }
-        let done = match member_id.is_empty() {
-            true => self.join_new(scene, join),
-            false => self.join_again(scene, join),
+        let result = match member_id.is_empty() {
+            true => self.join_new(ctx, join),
+            false => self.join_existing(ctx, join),
         };
-        if let Err(error) = done {
-            scene
-                .effects
-                .joined(ticket, Joined::failed(error, member_id));
+        if let Err(error) = result {
+            ctx.effects
+                .respond_to_join(ticket, JoinResult::failed(error, member_id));
         }
     }
 
-    fn has_place_for(&self, member_id: &str, max_size: usize) -> bool {
+    fn has_capacity_for(&self, member_id: &str, max_size: usize) -> bool {
         let member = self.members.get(member_id);
         match self.state {
-            State::Empty => true,
-            State::PreparingRebalance => {
-                let waiting = self.members.values().filter(|one| one.joining.is_some());
-                member.is_some_and(|one| one.joining.is_some()) || waiting.count() < max_size
+            ClassicGroupState::Empty => true,
+            ClassicGroupState::PreparingRebalance => {
+                let waiting = self
+                    .members
+                    .values()
+                    .filter(|one| one.awaiting_join.is_some());
+                member.is_some_and(|one| one.awaiting_join.is_some()) || waiting.count() < max_size
             }
-            State::CompletingRebalance | State::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 member.is_some() || self.members.len() < max_size
             }
         }
     }
 
-    fn join_new(&mut self, scene: &mut Scene<'_>, join: Join) -> Result<(), ErrorCode> {
+    fn join_new(&mut self, ctx: &mut StepContext<'_>, join: JoinParams) -> Result<(), ErrorCode> {
         if !self.supports(&join.protocol_type, &join.protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let new_id = join.new_member_id.clone();
         match &join.instance_id {
             Some(instance) => match self.instances.get(instance).cloned() {
-                Some(old_id) => self.replace(scene, join, &old_id),
-                None => self.add(scene, new_id, join),
+                Some(old_id) => self.replace_static_member(ctx, join, &old_id),
+                None => self.add_member(ctx, new_id, join),
             },
-            None if join.can_return => {
-                let due_ms = scene.now.clock_ms + session_ms(join.session_timeout_ms);
-                scene.timers.set(self.pending(&new_id), due_ms);
+            None if join.supports_member_id_required => {
+                let due_ms = ctx.now.monotonic_ms + session_ms(join.session_timeout_ms);
+                ctx.timers.set(self.pending_timer(&new_id), due_ms);
                 self.pending_joins.insert(new_id.clone());
-                let answer = Joined::failed(ErrorCode::MemberIdRequired, new_id);
-                scene.effects.joined(join.ticket, answer);
+                let response = JoinResult::failed(ErrorCode::MemberIdRequired, new_id);
+                ctx.effects.respond_to_join(join.ticket, response);
             }
-            None => self.add(scene, new_id, join),
+            None => self.add_member(ctx, new_id, join),
         }
         Ok(())
     }
 
-    fn join_again(&mut self, scene: &mut Scene<'_>, join: Join) -> Result<(), ErrorCode> {
+    fn join_existing(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        join: JoinParams,
+    ) -> Result<(), ErrorCode> {
         if !self.supports(&join.protocol_type, &join.protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = join.member_id.clone();
         if self.pending_joins.contains(&id) {
-            // A static member is never given an id to come back with.
+            // Static members never receive `MEMBER_ID_REQUIRED`, so they cannot be pending.
             if join.instance_id.is_some() {
                 return Err(ErrorCode::UnknownMemberId);
             }
-            self.add(scene, id, join);
+            self.add_member(ctx, id, join);
             return Ok(());
         }
-        let member = self.claimed(Claim {
+        let member = self.validate_member(MemberIdentity {
             member_id: &id,
             instance_id: join.instance_id.as_deref(),
             generation: self.generation,
         })?;
-        let says_the_same = member.protocols == join.protocols;
+        let is_unchanged = member.protocols == join.protocols;
         match self.state {
-            State::Empty => return Err(ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => self.update(scene, &id, join),
-            // It has missed the answer to its first request.
-            State::CompletingRebalance if says_the_same => self.tell_generation(scene, &join),
-            // Followers learn what they know already; a leader wants to assign anew.
-            State::Stable if says_the_same && !self.is_leader(&id) => {
-                self.tell_generation(scene, &join);
+            ClassicGroupState::Empty => return Err(ErrorCode::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => self.update_and_rebalance(ctx, &id, join),
+            // The member missed the response to its previous request.
+            ClassicGroupState::CompletingRebalance if is_unchanged => {
+                self.send_current_generation(ctx, &join)
             }
-            State::CompletingRebalance | State::Stable => self.update(scene, &id, join),
+            // An unchanged follower gets the current generation. A leader rejoins to trigger a
+            // rebalance.
+            ClassicGroupState::Stable if is_unchanged && !self.is_leader(&id) => {
+                self.send_current_generation(ctx, &join);
+            }
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
+                self.update_and_rebalance(ctx, &id, join)
+            }
         }
         Ok(())
     }
 
-    fn tell_generation(&mut self, scene: &mut Scene<'_>, join: &Join) {
-        let mut answer = self.joined(&join.member_id);
+    fn send_current_generation(&mut self, ctx: &mut StepContext<'_>, join: &JoinParams) {
+        let mut response = self.join_result(&join.member_id);
         if self.is_leader(&join.member_id) {
-            answer.members = self.joined_members();
+            response.members = self.joined_members();
         }
-        scene.effects.joined(join.ticket, answer);
+        ctx.effects.respond_to_join(join.ticket, response);
     }
 
-    /// What a member is told of the generation.
-    pub(super) fn joined(&self, member_id: &Name) -> Joined {
-        Joined {
+    /// Builds the JoinGroup result for the current generation, without the member list.
+    pub(super) fn join_result(&self, member_id: &Name) -> JoinResult {
+        JoinResult {
             error: None,
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -139,34 +149,35 @@ impl ClassicGroup {
         }
     }
 
-    /// What the leader is told of everybody.
+    /// Builds the member list that is sent to the leader.
     pub(super) fn joined_members(&self) -> Vec<JoinedMember> {
-        let one = |member: &Member| JoinedMember {
+        let member = |member: &Member| JoinedMember {
             member_id: member.id.clone(),
             instance_id: member.instance_id.clone(),
             metadata: self.metadata_of(member),
         };
-        self.members.values().map(one).collect()
+        self.members.values().map(member).collect()
     }
 
-    pub(super) fn add(&mut self, scene: &mut Scene<'_>, id: Name, join: Join) {
+    pub(super) fn add_member(&mut self, ctx: &mut StepContext<'_>, id: Name, join: JoinParams) {
         if self.members.is_empty() {
             self.protocol_type = Some(join.protocol_type);
         }
         if self.leader.is_none() {
             self.leader = Some(id.clone());
         }
-        if let Some(first) = &mut self.first {
-            first.has_grown = true;
+        if let Some(first) = &mut self.initial_rebalance {
+            first.has_new_members = true;
         }
         if let Some(instance) = &join.instance_id {
             self.instances.insert(instance.clone(), id.clone());
         }
         self.pending_joins.remove(&id);
-        scene.timers.cancel(&self.pending(&id));
-        // Its session begins with its generation. Until then it is heard by waiting, but not for ever.
-        let due_ms = scene.now.clock_ms + scene.settings.new_member_join_timeout_ms;
-        scene.timers.set(self.session(&id), due_ms);
+        ctx.timers.cancel(&self.pending_timer(&id));
+        // The session timeout applies from the member's first generation. Until then, its pending
+        // JoinGroup keeps it alive, up to the new-member join timeout.
+        let due_ms = ctx.now.monotonic_ms + ctx.settings.new_member_join_timeout_ms;
+        ctx.timers.set(self.session_timer(&id), due_ms);
         let member = Member {
             id: id.clone(),
             instance_id: join.instance_id,
@@ -176,20 +187,20 @@ impl ClassicGroup {
             protocols: join.protocols,
             assignment: Bytes::new(),
             is_new: true,
-            joining: Some(join.ticket),
-            syncing: None,
+            awaiting_join: Some(join.ticket),
+            awaiting_sync: None,
         };
         self.members.insert(id, member);
-        self.rebalance(scene);
+        self.rebalance(ctx);
     }
 
-    fn update(&mut self, scene: &mut Scene<'_>, id: &Name, join: Join) {
-        self.renew(scene, id, join);
-        self.rebalance(scene);
+    fn update_and_rebalance(&mut self, ctx: &mut StepContext<'_>, id: &Name, join: JoinParams) {
+        self.update_member(ctx, id, join);
+        self.rebalance(ctx);
     }
 
-    /// A member says again what it can do, and waits.
-    pub(super) fn renew(&mut self, scene: &mut Scene<'_>, id: &Name, join: Join) {
+    /// Updates a member from a JoinGroup request and parks the request until the join phase ends.
+    pub(super) fn update_member(&mut self, ctx: &mut StepContext<'_>, id: &Name, join: JoinParams) {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
@@ -197,15 +208,16 @@ impl ClassicGroup {
         member.session_timeout_ms = join.session_timeout_ms;
         member.protocols = join.protocols;
         member.client = join.client;
-        // Who asks twice is answered once: the connection of the first request is gone, or will take it for a repetition.
-        if let Some(before) = member.joining.replace(join.ticket) {
-            let answer = Joined::failed(ErrorCode::RebalanceInProgress, id.clone());
-            scene.effects.joined(before, answer);
+        // Only the latest JoinGroup gets the result. Fail the earlier one: its connection is
+        // closed, or the client will treat the error as a reason to retry.
+        if let Some(previous) = member.awaiting_join.replace(join.ticket) {
+            let response = JoinResult::failed(ErrorCode::RebalanceInProgress, id.clone());
+            ctx.effects.respond_to_join(previous, response);
         }
     }
 }
 
-/// A time-out that a client named; the shell has checked its bounds.
+/// Converts a client's timeout, whose bounds the caller has already validated.
 pub(super) fn session_ms(timeout_ms: i32) -> u64 {
     u64::try_from(timeout_ms).unwrap_or(0)
 }

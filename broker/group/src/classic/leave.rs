@@ -1,113 +1,122 @@
-//! LeaveGroup, and members that are gone without a word.
+//! Member removal, by LeaveGroup or on session expiry.
 
-use super::state::{Claim, ClassicGroup, State};
-use crate::effects::{Joined, Synced};
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+use crate::effects::{JoinResult, SyncResult};
+use crate::{Name, StepContext};
 use millrace_wire::ErrorCode;
 
-/// Who is to leave: a member by its id, or an instance by its name.
+/// A member named in a LeaveGroup request, by member ID or by instance ID.
 #[derive(Clone, Debug)]
-pub struct Leaving {
-    /// Empty where only the instance is known.
+pub struct LeavingMember {
+    /// Empty if only the instance ID is given.
     pub member_id: Name,
     pub instance_id: Option<Name>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct LeaveResult {
     pub member_id: Name,
     pub instance_id: Option<Name>,
     pub error: Option<ErrorCode>,
 }
 
 impl ClassicGroup {
-    pub fn leave(&mut self, scene: &mut Scene<'_>, leaving: Vec<Leaving>) -> Vec<Left> {
-        let mut left = Vec::with_capacity(leaving.len());
-        for one in leaving {
-            let error = self.leave_one(scene, &one).err();
-            left.push(Left {
-                member_id: one.member_id,
-                instance_id: one.instance_id,
+    pub fn leave(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        leaving: Vec<LeavingMember>,
+    ) -> Vec<LeaveResult> {
+        let mut results = Vec::with_capacity(leaving.len());
+        for member in leaving {
+            let error = self.leave_one(ctx, &member).err();
+            results.push(LeaveResult {
+                member_id: member.member_id,
+                instance_id: member.instance_id,
                 error,
             });
         }
-        left
+        results
     }
 
-    fn leave_one(&mut self, scene: &mut Scene<'_>, one: &Leaving) -> Result<(), ErrorCode> {
-        let id = match &one.instance_id {
-            Some(instance) if one.member_id.is_empty() => {
+    fn leave_one(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        member: &LeavingMember,
+    ) -> Result<(), ErrorCode> {
+        let id = match &member.instance_id {
+            Some(instance) if member.member_id.is_empty() => {
                 let id = self.instances.get(instance);
                 id.cloned().ok_or(ErrorCode::UnknownMemberId)?
             }
-            _ if self.pending_joins.contains(&one.member_id) => {
-                self.forget_pending(scene, &one.member_id);
+            _ if self.pending_joins.contains(&member.member_id) => {
+                self.remove_pending(ctx, &member.member_id);
                 return Ok(());
             }
             _ => {
-                let claim = Claim {
-                    member_id: &one.member_id,
-                    instance_id: one.instance_id.as_deref(),
+                let identity = MemberIdentity {
+                    member_id: &member.member_id,
+                    instance_id: member.instance_id.as_deref(),
                     generation: self.generation,
                 };
-                self.claimed(claim)?.id.clone()
+                self.validate_member(identity)?.id.clone()
             }
         };
-        self.remove(scene, &id);
+        self.remove_and_rebalance(ctx, &id);
         Ok(())
     }
 
-    /// A member has been silent for its session's time.
-    pub fn session_timed_out(&mut self, scene: &mut Scene<'_>, id: &Name) {
-        // Who waits for an answer is not silent, until it has waited too long for its first generation.
-        let is_gone = |member: &super::Member| member.is_new || !member.waits();
-        if self.members.get(id).is_some_and(is_gone) {
+    /// Handles the expiry of a member's session timer.
+    pub fn session_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
+        // A pending request keeps a member alive, unless the member is new and has waited too long
+        // for its first generation.
+        let is_expired = |member: &super::Member| member.is_new || !member.has_pending_request();
+        if self.members.get(id).is_some_and(is_expired) {
             tracing::info!(
                 group = &*self.id,
                 member = &**id,
-                "a silent member is removed"
+                "removing group member: session timed out"
             );
-            self.remove(scene, id);
+            self.remove_and_rebalance(ctx, id);
         }
     }
 
-    /// A client never came back with the id that it was given.
-    pub fn pending_timed_out(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Handles a client that did not rejoin in time with the member ID it was given.
+    pub fn pending_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         if self.pending_joins.contains(id) {
-            self.forget_pending(scene, id);
+            self.remove_pending(ctx, id);
         }
     }
 
-    fn forget_pending(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    fn remove_pending(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         self.pending_joins.remove(id);
-        scene.timers.cancel(&self.pending(id));
-        if self.state == State::PreparingRebalance {
-            self.rebalance(scene);
+        ctx.timers.cancel(&self.pending_timer(id));
+        if self.state == ClassicGroupState::PreparingRebalance {
+            self.rebalance(ctx);
         }
     }
 
-    fn remove(&mut self, scene: &mut Scene<'_>, id: &Name) {
-        self.forget(scene, id);
-        if self.state != State::Empty {
-            self.rebalance(scene);
+    fn remove_and_rebalance(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
+        self.remove_member(ctx, id);
+        if self.state != ClassicGroupState::Empty {
+            self.rebalance(ctx);
         }
     }
 
-    /// Takes a member out, without a thought for the others.
-    pub(super) fn forget(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Removes a member and fails its pending requests, without triggering a rebalance.
+    pub(super) fn remove_member(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         let Some(mut member) = self.members.remove(id) else {
             return;
         };
         let error = ErrorCode::UnknownMemberId;
-        if let Some(ticket) = member.joining.take() {
-            scene
-                .effects
-                .joined(ticket, Joined::failed(error, id.clone()));
+        if let Some(ticket) = member.awaiting_join.take() {
+            ctx.effects
+                .respond_to_join(ticket, JoinResult::failed(error, id.clone()));
         }
-        if let Some(ticket) = member.syncing.take() {
-            scene.effects.synced(ticket, Synced::failed(error));
+        if let Some(ticket) = member.awaiting_sync.take() {
+            ctx.effects
+                .respond_to_sync(ticket, SyncResult::failed(error));
         }
-        scene.timers.cancel(&self.session(id));
+        ctx.timers.cancel(&self.session_timer(id));
         self.pending_syncs.remove(id);
         if let Some(instance) = &member.instance_id {
             self.instances.remove(instance);

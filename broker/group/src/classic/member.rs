@@ -4,11 +4,11 @@ use crate::Name;
 use crate::effects::Ticket;
 use bytes::Bytes;
 
-/// Where a member's requests come from, as it is shown to people.
+/// The client ID and host of a member, as reported when describing the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Client {
+pub struct ClientInfo {
     pub id: Name,
-    /// `/127.0.0.1`, as Kafka writes it.
+    /// In Kafka's format, such as `/127.0.0.1`.
     pub host: Name,
 }
 
@@ -16,27 +16,27 @@ pub struct Client {
 pub struct Member {
     pub id: Name,
     pub instance_id: Option<Name>,
-    pub client: Client,
+    pub client: ClientInfo,
     pub rebalance_timeout_ms: i32,
     pub session_timeout_ms: i32,
-    /// The protocols it can do, the one it likes best first, each with what it has to say in it.
+    /// The supported protocols and their metadata, in order of preference.
     pub protocols: Vec<(Name, Bytes)>,
     pub assignment: Bytes,
-    /// It waits for its first generation to begin.
+    /// True until the member's first generation starts.
     pub is_new: bool,
-    /// Waits for the generation to begin.
-    pub joining: Option<Ticket>,
-    /// Waits for its assignment.
-    pub syncing: Option<Ticket>,
+    /// The pending JoinGroup request, if any.
+    pub awaiting_join: Option<Ticket>,
+    /// The pending SyncGroup request, if any.
+    pub awaiting_sync: Option<Ticket>,
 }
 
 impl Member {
-    /// Of those named, in the order that it likes them.
+    /// Returns true if the member supports the protocol.
     pub fn supports(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|(name, _)| **name == *protocol)
     }
 
-    /// What it has to say in a protocol.
+    /// Returns the member's metadata for a protocol.
     pub fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         let mut protocols = self.protocols.iter();
         protocols
@@ -44,8 +44,8 @@ impl Member {
             .map(|(_, metadata)| metadata)
     }
 
-    /// Whoever waits for an answer is heard by that alone.
-    pub fn waits(&self) -> bool {
-        self.joining.is_some() || self.syncing.is_some()
+    /// Returns true if a JoinGroup or SyncGroup is pending. Such a member needs no heartbeats.
+    pub fn has_pending_request(&self) -> bool {
+        self.awaiting_join.is_some() || self.awaiting_sync.is_some()
     }
 }

@@ -1,44 +1,48 @@
-//! The end of a classic group that goes on by the new protocol, and the beginning of one that comes from there.
+//! The classic group's part in online migration: upgrade to, and downgrade from, a consumer group.
 
-use super::{ClassicGroup, Member, State};
-use crate::effects::{Joined, Synced};
-use crate::{Name, Scene};
+use super::{ClassicGroup, ClassicGroupState, Member};
+use crate::effects::{JoinResult, SyncResult};
+use crate::{Name, StepContext};
 use millrace_wire::ErrorCode;
 use millrace_wire::consumer_protocol::PROTOCOL_TYPE;
 
 impl ClassicGroup {
-    /// Lets go of everybody who waits, and of everything that was to happen.
-    pub fn dissolve(&mut self, scene: &mut Scene<'_>) {
+    /// Dissolves the group for an upgrade: fails pending requests, cancels timers and writes the
+    /// group's tombstone.
+    pub fn dissolve(&mut self, ctx: &mut StepContext<'_>) {
         let error = ErrorCode::RebalanceInProgress;
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in ids {
-            scene.timers.cancel(&self.session(&id));
+            ctx.timers.cancel(&self.session_timer(&id));
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
-            if let Some(ticket) = member.joining.take() {
-                scene.effects.joined(ticket, Joined::failed(error, id));
+            if let Some(ticket) = member.awaiting_join.take() {
+                ctx.effects
+                    .respond_to_join(ticket, JoinResult::failed(error, id));
             }
-            if let Some(ticket) = member.syncing.take() {
-                scene.effects.synced(ticket, Synced::failed(error));
+            if let Some(ticket) = member.awaiting_sync.take() {
+                ctx.effects
+                    .respond_to_sync(ticket, SyncResult::failed(error));
             }
         }
         for id in &self.pending_joins {
-            scene.timers.cancel(&self.pending(id));
+            ctx.timers.cancel(&self.pending_timer(id));
         }
-        scene.timers.cancel(&self.join_timer());
-        scene.timers.cancel(&self.sync_timer());
-        scene.effects.records.push(super::tombstone(&self.id));
+        ctx.timers.cancel(&self.join_timer());
+        ctx.timers.cancel(&self.sync_timer());
+        ctx.effects.records.push(super::tombstone(&self.id));
     }
 
-    /// A group of consumers that has these members, and begins its next generation.
-    pub fn begun_with(
-        scene: &mut Scene<'_>,
+    /// Creates a classic group from the members of a downgraded consumer group and starts a
+    /// rebalance.
+    pub fn from_downgrade(
+        ctx: &mut StepContext<'_>,
         id: Name,
         generation: i32,
         members: Vec<Member>,
     ) -> ClassicGroup {
-        let mut group = ClassicGroup::new(id, scene.now.wall_ms);
+        let mut group = ClassicGroup::new(id, ctx.now.wall_ms);
         group.generation = generation;
         group.protocol_type = Some(PROTOCOL_TYPE.into());
         group.leader = members.first().map(|member| member.id.clone());
@@ -49,14 +53,14 @@ impl ClassicGroup {
             group.members.insert(member.id.clone(), member);
         }
         group.protocol = group.choose_protocol();
-        group.enter(State::Stable, scene.now.wall_ms);
-        let record = group.record(&group.assignments(), scene.now.wall_ms);
-        scene.effects.records.push(record);
+        group.transition_to(ClassicGroupState::Stable, ctx.now.wall_ms);
+        let record = group.record(&group.assignments(), ctx.now.wall_ms);
+        ctx.effects.records.push(record);
         let ids: Vec<Name> = group.members.keys().cloned().collect();
         for id in &ids {
-            group.heard(scene, id);
+            group.reset_session_timer(ctx, id);
         }
-        group.rebalance(scene);
+        group.rebalance(ctx);
         group
     }
 }

@@ -1,8 +1,9 @@
-//! A classic group: its members agree on a protocol, one of them assigns, and the coordinator passes on what it said without
-//! understanding it.
+//! Classic groups: the members agree on a protocol, the group leader computes the assignment, and
+//! the coordinator distributes it as opaque bytes.
 //!
-//! A generation begins when everybody who is still alive has joined ([`join`], [`rebalance`]), and is settled when its leader
-//! has handed in the assignment ([`sync`]). Members that go, by themselves or by silence, begin the next ([`leave`]).
+//! A generation starts once all live members have joined ([`join`], [`rebalance`]), and becomes
+//! stable when the leader submits the assignment ([`sync`]). A member that leaves or whose session
+//! expires triggers the next rebalance ([`leave`]).
 
 mod join;
 mod leave;
@@ -16,9 +17,9 @@ mod static_members;
 mod sync;
 mod topics;
 
-pub use join::Join;
-pub use leave::{Leaving, Left};
-pub use member::{Client, Member};
+pub use join::JoinParams;
+pub use leave::{LeaveResult, LeavingMember};
+pub use member::{ClientInfo, Member};
 pub use record::tombstone;
-pub use state::{Claim, ClassicGroup, State};
-pub use sync::Sync;
+pub use state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+pub use sync::SyncParams;

@@ -1,36 +1,38 @@
-//! Who may commit offsets for a classic group.
+//! Validation of offset commits for classic groups.
 
-use super::state::{Claim, ClassicGroup, State};
-use crate::Scene;
+use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+use crate::StepContext;
 use millrace_wire::ErrorCode;
 
 impl ClassicGroup {
-    /// A member commits, or somebody who is no member while there is none: a tool, or a consumer that assigns itself.
+    /// Checks that a commit comes from a member of the current generation or, if the group is
+    /// empty, from an admin tool or a consumer with manual assignment.
     pub fn check_commit(
         &mut self,
-        scene: &mut Scene<'_>,
-        claim: Claim<'_>,
+        ctx: &mut StepContext<'_>,
+        identity: MemberIdentity<'_>,
         is_transactional: bool,
     ) -> Result<(), ErrorCode> {
-        // A tool, or a consumer that assigns itself, whatever it calls itself.
-        if claim.generation < 0 && self.state == State::Empty {
+        // An admin tool or a consumer with manual assignment. Its member ID is ignored.
+        if identity.generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(());
         }
-        let is_anonymous =
-            claim.generation < 0 && claim.member_id.is_empty() && claim.instance_id.is_none();
+        let is_anonymous = identity.generation < 0
+            && identity.member_id.is_empty()
+            && identity.instance_id.is_none();
         if is_anonymous {
-            // The producer of a transaction may leave its member unnamed (before KIP-447).
+            // Transactional producers that predate KIP-447 do not identify the member.
             return match is_transactional {
                 true => Ok(()),
                 false => Err(ErrorCode::UnknownMemberId),
             };
         }
-        let id = self.claimed_now(claim)?.id.clone();
-        // Nobody knows yet who is to read what.
-        if self.state == State::CompletingRebalance && !is_transactional {
+        let id = self.validate_member_and_generation(identity)?.id.clone();
+        // The generation has no assignment yet.
+        if self.state == ClassicGroupState::CompletingRebalance && !is_transactional {
             return Err(ErrorCode::RebalanceInProgress);
         }
-        self.heard(scene, &id);
+        self.reset_session_timer(ctx, &id);
         Ok(())
     }
 }

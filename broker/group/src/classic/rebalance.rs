@@ -1,127 +1,135 @@
-//! From one generation to the next.
+//! The rebalance protocol, which moves a classic group from one generation to the next.
 
-use super::state::{ClassicGroup, FirstRebalance, State};
-use crate::effects::Synced;
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState, InitialRebalance};
+use crate::effects::SyncResult;
+use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 use std::collections::HashMap;
 
-/// Where nobody has come yet it is looked again no sooner than this, however impatient the members are.
-const AGAIN_MS: u64 = 1_000;
+/// Minimum extension of the join phase when no member has rejoined, however short the members'
+/// rebalance timeouts are.
+const MIN_JOIN_EXTENSION_MS: u64 = 1_000;
 
 impl ClassicGroup {
-    /// Something has changed: begins a rebalance, or looks whether the one that is under way can end.
-    pub(super) fn rebalance(&mut self, scene: &mut Scene<'_>) {
+    /// Starts a rebalance, or completes the current join phase if all members have joined.
+    pub(super) fn rebalance(&mut self, ctx: &mut StepContext<'_>) {
         match self.state {
-            State::PreparingRebalance => self.end_join_if_complete(scene),
-            State::Empty | State::CompletingRebalance | State::Stable => self.prepare(scene),
+            ClassicGroupState::PreparingRebalance => self.try_complete_join(ctx),
+            ClassicGroupState::Empty
+            | ClassicGroupState::CompletingRebalance
+            | ClassicGroupState::Stable => self.prepare_rebalance(ctx),
         }
     }
 
-    fn prepare(&mut self, scene: &mut Scene<'_>) {
-        if self.state == State::CompletingRebalance {
-            self.refuse_syncs(scene, ErrorCode::RebalanceInProgress);
+    fn prepare_rebalance(&mut self, ctx: &mut StepContext<'_>) {
+        if self.state == ClassicGroupState::CompletingRebalance {
+            self.fail_pending_syncs(ctx, ErrorCode::RebalanceInProgress);
         }
-        scene.timers.cancel(&self.sync_timer());
+        ctx.timers.cancel(&self.sync_timer());
         self.pending_syncs.clear();
-        let was_empty = self.state == State::Empty;
-        self.enter(State::PreparingRebalance, scene.now.wall_ms);
+        let was_empty = self.state == ClassicGroupState::Empty;
+        self.transition_to(ClassicGroupState::PreparingRebalance, ctx.now.wall_ms);
         if !was_empty {
-            let due_ms = scene.now.clock_ms + self.rebalance_timeout_ms();
-            scene.timers.set(self.join_timer(), due_ms);
-            return self.end_join_if_complete(scene);
+            let due_ms = ctx.now.monotonic_ms + self.rebalance_timeout_ms();
+            ctx.timers.set(self.join_timer(), due_ms);
+            return self.try_complete_join(ctx);
         }
-        // Members that start together should not each begin a generation of their own.
-        let delay_ms = scene.settings.initial_rebalance_delay_ms;
-        self.first = Some(FirstRebalance {
+        // Delay the initial rebalance, so that members that start together share one generation.
+        let delay_ms = ctx.settings.initial_rebalance_delay_ms;
+        self.initial_rebalance = Some(InitialRebalance {
             remaining_ms: self.rebalance_timeout_ms().saturating_sub(delay_ms),
-            has_grown: false,
+            has_new_members: false,
         });
-        scene
-            .timers
-            .set(self.join_timer(), scene.now.clock_ms + delay_ms);
+        ctx.timers
+            .set(self.join_timer(), ctx.now.monotonic_ms + delay_ms);
     }
 
-    fn end_join_if_complete(&mut self, scene: &mut Scene<'_>) {
+    fn try_complete_join(&mut self, ctx: &mut StepContext<'_>) {
         let is_complete = self.pending_joins.is_empty()
-            && self.members.values().all(|member| member.joining.is_some());
-        // The first rebalance waits for its time, whoever has come.
-        if is_complete && self.first.is_none() {
-            self.end_join(scene);
+            && self
+                .members
+                .values()
+                .all(|member| member.awaiting_join.is_some());
+        // The initial rebalance always waits for its full delay.
+        if is_complete && self.initial_rebalance.is_none() {
+            self.complete_join(ctx);
         }
     }
 
-    /// The time for members to join is over.
-    pub fn join_timed_out(&mut self, scene: &mut Scene<'_>) {
-        if self.state != State::PreparingRebalance {
+    /// Handles the join timer: extends the initial delay if new members arrived, and otherwise
+    /// completes the join phase.
+    pub fn join_timed_out(&mut self, ctx: &mut StepContext<'_>) {
+        if self.state != ClassicGroupState::PreparingRebalance {
             return;
         }
-        if let Some(first) = &mut self.first
-            && first.has_grown
+        if let Some(first) = &mut self.initial_rebalance
+            && first.has_new_members
             && first.remaining_ms > 0
         {
-            let delay_ms = scene
+            let delay_ms = ctx
                 .settings
                 .initial_rebalance_delay_ms
                 .min(first.remaining_ms);
             first.remaining_ms -= delay_ms;
-            first.has_grown = false;
-            scene
-                .timers
-                .set(self.join_timer(), scene.now.clock_ms + delay_ms);
+            first.has_new_members = false;
+            ctx.timers
+                .set(self.join_timer(), ctx.now.monotonic_ms + delay_ms);
             return;
         }
-        self.end_join(scene);
+        self.complete_join(ctx);
     }
 
-    /// Begins the generation with those who are there. Static members stay though they did not come.
-    fn end_join(&mut self, scene: &mut Scene<'_>) {
-        self.first = None;
-        scene.timers.cancel(&self.join_timer());
+    /// Starts the next generation. Dynamic members that did not rejoin are removed; static members
+    /// stay.
+    fn complete_join(&mut self, ctx: &mut StepContext<'_>) {
+        self.initial_rebalance = None;
+        ctx.timers.cancel(&self.join_timer());
         let absent: Vec<Name> = self
             .members
             .values()
-            .filter(|member| member.joining.is_none() && member.instance_id.is_none())
+            .filter(|member| member.awaiting_join.is_none() && member.instance_id.is_none())
             .map(|member| member.id.clone())
             .collect();
         for id in absent {
-            self.forget(scene, &id);
+            self.remove_member(ctx, &id);
         }
-        if !self.members.is_empty() && !self.elect() {
-            // None but static members, and none of them has come yet.
-            let due_ms = scene.now.clock_ms + self.rebalance_timeout_ms().max(AGAIN_MS);
-            scene.timers.set(self.join_timer(), due_ms);
+        if !self.members.is_empty() && !self.elect_leader() {
+            // Only static members remain, and none of them has rejoined yet.
+            let due_ms =
+                ctx.now.monotonic_ms + self.rebalance_timeout_ms().max(MIN_JOIN_EXTENSION_MS);
+            ctx.timers.set(self.join_timer(), due_ms);
             return;
         }
         self.generation = self.generation.wrapping_add(1).max(0);
         if self.members.is_empty() {
             self.protocol = None;
-            self.enter(State::Empty, scene.now.wall_ms);
-            let record = self.record(&HashMap::new(), scene.now.wall_ms);
-            scene.effects.records.push(record);
+            self.transition_to(ClassicGroupState::Empty, ctx.now.wall_ms);
+            let record = self.record(&HashMap::new(), ctx.now.wall_ms);
+            ctx.effects.records.push(record);
             return;
         }
         self.protocol = self.choose_protocol();
-        self.enter(State::CompletingRebalance, scene.now.wall_ms);
-        self.tell_all(scene);
-        let due_ms = scene.now.clock_ms + self.rebalance_timeout_ms();
-        scene.timers.set(self.sync_timer(), due_ms);
+        self.transition_to(ClassicGroupState::CompletingRebalance, ctx.now.wall_ms);
+        self.send_join_responses(ctx);
+        let due_ms = ctx.now.monotonic_ms + self.rebalance_timeout_ms();
+        ctx.timers.set(self.sync_timer(), due_ms);
     }
 
-    /// A leader who has not come is followed by one who has. False if nobody has.
-    fn elect(&mut self) -> bool {
-        let has_come = |id: &Name| {
+    /// Replaces the leader with a member that has rejoined, unless the leader itself has. Returns
+    /// false if no member has rejoined.
+    fn elect_leader(&mut self) -> bool {
+        let has_rejoined = |id: &Name| {
             let member = self.members.get(id);
-            member.is_some_and(|member| member.joining.is_some())
+            member.is_some_and(|member| member.awaiting_join.is_some())
         };
-        if self.leader.as_ref().is_some_and(has_come) {
+        if self.leader.as_ref().is_some_and(has_rejoined) {
             return true;
         }
         let next = self
             .members
             .values()
-            .find(|member| member.joining.is_some());
+            .find(|member| member.awaiting_join.is_some());
         match next.map(|member| member.id.clone()) {
             Some(id) => {
                 self.leader = Some(id);
@@ -131,7 +139,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Of those that all can do, the one that most like best; among equals the first by the alphabet.
+    /// Selects the protocol by vote among those that all members support. Ties go to the name that
+    /// sorts first.
     pub(super) fn choose_protocol(&self) -> Option<Name> {
         let mut votes: HashMap<&Name, usize> = HashMap::new();
         for member in self.members.values() {
@@ -141,57 +150,60 @@ impl ClassicGroup {
                 *votes.entry(best).or_default() += 1;
             }
         }
-        let most = votes
+        let winner = votes
             .into_iter()
-            .max_by(|(a, votes), (b, others)| votes.cmp(others).then_with(|| b.cmp(a)));
-        most.map(|(name, _)| name.clone())
+            .max_by(|(a, votes), (b, other_votes)| votes.cmp(other_votes).then_with(|| b.cmp(a)));
+        winner.map(|(name, _)| name.clone())
     }
 
-    fn tell_all(&mut self, scene: &mut Scene<'_>) {
+    fn send_join_responses(&mut self, ctx: &mut StepContext<'_>) {
         let members = self.joined_members();
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in ids {
-            let mut answer = self.joined(&id);
+            let mut response = self.join_result(&id);
             if self.is_leader(&id) {
-                answer.members = members.clone();
+                response.members = members.clone();
             }
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
             member.is_new = false;
-            if let Some(ticket) = member.joining.take() {
-                scene.effects.joined(ticket, answer);
-                self.heard(scene, &id);
+            if let Some(ticket) = member.awaiting_join.take() {
+                ctx.effects.respond_to_join(ticket, response);
+                self.reset_session_timer(ctx, &id);
             }
             self.pending_syncs.insert(id);
         }
     }
 
-    pub(super) fn refuse_syncs(&mut self, scene: &mut Scene<'_>, error: ErrorCode) {
+    pub(super) fn fail_pending_syncs(&mut self, ctx: &mut StepContext<'_>, error: ErrorCode) {
         let mut waiting = Vec::new();
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
-            if let Some(ticket) = member.syncing.take() {
+            if let Some(ticket) = member.awaiting_sync.take() {
                 waiting.push((member.id.clone(), ticket));
             }
         }
         for (id, ticket) in waiting {
-            scene.effects.synced(ticket, Synced::failed(error));
-            // It was heard by waiting until now.
-            self.heard(scene, &id);
+            ctx.effects
+                .respond_to_sync(ticket, SyncResult::failed(error));
+            // The pending request kept the member alive until now.
+            self.reset_session_timer(ctx, &id);
         }
     }
 
-    /// The time for members to ask for their assignment is over: who has not is taken for gone.
-    pub fn sync_timed_out(&mut self, scene: &mut Scene<'_>) {
-        if !matches!(self.state, State::CompletingRebalance | State::Stable)
-            || self.pending_syncs.is_empty()
+    /// Handles the sync timer: removes the members that have not sent SyncGroup, and rebalances.
+    pub fn sync_timed_out(&mut self, ctx: &mut StepContext<'_>) {
+        if !matches!(
+            self.state,
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable
+        ) || self.pending_syncs.is_empty()
         {
             return;
         }
         for id in std::mem::take(&mut self.pending_syncs) {
-            self.forget(scene, &id);
+            self.remove_member(ctx, &id);
         }
-        self.prepare(scene);
+        self.prepare_rebalance(ctx);
     }
 }

@@ -1,8 +1,8 @@
-//! A settled generation in the log, and back.
+//! Converts a classic group to and from its `GroupMetadata` record.
 
-use super::state::{ClassicGroup, State};
-use super::{Client, Member};
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState};
+use super::{ClientInfo, Member};
+use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::group_records::group_metadata_value::MemberMetadata;
 use millrace_wire::group_records::{GroupMetadataKey, GroupMetadataValue, GroupRecord};
@@ -17,7 +17,7 @@ fn name(text: &StrBytes) -> Name {
     Name::from(&**text)
 }
 
-/// What takes a group out of the log.
+/// Returns the tombstone that deletes a group from the log.
 pub fn tombstone(group: &str) -> GroupRecord {
     GroupRecord::GroupMetadata(GroupMetadataKey::default().with_group(text(group)), None)
 }
@@ -46,7 +46,7 @@ impl ClassicGroup {
         GroupRecord::GroupMetadata(key, Some(value))
     }
 
-    /// What every member does, as it was handed in.
+    /// Returns each member's assignment, as submitted by the leader.
     pub(super) fn assignments(&self) -> HashMap<Name, Bytes> {
         let members = self.members.values();
         members
@@ -54,8 +54,8 @@ impl ClassicGroup {
             .collect()
     }
 
-    /// A group as its record says it was.
-    pub fn replayed(id: Name, value: &GroupMetadataValue) -> ClassicGroup {
+    /// Restores a group from its record.
+    pub fn from_record(id: Name, value: &GroupMetadataValue) -> ClassicGroup {
         let mut group = ClassicGroup::new(id, value.current_state_timestamp);
         group.generation = value.generation;
         group.protocol_type = Some(name(&value.protocol_type)).filter(|kind| !kind.is_empty());
@@ -68,7 +68,7 @@ impl ClassicGroup {
             if let Some(instance) = &instance_id {
                 group.instances.insert(instance.clone(), id.clone());
             }
-            // The oldest records know one time-out only.
+            // The oldest record version has only a session timeout.
             let rebalance_timeout_ms = match member.rebalance_timeout {
                 ..0 => member.session_timeout,
                 known => known,
@@ -76,7 +76,7 @@ impl ClassicGroup {
             let member = Member {
                 id: id.clone(),
                 instance_id,
-                client: Client {
+                client: ClientInfo {
                     id: name(&member.client_id),
                     host: name(&member.client_host),
                 },
@@ -85,25 +85,26 @@ impl ClassicGroup {
                 protocols: vec![(protocol.clone(), member.subscription.clone())],
                 assignment: member.assignment.clone(),
                 is_new: false,
-                joining: None,
-                syncing: None,
+                awaiting_join: None,
+                awaiting_sync: None,
             };
             group.members.insert(id, member);
         }
         if !group.members.is_empty() {
-            group.state = State::Stable;
+            group.state = ClassicGroupState::Stable;
         }
         group
     }
 
-    /// After all records were read: everybody's session begins.
-    pub fn resume(&mut self, scene: &mut Scene<'_>) {
+    /// Starts all session timers after the log has been replayed, and rebalances an oversized
+    /// group.
+    pub fn resume(&mut self, ctx: &mut StepContext<'_>) {
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in &ids {
-            self.heard(scene, id);
+            self.reset_session_timer(ctx, id);
         }
-        if ids.len() > scene.settings.max_size {
-            self.rebalance(scene);
+        if ids.len() > ctx.settings.max_size {
+            self.rebalance(ctx);
         }
     }
 }

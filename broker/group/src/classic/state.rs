@@ -1,4 +1,4 @@
-//! What a classic group is, and what can be asked of it without changing it.
+//! The state of a classic group and its read-only queries.
 
 use super::Member;
 use crate::Name;
@@ -8,24 +8,24 @@ use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// Nobody is in it; it may have offsets.
+pub enum ClassicGroupState {
+    /// The group has no members, but may have committed offsets.
     Empty,
-    /// Members are asked to join the next generation.
+    /// The group is waiting for members to join the next generation.
     PreparingRebalance,
-    /// The generation has begun, and its leader has not yet said who does what.
+    /// The generation has started, and the group is waiting for the leader's assignment.
     CompletingRebalance,
     Stable,
 }
 
-impl State {
-    /// As Kafka's tools print it.
+impl ClassicGroupState {
+    /// Returns the state's name as Kafka's tools print it.
     pub fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::PreparingRebalance => "PreparingRebalance",
-            State::CompletingRebalance => "CompletingRebalance",
-            State::Stable => "Stable",
+            ClassicGroupState::Empty => "Empty",
+            ClassicGroupState::PreparingRebalance => "PreparingRebalance",
+            ClassicGroupState::CompletingRebalance => "CompletingRebalance",
+            ClassicGroupState::Stable => "Stable",
         }
     }
 }
@@ -33,33 +33,34 @@ impl State {
 #[derive(Debug)]
 pub struct ClassicGroup {
     pub id: Name,
-    pub(super) state: State,
-    /// When it came into its state.
-    pub(super) since_ms: i64,
+    pub(super) state: ClassicGroupState,
+    /// The wall-clock time of the last state change.
+    pub(super) state_changed_ms: i64,
     pub(super) generation: i32,
     pub(super) protocol_type: Option<Name>,
     pub(super) protocol: Option<Name>,
     pub(super) leader: Option<Name>,
     pub(super) members: BTreeMap<Name, Member>,
-    /// Members by the name of their instance (KIP-345).
+    /// Maps the instance ID of each static member to its member ID (KIP-345).
     pub(super) instances: HashMap<Name, Name>,
-    /// Ids that were given out and not yet come back with.
+    /// Member IDs that were issued to clients that have not yet rejoined with them (KIP-394).
     pub(super) pending_joins: BTreeSet<Name>,
-    /// Members that have joined the generation and not asked for their assignment.
+    /// Members of this generation that have not yet sent SyncGroup.
     pub(super) pending_syncs: BTreeSet<Name>,
-    /// Of the first rebalance: what remains of the time that it may wait for more members, and whether one came meanwhile.
-    pub(super) first: Option<FirstRebalance>,
+    /// Set during the initial rebalance: the remaining time to wait for more members, and whether a
+    /// member joined during the current delay.
+    pub(super) initial_rebalance: Option<InitialRebalance>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FirstRebalance {
+pub(super) struct InitialRebalance {
     pub remaining_ms: u64,
-    pub has_grown: bool,
+    pub has_new_members: bool,
 }
 
-/// What belongs to a generation and its members.
+/// The member and generation that a request claims to come from.
 #[derive(Clone, Copy, Debug)]
-pub struct Claim<'a> {
+pub struct MemberIdentity<'a> {
     pub member_id: &'a str,
     pub instance_id: Option<&'a str>,
     pub generation: i32,
@@ -69,8 +70,8 @@ impl ClassicGroup {
     pub fn new(id: Name, wall_ms: i64) -> ClassicGroup {
         ClassicGroup {
             id,
-            state: State::Empty,
-            since_ms: wall_ms,
+            state: ClassicGroupState::Empty,
+            state_changed_ms: wall_ms,
             generation: 0,
             protocol_type: None,
             protocol: None,
@@ -79,11 +80,11 @@ impl ClassicGroup {
             instances: HashMap::new(),
             pending_joins: BTreeSet::new(),
             pending_syncs: BTreeSet::new(),
-            first: None,
+            initial_rebalance: None,
         }
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> ClassicGroupState {
         self.state
     }
 
@@ -95,17 +96,17 @@ impl ClassicGroup {
         self.protocol_type.as_ref()
     }
 
-    /// When it came into its state; -1 where that is not known.
-    pub fn since_ms(&self) -> i64 {
-        self.since_ms
+    /// Returns the time of the last state change, or -1 if unknown.
+    pub fn state_changed_ms(&self) -> i64 {
+        self.state_changed_ms
     }
 
-    /// Nobody has been given an id to come back with.
-    pub fn is_unclaimed(&self) -> bool {
+    /// Returns true if no issued member ID is waiting for its client to rejoin.
+    pub fn has_no_pending_members(&self) -> bool {
         self.pending_joins.is_empty()
     }
 
-    /// Chosen with the generation.
+    /// Returns the protocol selected for the current generation.
     pub fn protocol(&self) -> Option<&Name> {
         self.protocol.as_ref()
     }
@@ -114,7 +115,7 @@ impl ClassicGroup {
         self.members.values()
     }
 
-    /// What a member has to say in the chosen protocol.
+    /// Returns a member's metadata for the selected protocol.
     pub fn metadata_of(&self, member: &Member) -> Bytes {
         let chosen = self.protocol.as_ref();
         let metadata = chosen.and_then(|protocol| member.metadata(protocol));
@@ -125,7 +126,7 @@ impl ClassicGroup {
         self.leader.as_deref() == Some(member_id)
     }
 
-    /// Whether someone with these protocols can be among the present members.
+    /// Returns true if a member with these protocols is compatible with the current members.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[(Name, Bytes)]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -135,38 +136,44 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(protocol_type) && protocols.iter().any(in_common)
     }
 
-    /// The member that a request speaks for.
-    pub(super) fn claimed(&self, claim: Claim<'_>) -> Result<&Member, ErrorCode> {
-        if let Some(instance) = claim.instance_id {
+    /// Looks up the member that a request identifies, and checks its instance ID.
+    pub(super) fn validate_member(
+        &self,
+        identity: MemberIdentity<'_>,
+    ) -> Result<&Member, ErrorCode> {
+        if let Some(instance) = identity.instance_id {
             match self.instances.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
-                // Somebody else has taken its place.
-                Some(id) if **id != *claim.member_id => {
+                // The instance has since rejoined under a new member ID.
+                Some(id) if **id != *identity.member_id => {
                     return Err(ErrorCode::FencedInstanceId);
                 }
                 Some(_) => {}
             }
         }
         self.members
-            .get(claim.member_id)
+            .get(identity.member_id)
             .ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// The same of a request that also says its generation.
-    pub(super) fn claimed_now(&self, claim: Claim<'_>) -> Result<&Member, ErrorCode> {
-        let member = self.claimed(claim)?;
-        match claim.generation == self.generation {
+    /// Like `validate_member`, but also checks the generation.
+    pub(super) fn validate_member_and_generation(
+        &self,
+        identity: MemberIdentity<'_>,
+    ) -> Result<&Member, ErrorCode> {
+        let member = self.validate_member(identity)?;
+        match identity.generation == self.generation {
             true => Ok(member),
             false => Err(ErrorCode::IllegalGeneration),
         }
     }
 
-    pub(super) fn enter(&mut self, state: State, wall_ms: i64) {
+    pub(super) fn transition_to(&mut self, state: ClassicGroupState, wall_ms: i64) {
         self.state = state;
-        self.since_ms = wall_ms;
+        self.state_changed_ms = wall_ms;
     }
 
-    /// How long a rebalance waits: as long as its most patient member.
+    /// Returns the group's rebalance timeout, which is the largest of its members' timeouts.
     pub(super) fn rebalance_timeout_ms(&self) -> u64 {
         let longest = self
             .members
@@ -175,12 +182,12 @@ impl ClassicGroup {
         longest.max().map_or(0, |ms| u64::try_from(ms).unwrap_or(0))
     }
 
-    pub(super) fn session(&self, member: &Name) -> Timer {
+    pub(super) fn session_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Session { group, member }
     }
 
-    pub(super) fn pending(&self, member: &Name) -> Timer {
+    pub(super) fn pending_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Pending { group, member }
     }

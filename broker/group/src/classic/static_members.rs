@@ -1,20 +1,26 @@
-//! Static members (KIP-345): an instance that comes back takes the place that it had, and nobody rebalances for it.
+//! Static membership (KIP-345): a restarted instance takes over its previous membership without a
+//! rebalance.
 
-use super::state::{ClassicGroup, State};
-use super::{Join, Member};
-use crate::effects::{Joined, Synced};
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState};
+use super::{JoinParams, Member};
+use crate::effects::{JoinResult, SyncResult};
+use crate::{Name, StepContext};
 use millrace_wire::ErrorCode;
 
 impl ClassicGroup {
-    /// The instance that was `old_id` is back and gets a new id; whoever still speaks with the old one is fenced.
-    pub(super) fn replace(&mut self, scene: &mut Scene<'_>, join: Join, old_id: &Name) {
+    /// Gives a returning instance a new member ID. Requests that still use `old_id` are fenced.
+    pub(super) fn replace_static_member(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        join: JoinParams,
+        old_id: &Name,
+    ) {
         let new_id = join.new_member_id.clone();
         let Some(mut member) = self.members.remove(old_id) else {
             return;
         };
-        self.fence(scene, &mut member);
-        scene.timers.cancel(&self.session(old_id));
+        self.fence(ctx, &mut member);
+        ctx.timers.cancel(&self.session_timer(old_id));
         if self.pending_syncs.remove(old_id) {
             self.pending_syncs.insert(new_id.clone());
         }
@@ -28,52 +34,63 @@ impl ClassicGroup {
         member.id = new_id.clone();
         self.members.insert(new_id.clone(), member);
         let (ticket, can_skip) = (join.ticket, join.can_skip_assignment);
-        self.renew(scene, &new_id, join);
-        self.heard(scene, &new_id);
+        self.update_member(ctx, &new_id, join);
+        self.reset_session_timer(ctx, &new_id);
         match self.state {
-            // What it says in the protocol is not compared: consumers say there what they own, and one that is back owns
-            // nothing.
-            State::Stable if self.choose_protocol() == self.protocol => {
+            // The protocol metadata is not compared. Consumers list their owned partitions in it,
+            // and a restarted consumer owns none.
+            ClassicGroupState::Stable if self.choose_protocol() == self.protocol => {
                 if let Some(member) = self.members.get_mut(&new_id) {
-                    member.joining = None;
+                    member.awaiting_join = None;
                 }
                 let assignments = self.assignments();
-                let record = self.record(&assignments, scene.now.wall_ms);
-                scene.effects.records.push(record);
-                let answer = self.back(&new_id, old_id, was_leader, can_skip);
-                scene.effects.joined(ticket, answer);
+                let record = self.record(&assignments, ctx.now.wall_ms);
+                ctx.effects.records.push(record);
+                let response = self.static_rejoin_result(&new_id, old_id, was_leader, can_skip);
+                ctx.effects.respond_to_join(ticket, response);
             }
-            State::Stable | State::CompletingRebalance | State::PreparingRebalance => {
-                self.rebalance(scene);
+            ClassicGroupState::Stable
+            | ClassicGroupState::CompletingRebalance
+            | ClassicGroupState::PreparingRebalance => {
+                self.rebalance(ctx);
             }
-            // A group with members is not empty.
-            State::Empty => {}
+            // Unreachable: the group has at least this member.
+            ClassicGroupState::Empty => {}
         }
     }
 
-    fn fence(&mut self, scene: &mut Scene<'_>, member: &mut Member) {
+    fn fence(&mut self, ctx: &mut StepContext<'_>, member: &mut Member) {
         let error = ErrorCode::FencedInstanceId;
-        if let Some(ticket) = member.joining.take() {
-            let answer = Joined::failed(error, member.id.clone());
-            scene.effects.joined(ticket, answer);
+        if let Some(ticket) = member.awaiting_join.take() {
+            let response = JoinResult::failed(error, member.id.clone());
+            ctx.effects.respond_to_join(ticket, response);
         }
-        if let Some(ticket) = member.syncing.take() {
-            scene.effects.synced(ticket, Synced::failed(error));
+        if let Some(ticket) = member.awaiting_sync.take() {
+            ctx.effects
+                .respond_to_sync(ticket, SyncResult::failed(error));
         }
     }
 
-    /// To an instance that is back in a settled generation. A leader that cannot skip the assignment is told of another
-    /// leader, itself under its former id, so that it assigns nothing.
-    fn back(&self, id: &Name, old_id: &Name, was_leader: bool, can_skip: bool) -> Joined {
-        let mut answer = self.joined(id);
+    /// Builds the JoinGroup result for an instance that returns to a stable group.
+    ///
+    /// A leader that cannot skip the assignment is told that its old member ID is the leader, so
+    /// that it behaves as a follower and computes no assignment.
+    fn static_rejoin_result(
+        &self,
+        id: &Name,
+        old_id: &Name,
+        was_leader: bool,
+        can_skip: bool,
+    ) -> JoinResult {
+        let mut response = self.join_result(id);
         match (was_leader, can_skip) {
             (true, true) => {
-                answer.members = self.joined_members();
-                answer.skips_assignment = true;
+                response.members = self.joined_members();
+                response.skips_assignment = true;
             }
-            (true, false) => answer.leader = Some(old_id.clone()),
+            (true, false) => response.leader = Some(old_id.clone()),
             (false, _) => {}
         }
-        answer
+        response
     }
 }

@@ -1,134 +1,146 @@
-//! SyncGroup and Heartbeat: the leader hands in the assignment, everybody learns their own, and says that they are there.
+//! SyncGroup and Heartbeat: the leader submits the assignment, each member fetches its share, and
+//! heartbeats keep sessions alive.
 
 use super::join::session_ms;
-use super::state::{Claim, ClassicGroup, State};
-use crate::effects::{Synced, Ticket};
-use crate::{Name, Scene};
+use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+use crate::effects::{SyncResult, Ticket};
+use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 use std::collections::HashMap;
 
-/// What the members say of themselves and what they are to do is one record of the log, which has room for twice as much.
-const MAX_BYTES: usize = 8 << 20;
+/// Limit on the total size of member metadata and assignments. They are stored in a single record,
+/// and the log accepts twice this size.
+const MAX_GROUP_RECORD_BYTES: usize = 8 << 20;
 
 #[derive(Clone, Debug)]
-pub struct Sync {
+pub struct SyncParams {
     pub ticket: Ticket,
     pub member_id: Name,
     pub instance_id: Option<Name>,
     pub generation: i32,
-    /// What the member takes to be agreed, if it says so (KIP-559).
+    /// The protocol type that the member expects, if it sent one (KIP-559).
     pub protocol_type: Option<Name>,
     pub protocol: Option<Name>,
-    /// From the leader: by member.
+    /// The assignments by member ID. Only the leader sends them.
     pub assignments: HashMap<Name, Bytes>,
 }
 
 impl ClassicGroup {
-    pub fn sync(&mut self, scene: &mut Scene<'_>, sync: Sync) {
-        if let Err(error) = self.try_sync(scene, &sync) {
-            scene.effects.synced(sync.ticket, Synced::failed(error));
+    pub fn sync(&mut self, ctx: &mut StepContext<'_>, sync: SyncParams) {
+        if let Err(error) = self.try_sync(ctx, &sync) {
+            ctx.effects
+                .respond_to_sync(sync.ticket, SyncResult::failed(error));
         }
     }
 
-    fn try_sync(&mut self, scene: &mut Scene<'_>, sync: &Sync) -> Result<(), ErrorCode> {
-        self.claimed_now(Claim {
+    fn try_sync(&mut self, ctx: &mut StepContext<'_>, sync: &SyncParams) -> Result<(), ErrorCode> {
+        self.validate_member_and_generation(MemberIdentity {
             member_id: &sync.member_id,
             instance_id: sync.instance_id.as_deref(),
             generation: sync.generation,
         })?;
-        let differs = |said: &Option<Name>, agreed: &Option<Name>| said.is_some() && said != agreed;
+        let differs =
+            |sent: &Option<Name>, expected: &Option<Name>| sent.is_some() && sent != expected;
         if differs(&sync.protocol_type, &self.protocol_type)
             || differs(&sync.protocol, &self.protocol)
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         match self.state {
-            State::Empty => return Err(ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => return Err(ErrorCode::RebalanceInProgress),
-            State::Stable => {
+            ClassicGroupState::Empty => return Err(ErrorCode::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => return Err(ErrorCode::RebalanceInProgress),
+            ClassicGroupState::Stable => {
                 self.pending_syncs.remove(&sync.member_id);
-                self.tell_assignment(scene, &sync.member_id, sync.ticket);
+                self.send_assignment(ctx, &sync.member_id, sync.ticket);
             }
-            State::CompletingRebalance => {
-                if self.is_leader(&sync.member_id) && self.bytes(&sync.assignments) > MAX_BYTES {
+            ClassicGroupState::CompletingRebalance => {
+                if self.is_leader(&sync.member_id)
+                    && self.record_size(&sync.assignments) > MAX_GROUP_RECORD_BYTES
+                {
                     return Err(ErrorCode::UnknownServerError);
                 }
                 self.pending_syncs.remove(&sync.member_id);
                 let Some(member) = self.members.get_mut(&sync.member_id) else {
                     return Err(ErrorCode::UnknownMemberId);
                 };
-                if let Some(before) = member.syncing.replace(sync.ticket) {
+                if let Some(previous) = member.awaiting_sync.replace(sync.ticket) {
                     let error = ErrorCode::RebalanceInProgress;
-                    scene.effects.synced(before, Synced::failed(error));
+                    ctx.effects
+                        .respond_to_sync(previous, SyncResult::failed(error));
                 }
                 if self.is_leader(&sync.member_id) {
-                    self.settle(scene, &sync.assignments);
+                    self.complete_sync(ctx, &sync.assignments);
                 }
             }
         }
         if self.pending_syncs.is_empty() {
-            scene.timers.cancel(&self.sync_timer());
+            ctx.timers.cancel(&self.sync_timer());
         }
         Ok(())
     }
 
-    fn bytes(&self, assignments: &HashMap<Name, Bytes>) -> usize {
+    fn record_size(&self, assignments: &HashMap<Name, Bytes>) -> usize {
         let members = self.members.values();
-        let said = members.map(|member| self.metadata_of(member).len());
-        let to_do = assignments.values().map(Bytes::len);
-        said.chain(to_do).sum()
+        let metadata_sizes = members.map(|member| self.metadata_of(member).len());
+        let assignment_sizes = assignments.values().map(Bytes::len);
+        metadata_sizes.chain(assignment_sizes).sum()
     }
 
-    /// The generation has its assignment.
-    fn settle(&mut self, scene: &mut Scene<'_>, assignments: &HashMap<Name, Bytes>) {
-        let record = self.record(assignments, scene.now.wall_ms);
-        scene.effects.records.push(record);
-        self.enter(State::Stable, scene.now.wall_ms);
+    /// Stores the leader's assignment, makes the group stable and completes pending SyncGroup
+    /// requests.
+    fn complete_sync(&mut self, ctx: &mut StepContext<'_>, assignments: &HashMap<Name, Bytes>) {
+        let record = self.record(assignments, ctx.now.wall_ms);
+        ctx.effects.records.push(record);
+        self.transition_to(ClassicGroupState::Stable, ctx.now.wall_ms);
         let mut waiting = Vec::new();
         for member in self.members.values_mut() {
-            // A member that the leader has forgotten has nothing to do.
+            // A member that the leader omitted gets an empty assignment.
             member.assignment = assignments.get(&member.id).cloned().unwrap_or_default();
-            if let Some(ticket) = member.syncing.take() {
+            if let Some(ticket) = member.awaiting_sync.take() {
                 waiting.push((member.id.clone(), ticket));
             }
         }
         for (id, ticket) in waiting {
-            self.tell_assignment(scene, &id, ticket);
+            self.send_assignment(ctx, &id, ticket);
         }
     }
 
-    fn tell_assignment(&mut self, scene: &mut Scene<'_>, id: &Name, ticket: Ticket) {
+    fn send_assignment(&mut self, ctx: &mut StepContext<'_>, id: &Name, ticket: Ticket) {
         let assignment = self.members.get(id).map(|member| member.assignment.clone());
-        let answer = Synced {
+        let response = SyncResult {
             error: None,
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
             assignment: assignment.unwrap_or_default(),
         };
-        scene.effects.synced(ticket, answer);
-        self.heard(scene, id);
+        ctx.effects.respond_to_sync(ticket, response);
+        self.reset_session_timer(ctx, id);
     }
 
-    /// Its session begins anew.
-    pub(super) fn heard(&self, scene: &mut Scene<'_>, id: &Name) {
+    /// Restarts a member's session timeout.
+    pub(super) fn reset_session_timer(&self, ctx: &mut StepContext<'_>, id: &Name) {
         if let Some(member) = self.members.get(id) {
-            let due_ms = scene.now.clock_ms + session_ms(member.session_timeout_ms);
-            scene.timers.set(self.session(id), due_ms);
+            let due_ms = ctx.now.monotonic_ms + session_ms(member.session_timeout_ms);
+            ctx.timers.set(self.session_timer(id), due_ms);
         }
     }
 
-    /// A member is there. It is told when it has to join again.
-    pub fn heartbeat(&mut self, scene: &mut Scene<'_>, claim: Claim<'_>) -> Result<(), ErrorCode> {
-        let id = self.claimed_now(claim)?.id.clone();
+    /// Handles a heartbeat. Returns `REBALANCE_IN_PROGRESS` if the member must rejoin.
+    pub fn heartbeat(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        identity: MemberIdentity<'_>,
+    ) -> Result<(), ErrorCode> {
+        let id = self.validate_member_and_generation(identity)?.id.clone();
         match self.state {
-            State::Empty => Err(ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => {
-                self.heard(scene, &id);
+            ClassicGroupState::Empty => Err(ErrorCode::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => {
+                self.reset_session_timer(ctx, &id);
                 Err(ErrorCode::RebalanceInProgress)
             }
-            State::CompletingRebalance | State::Stable => {
-                self.heard(scene, &id);
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
+                self.reset_session_timer(ctx, &id);
                 Ok(())
             }
         }

@@ -1,5 +1,5 @@
-//! The one thing that the coordinator does understand of what members say: which topics a consumer reads. Offsets of other
-//! topics may expire.
+//! Extracts the subscribed topics from consumer protocol metadata, which is otherwise opaque to the
+//! coordinator. Offsets of topics that are not subscribed may expire.
 
 use super::state::ClassicGroup;
 use crate::Name;
@@ -7,17 +7,17 @@ use millrace_wire::consumer_protocol::{PROTOCOL_TYPE, Subscription};
 use std::collections::BTreeSet;
 
 impl ClassicGroup {
-    /// Members are consumers, and have said so since the group began.
-    pub fn is_of_consumers(&self) -> bool {
+    /// Returns true if the group's protocol type is `consumer`.
+    pub fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(PROTOCOL_TYPE)
     }
 
-    /// The topics that the members read; `None` when that cannot be known.
+    /// Returns the topics that members subscribe to, or `None` if they cannot be determined.
     pub fn subscribed_topics(&self) -> Option<BTreeSet<Name>> {
-        if !self.is_of_consumers() {
+        if !self.uses_consumer_protocol() {
             return None;
         }
-        // Who is not there reads nothing.
+        // An empty group has no subscriptions.
         if self.members.is_empty() {
             return Some(BTreeSet::new());
         }

@@ -1,92 +1,99 @@
-//! Who speaks in a heartbeat: somebody new, a member, or an instance that is back.
+//! Identifies the sender of a heartbeat: a new member, an existing member or a returning static
+//! member.
 
 use super::group::ConsumerGroup;
-use super::{Heartbeat, JOINS, LEAVES_FOR_NOW};
-use crate::{Name, Refusal, Scene};
+use super::{HeartbeatParams, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use crate::{GroupRejection, Name, StepContext};
 use millrace_wire::ErrorCode;
 
-pub(super) enum Speaker {
+pub(super) enum Admission {
     New,
-    Member,
-    /// It takes the place that another member of this id left for it.
-    InPlaceOf(Name),
+    Existing,
+    /// A static member that replaces the member with this ID.
+    Replaces(Name),
 }
 
 impl ConsumerGroup {
-    pub(super) fn admit(&self, scene: &Scene<'_>, beat: &Heartbeat) -> Result<Speaker, Refusal> {
-        let speaker = match &beat.instance_id {
-            None => self.dynamic(beat)?,
-            Some(instance) => self.instance(beat, instance)?,
+    pub(super) fn admit(
+        &self,
+        ctx: &StepContext<'_>,
+        request: &HeartbeatParams,
+    ) -> Result<Admission, GroupRejection> {
+        let admission = match &request.instance_id {
+            None => self.admit_dynamic(request)?,
+            Some(instance) => self.admit_static(request, instance)?,
         };
-        let max = scene.settings.consumer.max_size;
-        if matches!(speaker, Speaker::New) && self.members.len() >= max {
-            return Err(Refusal::new(
+        let max = ctx.settings.consumer.max_size;
+        if matches!(admission, Admission::New) && self.members.len() >= max {
+            return Err(GroupRejection::new(
                 ErrorCode::GroupMaxSizeReached,
-                format!("The consumer group has reached its maximum capacity of {max} members."),
+                format!("The group is full: group.consumer.max.size allows {max} members."),
             ));
         }
-        Ok(speaker)
+        Ok(admission)
     }
 
-    fn dynamic(&self, beat: &Heartbeat) -> Result<Speaker, Refusal> {
-        match self.member(&beat.member_id) {
+    fn admit_dynamic(&self, request: &HeartbeatParams) -> Result<Admission, GroupRejection> {
+        match self.member(&request.member_id) {
             Ok(member) => {
-                // Who changes the protocol says so by joining, and brings its partitions along.
-                if member.said.classic.is_none() {
-                    Self::check_epoch(member, beat.epoch, beat.owned.as_ref())?;
+                // A classic member switches protocol by joining, and keeps its partitions.
+                if member.metadata.classic.is_none() {
+                    Self::check_epoch(member, request.epoch, request.owned.as_ref())?;
                 }
-                Ok(Speaker::Member)
+                Ok(Admission::Existing)
             }
-            Err(_) if beat.epoch == JOINS => Ok(Speaker::New),
+            Err(_) if request.epoch == JOIN_EPOCH => Ok(Admission::New),
             Err(unknown) => Err(unknown),
         }
     }
 
-    fn instance(&self, beat: &Heartbeat, instance: &Name) -> Result<Speaker, Refusal> {
-        let holder = self
+    fn admit_static(
+        &self,
+        request: &HeartbeatParams,
+        instance: &Name,
+    ) -> Result<Admission, GroupRejection> {
+        let owner = self
             .instances
             .get(instance)
             .and_then(|id| self.members.get(id));
-        let id = &beat.member_id;
-        match holder {
-            // Also a member that had no instance before.
-            None if beat.epoch == JOINS => self.dynamic(beat),
+        let id = &request.member_id;
+        match owner {
+            // This may also be an existing member that had no instance ID before.
+            None if request.epoch == JOIN_EPOCH => self.admit_dynamic(request),
             None => Err(Self::unknown_instance(instance)),
-            Some(holder) if holder.id == *id => {
-                if holder.said.classic.is_none() {
-                    Self::check_epoch(holder, beat.epoch, beat.owned.as_ref())?;
+            Some(owner) if owner.id == *id => {
+                if owner.metadata.classic.is_none() {
+                    Self::check_epoch(owner, request.epoch, request.owned.as_ref())?;
                 }
-                Ok(Speaker::Member)
+                Ok(Admission::Existing)
             }
-            Some(holder) if beat.epoch == JOINS => {
-                let has_left = holder.at.epoch == LEAVES_FOR_NOW || holder.said.classic.is_some();
+            Some(owner) if request.epoch == JOIN_EPOCH => {
+                let has_left =
+                    owner.current.epoch == STATIC_LEAVE_EPOCH || owner.metadata.classic.is_some();
                 match has_left {
-                    true => Ok(Speaker::InPlaceOf(holder.id.clone())),
-                    false => Err(Refusal::new(
+                    true => Ok(Admission::Replaces(owner.id.clone())),
+                    false => Err(GroupRejection::new(
                         ErrorCode::UnreleasedInstanceId,
                         format!(
-                            "Static member {id} with instance id {instance} cannot join the group because the instance id is owned \
-                             by {} member.",
-                            holder.id
+                            "Member {id} cannot join with instance ID {instance}: member {} still uses it and must leave first.",
+                            owner.id
                         ),
                     )),
                 }
             }
-            Some(holder) => Err(self.fenced(id, instance, &holder.id)),
+            Some(owner) => Err(self.fenced_instance(id, instance, &owner.id)),
         }
     }
 
-    pub(super) fn unknown_instance(instance: &str) -> Refusal {
-        let message = format!("Instance id {instance} is unknown.");
-        Refusal::new(ErrorCode::UnknownMemberId, message)
+    pub(super) fn unknown_instance(instance: &str) -> GroupRejection {
+        let message = format!("No member of the group has instance ID {instance}.");
+        GroupRejection::new(ErrorCode::UnknownMemberId, message)
     }
 
-    pub(super) fn fenced(&self, id: &str, instance: &str, holder: &str) -> Refusal {
-        Refusal::new(
+    pub(super) fn fenced_instance(&self, id: &str, instance: &str, owner: &str) -> GroupRejection {
+        GroupRejection::new(
             ErrorCode::FencedInstanceId,
-            format!(
-                "Static member {id} with instance id {instance} was fenced by member {holder}."
-            ),
+            format!("Member {id} is fenced: instance ID {instance} now belongs to member {owner}."),
         )
     }
 }

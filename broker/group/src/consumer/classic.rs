@@ -1,48 +1,60 @@
-//! Members that speak the classic protocol in a consumer group, while it goes over from one protocol to the other: what they
-//! may read is decided for them too, and they are called by being told to join again.
+//! Classic-protocol members of a consumer group, which exist during online migration.
+//!
+//! The coordinator computes their assignments too. It delivers a new assignment by telling the
+//! member to rejoin.
 
 use super::Partitions;
 use super::group::ConsumerGroup;
-use super::member::{ClassicSide, Member, Said, State};
-use crate::catalog::Catalog;
-use crate::classic::{Claim, Join, Leaving, Left, Sync};
-use crate::effects::{Joined, Synced};
+use super::member::{ClassicMetadata, Member, MemberMetadata, MemberState};
+use crate::catalog::TopicCatalog;
+use crate::classic::{JoinParams, LeaveResult, LeavingMember, MemberIdentity, SyncParams};
+use crate::effects::{JoinResult, SyncResult};
 use crate::timers::Timer;
-use crate::{Name, Scene};
+use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 use millrace_wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription};
 use std::collections::BTreeSet;
 
-/// What a member of the classic protocol says that it owns, or was given, by the ids of topics that there are.
-pub(super) fn by_id(
+/// Converts partitions keyed by topic name to partitions keyed by topic ID, dropping unknown
+/// topics.
+pub(super) fn key_by_topic_id(
     partitions: &millrace_wire::consumer_protocol::Partitions,
-    catalog: &Catalog,
+    catalog: &TopicCatalog,
 ) -> Partitions {
     let topics = partitions
         .iter()
         .filter(|(_, partitions)| !partitions.is_empty());
     topics
-        .filter_map(|(name, partitions)| Some((catalog.named(name)?.id, partitions.clone())))
+        .filter_map(|(name, partitions)| {
+            Some((catalog.topic_by_name(name)?.id, partitions.clone()))
+        })
         .collect()
 }
 
 impl ConsumerGroup {
-    pub fn join(&mut self, scene: &mut Scene<'_>, join: Join) {
+    pub fn join(&mut self, ctx: &mut StepContext<'_>, join: JoinParams) {
         let ticket = join.ticket;
-        let answer = self
-            .try_join(scene, join)
-            .unwrap_or_else(|error| Joined::failed(error, "".into()));
-        scene.effects.joined(ticket, answer);
+        let response = self
+            .try_join(ctx, join)
+            .unwrap_or_else(|error| JoinResult::failed(error, "".into()));
+        ctx.effects.respond_to_join(ticket, response);
     }
 
-    fn try_join(&mut self, scene: &mut Scene<'_>, join: Join) -> Result<Joined, ErrorCode> {
+    fn try_join(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        join: JoinParams,
+    ) -> Result<JoinResult, ErrorCode> {
         let inconsistent = ErrorCode::InconsistentGroupProtocol;
         if !self.supports(&join) {
             return Err(inconsistent);
         }
-        if join.member_id.is_empty() && join.can_return && join.instance_id.is_none() {
-            return Ok(Joined::failed(
+        if join.member_id.is_empty()
+            && join.supports_member_id_required
+            && join.instance_id.is_none()
+        {
+            return Ok(JoinResult::failed(
                 ErrorCode::MemberIdRequired,
                 join.new_member_id,
             ));
@@ -54,46 +66,48 @@ impl ConsumerGroup {
             true => join.new_member_id.clone(),
             false => join.member_id.clone(),
         };
-        let holder = join
+        let owner = join
             .instance_id
             .as_ref()
             .and_then(|instance| self.instances.get(instance));
-        let former = match holder.cloned() {
-            Some(holder) if holder == id => None,
+        let former = match owner.cloned() {
+            Some(owner) if owner == id => None,
             Some(_) if !join.member_id.is_empty() => return Err(ErrorCode::FencedInstanceId),
-            holder => holder,
+            owner => owner,
         };
         let is_new = !self.members.contains_key(&id) && former.is_none();
-        if is_new && self.members.len() >= scene.settings.consumer.max_size {
+        if is_new && self.members.len() >= ctx.settings.consumer.max_size {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
-        let owned = by_id(&subscription.owned, scene.catalog);
+        let owned = key_by_topic_id(&subscription.owned, ctx.catalog);
         let rebalance_timeout_ms = join.rebalance_timeout_ms;
-        let said = said(join, subscription);
-        let has_other_wishes = match former {
+        let member_metadata = metadata_from_join(join, subscription);
+        let subscription_changed = match former {
             Some(former) => {
-                self.replace(scene, &former, &id);
-                self.say(scene, &id, said)
+                self.replace_static_member(ctx, &former, &id);
+                self.update_metadata(ctx, &id, member_metadata)
             }
             None if is_new => {
-                self.add(scene, &id, said);
+                self.add_member(ctx, &id, member_metadata);
                 true
             }
-            None => self.say(scene, &id, said),
+            None => self.update_metadata(ctx, &id, member_metadata),
         };
-        self.go_on(scene, &id, has_other_wishes, Some(&owned));
-        self.heard(scene, &id);
-        scene.timers.cancel(&self.rejoining(&id));
+        self.reconcile_member(ctx, &id, subscription_changed, Some(&owned));
+        self.reset_session_timer(ctx, &id);
+        ctx.timers.cancel(&self.rejoin_timer(&id));
         let timeout_ms = u64::try_from(rebalance_timeout_ms).unwrap_or(0);
-        scene
-            .timers
-            .set(self.syncing(&id), scene.now.clock_ms + timeout_ms);
-        Ok(Joined {
+        ctx.timers
+            .set(self.sync_timer(&id), ctx.now.monotonic_ms + timeout_ms);
+        Ok(JoinResult {
             error: None,
-            generation: self.members.get(&id).map_or(-1, |member| member.at.epoch),
+            generation: self
+                .members
+                .get(&id)
+                .map_or(-1, |member| member.current.epoch),
             protocol_type: Some(PROTOCOL_TYPE.into()),
             protocol: Some(protocol),
-            // Nobody leads: the coordinator assigns.
+            // There is no leader, because the coordinator computes the assignment.
             leader: None,
             member_id: id,
             skips_assignment: false,
@@ -101,147 +115,170 @@ impl ConsumerGroup {
         })
     }
 
-    /// Whether someone with these protocols can be among those who speak the classic one.
-    fn supports(&self, join: &Join) -> bool {
+    /// Returns true if the joining member shares a protocol with all classic members.
+    fn supports(&self, join: &JoinParams) -> bool {
         let in_common = |(name, _): &(Name, Bytes)| {
             let mut classic = self
                 .members
                 .values()
-                .filter_map(|member| member.said.classic.as_ref());
-            classic.all(|side| side.protocols.iter().any(|(known, _)| known == name))
+                .filter_map(|member| member.metadata.classic.as_ref());
+            classic.all(|classic_metadata| {
+                classic_metadata
+                    .protocols
+                    .iter()
+                    .any(|(known, _)| known == name)
+            })
         };
         *join.protocol_type == *PROTOCOL_TYPE && join.protocols.iter().any(in_common)
     }
 
-    pub fn sync(&mut self, scene: &mut Scene<'_>, sync: &Sync) {
-        let synced = self.try_sync(scene, sync).unwrap_or_else(Synced::failed);
-        scene.effects.synced(sync.ticket, synced);
+    pub fn sync(&mut self, ctx: &mut StepContext<'_>, sync: &SyncParams) {
+        let synced = self.try_sync(ctx, sync).unwrap_or_else(SyncResult::failed);
+        ctx.effects.respond_to_sync(sync.ticket, synced);
     }
 
-    fn try_sync(&mut self, scene: &mut Scene<'_>, sync: &Sync) -> Result<Synced, ErrorCode> {
-        let (member, side) = self.claimed(Claim {
+    fn try_sync(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        sync: &SyncParams,
+    ) -> Result<SyncResult, ErrorCode> {
+        let (member, classic_metadata) = self.validate_classic_member(MemberIdentity {
             member_id: &sync.member_id,
             instance_id: sync.instance_id.as_deref(),
             generation: sync.generation,
         })?;
-        let (protocol, metadata) = side
+        let (protocol, metadata) = classic_metadata
             .protocols
             .first()
             .ok_or(ErrorCode::InconsistentGroupProtocol)?;
         let differs =
-            |said: &Option<Name>, known: &str| said.as_deref().is_some_and(|said| said != known);
+            |sent: &Option<Name>, known: &str| sent.as_deref().is_some_and(|sent| sent != known);
         if differs(&sync.protocol_type, PROTOCOL_TYPE) || differs(&sync.protocol, protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // Who gives partitions back has joined already, and joins again when that is done.
-        if member.at.epoch < self.target.epoch && member.at.state != State::Unrevoked {
-            self.calls(scene, member);
+        // A member that is revoking partitions has already joined, and rejoins once it has revoked
+        // them.
+        if member.current.epoch < self.target.epoch
+            && member.current.state != MemberState::Unrevoked
+        {
+            self.schedule_rejoin_timeout(ctx, member);
             return Err(ErrorCode::RebalanceInProgress);
         }
-        let synced = Synced {
+        let synced = SyncResult {
             error: None,
             protocol_type: Some(PROTOCOL_TYPE.into()),
             protocol: Some(protocol.clone()),
-            assignment: assignment(member, metadata, scene.catalog),
+            assignment: encode_assignment(member, metadata, ctx.catalog),
         };
         let id = member.id.clone();
-        scene.timers.cancel(&self.syncing(&id));
-        self.heard(scene, &id);
+        ctx.timers.cancel(&self.sync_timer(&id));
+        self.reset_session_timer(ctx, &id);
         Ok(synced)
     }
 
-    /// A member is there. It is told to join again when there is something else for it to read.
+    /// Handles a classic heartbeat. Returns `REBALANCE_IN_PROGRESS` if the member must rejoin to
+    /// reconcile its assignment.
     pub fn classic_heartbeat(
         &mut self,
-        scene: &mut Scene<'_>,
-        claim: Claim<'_>,
+        ctx: &mut StepContext<'_>,
+        identity: MemberIdentity<'_>,
     ) -> Result<(), ErrorCode> {
-        let id = self.claimed(claim)?.0.id.clone();
-        self.heard(scene, &id);
-        self.advance(scene, false);
-        self.decide(scene);
-        let (member, _) = self.claimed(claim)?;
-        let is_called = match member.at.state {
-            _ if member.at.epoch < self.target.epoch => true,
-            State::Stable => false,
-            State::Unrevoked => true,
-            State::Unreleased => self.may_go_on(member),
+        let id = self.validate_classic_member(identity)?.0.id.clone();
+        self.reset_session_timer(ctx, &id);
+        self.maybe_bump_epoch(ctx, false);
+        self.maybe_update_target(ctx);
+        let (member, _) = self.validate_classic_member(identity)?;
+        let must_rejoin = match member.current.state {
+            _ if member.current.epoch < self.target.epoch => true,
+            MemberState::Stable => false,
+            MemberState::Unrevoked => true,
+            MemberState::Unreleased => self.is_target_released(member),
         };
-        if is_called {
-            self.calls(scene, member);
+        if must_rejoin {
+            self.schedule_rejoin_timeout(ctx, member);
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// Everything that a member waits for is free.
-    fn may_go_on(&self, member: &Member) -> bool {
+    /// Returns true if no other member owns any partition in this member's target assignment.
+    fn is_target_released(&self, member: &Member) -> bool {
         let target = self.target_of(&member.id).iter();
-        let mut places =
-            target.flat_map(|(topic, partitions)| partitions.iter().map(|at| (*topic, *at)));
-        places.all(|place| {
-            self.holders
-                .get(&place)
-                .is_none_or(|holder| *holder == member.id)
+        let mut partitions_in_target = target.flat_map(|(topic, partitions)| {
+            partitions.iter().map(|partition| (*topic, *partition))
+        });
+        partitions_in_target.all(|key| {
+            self.owners
+                .get(&key)
+                .is_none_or(|owner| *owner == member.id)
         })
     }
 
-    pub fn classic_leave(&mut self, scene: &mut Scene<'_>, leaving: Vec<Leaving>) -> Vec<Left> {
-        let mut gone = BTreeSet::new();
-        let left = leaving.into_iter().map(|one| {
-            let found = self.leaver(&one);
+    pub fn classic_leave(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        leaving: Vec<LeavingMember>,
+    ) -> Vec<LeaveResult> {
+        let mut removed = BTreeSet::new();
+        let results = leaving.into_iter().map(|member| {
+            let found = self.resolve_leaving_member(&member);
             let error = found.as_ref().err().copied();
-            gone.extend(found.ok());
-            Left {
-                member_id: one.member_id,
-                instance_id: one.instance_id,
+            removed.extend(found.ok());
+            LeaveResult {
+                member_id: member.member_id,
+                instance_id: member.instance_id,
                 error,
             }
         });
-        let left: Vec<Left> = left.collect();
-        let gone: Vec<Name> = gone.into_iter().collect();
-        if !gone.is_empty() {
-            self.remove(scene, &gone);
+        let results: Vec<LeaveResult> = results.collect();
+        let removed: Vec<Name> = removed.into_iter().collect();
+        if !removed.is_empty() {
+            self.remove_members(ctx, &removed);
         }
-        left
+        results
     }
 
-    fn leaver(&self, one: &Leaving) -> Result<Name, ErrorCode> {
+    fn resolve_leaving_member(&self, member: &LeavingMember) -> Result<Name, ErrorCode> {
         let unknown = ErrorCode::UnknownMemberId;
-        match &one.instance_id {
-            None => match self.members.contains_key(&one.member_id) {
-                true => Ok(one.member_id.clone()),
+        match &member.instance_id {
+            None => match self.members.contains_key(&member.member_id) {
+                true => Ok(member.member_id.clone()),
                 false => Err(unknown),
             },
             Some(instance) => {
-                let holder = self.instances.get(instance).ok_or(unknown)?;
-                match one.member_id.is_empty() || one.member_id == *holder {
-                    true => Ok(holder.clone()),
+                let owner = self.instances.get(instance).ok_or(unknown)?;
+                match member.member_id.is_empty() || member.member_id == *owner {
+                    true => Ok(owner.clone()),
                     false => Err(ErrorCode::FencedInstanceId),
                 }
             }
         }
     }
 
-    /// A member that was called has not joined, or has joined and not asked for its assignment.
-    pub fn classic_timed_out(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Removes a classic member that did not send JoinGroup or SyncGroup within its rebalance
+    /// timeout.
+    pub fn classic_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         let member = self.members.get(id);
-        if member.is_some_and(|member| member.said.classic.is_some()) {
+        if member.is_some_and(|member| member.metadata.classic.is_some()) {
             tracing::info!(
                 group = &*self.id,
                 member = &**id,
-                "a member that does not join again is removed"
+                "removing classic group member: rebalance timed out"
             );
-            self.remove(scene, std::slice::from_ref(id));
+            self.remove_members(ctx, std::slice::from_ref(id));
         }
     }
 
-    /// The member that a request of the classic protocol speaks for.
-    fn claimed(&self, claim: Claim<'_>) -> Result<(&Member, &ClassicSide), ErrorCode> {
-        if let Some(instance) = claim.instance_id {
+    /// Looks up the classic member that a request identifies, and checks its instance ID and
+    /// generation.
+    fn validate_classic_member(
+        &self,
+        identity: MemberIdentity<'_>,
+    ) -> Result<(&Member, &ClassicMetadata), ErrorCode> {
+        if let Some(instance) = identity.instance_id {
             match self.instances.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
-                Some(holder) if **holder != *claim.member_id => {
+                Some(owner) if **owner != *identity.member_id => {
                     return Err(ErrorCode::FencedInstanceId);
                 }
                 Some(_) => {}
@@ -249,41 +286,41 @@ impl ConsumerGroup {
         }
         let member = self
             .members
-            .get(claim.member_id)
+            .get(identity.member_id)
             .ok_or(ErrorCode::UnknownMemberId)?;
-        let side = member
-            .said
+        let classic_metadata = member
+            .metadata
             .classic
             .as_ref()
             .ok_or(ErrorCode::UnknownMemberId)?;
-        match claim.generation == member.at.epoch {
-            true => Ok((member, side)),
+        match identity.generation == member.current.epoch {
+            true => Ok((member, classic_metadata)),
             false => Err(ErrorCode::IllegalGeneration),
         }
     }
 
-    /// A member is told to join again, and has as long for it as it said.
-    fn calls(&self, scene: &mut Scene<'_>, member: &Member) {
-        let timer = self.rejoining(&member.id);
-        if !scene.timers.is_set(&timer) {
-            let timeout_ms = u64::try_from(member.said.rebalance_timeout_ms).unwrap_or(0);
-            scene.timers.set(timer, scene.now.clock_ms + timeout_ms);
+    /// Starts the member's rebalance timeout for rejoining, unless it is already running.
+    fn schedule_rejoin_timeout(&self, ctx: &mut StepContext<'_>, member: &Member) {
+        let timer = self.rejoin_timer(&member.id);
+        if !ctx.timers.is_set(&timer) {
+            let timeout_ms = u64::try_from(member.metadata.rebalance_timeout_ms).unwrap_or(0);
+            ctx.timers.set(timer, ctx.now.monotonic_ms + timeout_ms);
         }
     }
 
-    pub(super) fn rejoining(&self, member: &Name) -> Timer {
+    pub(super) fn rejoin_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Rejoining { group, member }
     }
 
-    pub(super) fn syncing(&self, member: &Name) -> Timer {
+    pub(super) fn sync_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Syncing { group, member }
     }
 }
 
-fn said(join: Join, subscription: Subscription) -> Said {
-    Said {
+fn metadata_from_join(join: JoinParams, subscription: Subscription) -> MemberMetadata {
+    MemberMetadata {
         instance_id: join.instance_id,
         rack_id: subscription.rack.map(Name::from),
         client: join.client,
@@ -291,25 +328,33 @@ fn said(join: Join, subscription: Subscription) -> Said {
         topics: subscription.topics.into_iter().map(Name::from).collect(),
         pattern: None,
         assignor: None,
-        classic: Some(ClassicSide {
+        classic: Some(ClassicMetadata {
             session_timeout_ms: join.session_timeout_ms,
             protocols: join.protocols,
         }),
     }
 }
 
-/// What a member of the classic protocol may read, in its own words.
-pub(super) fn assignment(member: &Member, metadata: &Bytes, catalog: &Catalog) -> Bytes {
+/// Encodes a member's assignment in the classic consumer protocol format.
+pub(super) fn encode_assignment(
+    member: &Member,
+    metadata: &Bytes,
+    catalog: &TopicCatalog,
+) -> Bytes {
     let version =
         Subscription::decode(metadata.clone()).map_or(0, |subscription| subscription.version);
-    let topics = member.at.assigned.iter().filter_map(|(topic, partitions)| {
-        let topic = catalog.with_id(topic)?;
-        Some((topic.name.clone(), partitions.keys().copied().collect()))
-    });
-    let assignment = Assignment {
+    let topics = member
+        .current
+        .assigned
+        .iter()
+        .filter_map(|(topic, partitions)| {
+            let topic = catalog.topic_by_id(topic)?;
+            Some((topic.name.clone(), partitions.keys().copied().collect()))
+        });
+    let encode_assignment = Assignment {
         partitions: topics.collect(),
         user_data: None,
     };
-    // Names of topics are short enough.
-    assignment.encode(version).unwrap_or_default()
+    // Encoding cannot fail, because topic names are short enough.
+    encode_assignment.encode(version).unwrap_or_default()
 }

@@ -1,43 +1,49 @@
-//! Who may commit offsets for a consumer group, and who may ask for them as a member.
+//! Validation of OffsetCommit and OffsetFetch requests for consumer groups.
 
 use super::group::ConsumerGroup;
 use super::member::Member;
-use crate::classic::Claim;
+use crate::classic::MemberIdentity;
 use millrace_wire::ErrorCode;
 use uuid::Uuid;
 
-/// From here on OffsetCommit carries the epoch of a member.
-const WITH_EPOCH: i16 = 9;
+/// The first OffsetCommit version that carries a member epoch.
+const MIN_VERSION_WITH_MEMBER_EPOCH: i16 = 9;
 
-/// What of a commit is to be taken.
-pub enum Committer<'a> {
-    /// All of it.
-    Anything,
-    /// What this member had already when it was in that epoch.
-    Since(&'a Member, i32),
+/// Decides which partitions of an OffsetCommit request are accepted.
+pub enum CommitValidator<'a> {
+    /// All partitions are accepted.
+    AcceptAll,
+    /// Only partitions that were assigned to the member at or before this epoch are accepted.
+    AssignedBy(&'a Member, i32),
 }
 
 impl ConsumerGroup {
-    pub fn check_commit(&self, claim: Claim<'_>, version: i16) -> Result<Committer<'_>, ErrorCode> {
-        // A tool, or a consumer that assigns itself, while nobody is there.
-        if claim.generation < 0 && self.members.is_empty() {
-            return Ok(Committer::Anything);
+    pub fn check_commit(
+        &self,
+        identity: MemberIdentity<'_>,
+        version: i16,
+    ) -> Result<CommitValidator<'_>, ErrorCode> {
+        // An admin tool or a consumer with manual assignment may commit while the group is empty.
+        if identity.generation < 0 && self.members.is_empty() {
+            return Ok(CommitValidator::AcceptAll);
         }
-        let member = self.members.get(claim.member_id);
+        let member = self.members.get(identity.member_id);
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
-        let is_classic = member.said.classic.is_some();
-        if !is_classic && version < WITH_EPOCH {
+        let is_classic = member.metadata.classic.is_some();
+        if !is_classic && version < MIN_VERSION_WITH_MEMBER_EPOCH {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        match claim.generation {
-            epoch if epoch == member.at.epoch => Ok(Committer::Anything),
-            epoch if epoch > member.at.epoch => Err(stale(member)),
-            // It has not heard yet of its new epoch. What it has had since before it may commit all the same (KIP-1251).
-            epoch => Ok(Committer::Since(member, epoch)),
+        match identity.generation {
+            epoch if epoch == member.current.epoch => Ok(CommitValidator::AcceptAll),
+            epoch if epoch > member.current.epoch => Err(stale_epoch_error(member)),
+            // The member has not yet received its new epoch. It may still commit partitions that it
+            // already owned in the epoch it sent (KIP-1251).
+            epoch => Ok(CommitValidator::AssignedBy(member, epoch)),
         }
     }
 
-    /// A member that asks with an epoch must be in it; who is no member does not say one.
+    /// Validates an OffsetFetch. A member must send its current epoch, and a non-member a negative
+    /// one.
     pub fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         let Some(id) = member_id else {
             return match epoch {
@@ -46,27 +52,29 @@ impl ConsumerGroup {
             };
         };
         let member = self.members.get(id).ok_or(ErrorCode::UnknownMemberId)?;
-        match epoch == member.at.epoch {
+        match epoch == member.current.epoch {
             true => Ok(()),
-            false => Err(stale(member)),
+            false => Err(stale_epoch_error(member)),
         }
     }
 }
 
-impl Committer<'_> {
+impl CommitValidator<'_> {
     pub fn check(&self, topic: &Uuid, partition: i32) -> Result<(), ErrorCode> {
         match self {
-            Committer::Anything => Ok(()),
-            Committer::Since(member, epoch) => match member.at.since(topic, partition) {
-                Some(since) if since <= *epoch => Ok(()),
-                _ => Err(stale(member)),
-            },
+            CommitValidator::AcceptAll => Ok(()),
+            CommitValidator::AssignedBy(member, epoch) => {
+                match member.current.assignment_epoch(topic, partition) {
+                    Some(assigned_epoch) if assigned_epoch <= *epoch => Ok(()),
+                    _ => Err(stale_epoch_error(member)),
+                }
+            }
         }
     }
 }
 
-fn stale(member: &Member) -> ErrorCode {
-    match member.said.classic {
+fn stale_epoch_error(member: &Member) -> ErrorCode {
+    match member.metadata.classic {
         Some(_) => ErrorCode::IllegalGeneration,
         None => ErrorCode::StaleMemberEpoch,
     }

@@ -4,8 +4,8 @@ use super::Partitions;
 use super::group::{ConsumerGroup, GroupState};
 use super::member::Member;
 use crate::Name;
-use crate::classic::Client;
-use crate::settings::Settings;
+use crate::classic::ClientInfo;
+use crate::settings::CoordinatorSettings;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,29 +23,29 @@ pub struct DescribedConsumer {
     pub instance_id: Option<Name>,
     pub rack_id: Option<Name>,
     pub epoch: i32,
-    pub client: Client,
+    pub client: ClientInfo,
     pub topics: BTreeSet<Name>,
     pub pattern: Option<Name>,
-    /// What it reads, and what it has not given back yet.
+    /// The member's assigned partitions, plus those pending revocation.
     pub assignment: Partitions,
     pub target: Partitions,
-    /// It speaks the classic protocol.
+    /// True if the member uses the classic protocol.
     pub is_classic: bool,
 }
 
 impl ConsumerGroup {
-    pub fn describe(&self, settings: &Settings) -> DescribedConsumerGroup {
+    pub fn describe(&self, settings: &CoordinatorSettings) -> DescribedConsumerGroup {
         let member = |member: &Member| DescribedConsumer {
             id: member.id.clone(),
-            instance_id: member.said.instance_id.clone(),
-            rack_id: member.said.rack_id.clone(),
-            epoch: member.at.epoch,
-            client: member.said.client.clone(),
-            topics: member.said.topics.clone(),
-            pattern: member.said.pattern.clone(),
-            assignment: member.at.holding(),
+            instance_id: member.metadata.instance_id.clone(),
+            rack_id: member.metadata.rack_id.clone(),
+            epoch: member.current.epoch,
+            client: member.metadata.client.clone(),
+            topics: member.metadata.topics.clone(),
+            pattern: member.metadata.pattern.clone(),
+            assignment: member.current.owned_by_topic(),
             target: self.target_of(&member.id).clone(),
-            is_classic: member.said.classic.is_some(),
+            is_classic: member.metadata.classic.is_some(),
         };
         DescribedConsumerGroup {
             state: self.state(),

@@ -1,12 +1,12 @@
-//! What a consumer group is, and what can be asked of it without changing it.
+//! The state of a consumer group and its basic queries.
 
-use super::member::{Member, Position};
-use super::pattern::Matches;
-use super::{JOINS, Partitions};
-use crate::catalog::Catalog;
-use crate::settings::Settings;
+use super::member::{CurrentAssignment, Member};
+use super::pattern::ResolvedPattern;
+use super::{JOIN_EPOCH, Partitions};
+use crate::catalog::TopicCatalog;
+use crate::settings::CoordinatorSettings;
 use crate::timers::Timer;
-use crate::{Name, Refusal, Scene};
+use crate::{GroupRejection, Name, StepContext};
 use millrace_wire::ErrorCode;
 use siphasher::sip::SipHasher13;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -16,15 +16,15 @@ use uuid::Uuid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupState {
     Empty,
-    /// It is not decided yet who reads what.
+    /// The target assignment for the group epoch has not been computed yet.
     Assigning,
-    /// Members are on their way to what was decided.
+    /// Some members have not yet converged to the target assignment.
     Reconciling,
     Stable,
 }
 
 impl GroupState {
-    /// As Kafka's tools print it.
+    /// Returns the state's name as Kafka's tools print it.
     pub fn name(self) -> &'static str {
         match self {
             GroupState::Empty => "Empty",
@@ -38,35 +38,35 @@ impl GroupState {
 #[derive(Debug)]
 pub struct ConsumerGroup {
     pub id: Name,
-    /// Grows with every change that asks for another assignment.
+    /// The group epoch, bumped by every change that requires a new target assignment.
     pub(super) epoch: i32,
-    /// Of the topics that members want, as they were when the epoch began.
+    /// A hash of the subscribed topics' metadata at the start of the group epoch.
     pub(super) metadata_hash: i64,
-    /// The catalog that the hash is of.
-    pub(super) seen_catalog: u64,
+    /// The catalog version that `metadata_hash` was computed from.
+    pub(super) catalog_version: u64,
     pub(super) members: BTreeMap<Name, Member>,
-    /// Members by the name of their instance.
+    /// Maps the instance ID of each static member to its member ID.
     pub(super) instances: HashMap<Name, Name>,
-    pub(super) target: Target,
-    /// Who holds a partition: it reads it, or has not yet given it back.
-    pub(super) holders: HashMap<(Uuid, i32), Name>,
-    /// What the patterns of members stand for.
-    pub(super) patterns: BTreeMap<Name, Matches>,
+    pub(super) target: TargetAssignment,
+    /// The current owner of each partition. A member owns a partition until it confirms revocation.
+    pub(super) owners: HashMap<(Uuid, i32), Name>,
+    /// The topics that each subscribed regular expression resolves to.
+    pub(super) patterns: BTreeMap<Name, ResolvedPattern>,
 }
 
-/// Who is to read what.
+/// The assignment that all members converge to.
 #[derive(Debug, Default)]
-pub(super) struct Target {
-    /// The group's epoch that it was decided for.
+pub(super) struct TargetAssignment {
+    /// The assignment epoch: the group epoch that this assignment was computed for.
     pub epoch: i32,
-    pub at_ms: i64,
+    pub computed_at_ms: i64,
     pub members: BTreeMap<Name, Partitions>,
 }
 
-/// Of a group that nobody has ever been in; its first member begins the next one.
+/// The epoch of a group that has never had a member. The first member bumps it.
 const FIRST_EPOCH: i32 = 1;
 
-pub(super) static NOTHING: Partitions = Partitions::new();
+pub(super) static NO_PARTITIONS: Partitions = Partitions::new();
 
 impl ConsumerGroup {
     pub fn new(id: Name) -> ConsumerGroup {
@@ -74,31 +74,31 @@ impl ConsumerGroup {
             id,
             epoch: FIRST_EPOCH,
             metadata_hash: 0,
-            seen_catalog: 0,
+            catalog_version: 0,
             members: BTreeMap::new(),
             instances: HashMap::new(),
-            target: Target::default(),
-            holders: HashMap::new(),
+            target: TargetAssignment::default(),
+            owners: HashMap::new(),
             patterns: BTreeMap::new(),
         }
     }
 
     pub fn state(&self) -> GroupState {
         let target = self.target.epoch;
-        let is_there = |member: &Member| member.at.has_reached(target);
+        let is_reconciled = |member: &Member| member.current.is_reconciled_to(target);
         if self.members.is_empty() {
             GroupState::Empty
         } else if self.epoch > target {
             GroupState::Assigning
-        } else if self.members.values().all(is_there) {
+        } else if self.members.values().all(is_reconciled) {
             GroupState::Stable
         } else {
             GroupState::Reconciling
         }
     }
 
-    /// Nobody has ever been in it.
-    pub fn is_untouched(&self) -> bool {
+    /// Returns true if the group has never had a member.
+    pub fn is_unused(&self) -> bool {
         self.epoch == FIRST_EPOCH && self.members.is_empty()
     }
 
@@ -106,23 +106,23 @@ impl ConsumerGroup {
         self.members.values()
     }
 
-    pub(super) fn member(&self, id: &str) -> Result<&Member, Refusal> {
+    pub(super) fn member(&self, id: &str) -> Result<&Member, GroupRejection> {
         self.members.get(id).ok_or_else(|| {
-            let message = format!("Member {id} is not a member of group {}.", self.id);
-            Refusal::new(ErrorCode::UnknownMemberId, message)
+            let message = format!("Member ID {id} is unknown in group {}.", self.id);
+            GroupRejection::new(ErrorCode::UnknownMemberId, message)
         })
     }
 
-    /// What a member is to read.
+    /// Returns a member's target assignment.
     pub(super) fn target_of(&self, member: &str) -> &Partitions {
-        self.target.members.get(member).unwrap_or(&NOTHING)
+        self.target.members.get(member).unwrap_or(&NO_PARTITIONS)
     }
 
-    /// All topics that members want, by name, whether they exist or not.
+    /// Returns the names of all subscribed topics, including topics that do not exist.
     pub fn subscribed_topics(&self) -> BTreeSet<Name> {
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
-            topics.extend(member.said.topics.iter().cloned());
+            topics.extend(member.metadata.topics.iter().cloned());
         }
         for matches in self.patterns.values() {
             topics.extend(matches.topics.iter().cloned());
@@ -130,45 +130,56 @@ impl ConsumerGroup {
         topics
     }
 
-    /// The topics that a member wants and that exist.
-    pub(super) fn wishes(&self, member: &Member, catalog: &Catalog) -> BTreeSet<Uuid> {
-        let pattern = member.said.pattern.as_ref();
+    /// Returns the IDs of the existing topics that a member subscribes to, by name or by pattern.
+    pub(super) fn subscribed_topic_ids(
+        &self,
+        member: &Member,
+        catalog: &TopicCatalog,
+    ) -> BTreeSet<Uuid> {
+        let pattern = member.metadata.pattern.as_ref();
         let matches = pattern.and_then(|pattern| self.patterns.get(pattern));
         let matched = matches.into_iter().flat_map(|matches| &matches.topics);
-        let names = member.said.topics.iter().chain(matched);
+        let names = member.metadata.topics.iter().chain(matched);
         names
-            .filter_map(|name| Some(catalog.named(name)?.id))
+            .filter_map(|name| Some(catalog.topic_by_name(name)?.id))
             .collect()
     }
 
-    /// The assignor that most of those wish for who have a wish; the broker's first where nobody has.
-    pub(super) fn assignor(&self, settings: &Settings) -> super::assignor::Assignor {
+    /// Returns the assignor that most members request, or the broker's default if none requests
+    /// one.
+    pub(super) fn assignor(&self, settings: &CoordinatorSettings) -> super::assignor::Assignor {
         let mut votes: BTreeMap<usize, usize> = BTreeMap::new();
-        let known = &settings.consumer.assignors;
+        let enabled = &settings.consumer.assignors;
         for member in self.members.values() {
-            let wish = member.said.assignor.as_deref();
-            let at = wish.and_then(|wish| known.iter().position(|one| one.name() == wish));
-            if let Some(at) = at {
-                *votes.entry(at).or_default() += 1;
+            let requested = member.metadata.assignor.as_deref();
+            let index = requested.and_then(|requested| {
+                enabled
+                    .iter()
+                    .position(|assignor| assignor.name() == requested)
+            });
+            if let Some(index) = index {
+                *votes.entry(index).or_default() += 1;
             }
         }
-        // Among equals the one that the broker names first.
-        let most = votes
+        // Ties go to the assignor listed first in the broker's configuration.
+        let winner = votes
             .iter()
-            .max_by_key(|(at, votes)| (**votes, usize::MAX - **at));
-        let at = most.map_or(0, |(at, _)| *at);
-        known
-            .get(at)
+            .max_by_key(|(index, votes)| (**votes, usize::MAX - **index));
+        let index = winner.map_or(0, |(index, _)| *index);
+        enabled
+            .get(index)
             .copied()
             .unwrap_or(super::assignor::Assignor::Uniform)
     }
 
-    /// Changes whenever a topic that somebody wants does, in a way that matters to who reads what.
-    pub(super) fn hash(&self, catalog: &Catalog) -> i64 {
-        // The same in every process: it is compared with what is in the log.
+    /// Hashes the metadata that affects the assignment: the ID, name, partitions and racks of every
+    /// subscribed topic.
+    pub(super) fn compute_metadata_hash(&self, catalog: &TopicCatalog) -> i64 {
+        // The hash must be stable across processes, because it is compared with the value in the
+        // log.
         let mut hash = SipHasher13::new();
         for name in self.subscribed_topics() {
-            let Some(topic) = catalog.named(&name) else {
+            let Some(topic) = catalog.topic_by_name(&name) else {
                 continue;
             };
             hash.write(topic.id.as_bytes());
@@ -184,27 +195,27 @@ impl ConsumerGroup {
         hash.finish().cast_signed()
     }
 
-    /// A member is somewhere else from now on.
-    pub(super) fn place(&mut self, id: &Name, at: Position) {
+    /// Replaces a member's current assignment and updates the partition owners.
+    pub(super) fn set_current_assignment(&mut self, id: &Name, current: CurrentAssignment) {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
-        for held in member.at.held() {
-            if self.holders.get(&held) == Some(id) {
-                self.holders.remove(&held);
+        for partition in member.current.owned_partitions() {
+            if self.owners.get(&partition) == Some(id) {
+                self.owners.remove(&partition);
             }
         }
-        for held in at.held() {
-            self.holders.insert(held, id.clone());
+        for partition in current.owned_partitions() {
+            self.owners.insert(partition, id.clone());
         }
-        member.at = at;
+        member.current = current;
     }
 
-    /// Takes a member out, with everything that it holds.
-    pub(super) fn forget(&mut self, id: &Name) -> Option<Member> {
-        self.place(id, Position::default());
+    /// Removes a member from memory and releases its partitions.
+    pub(super) fn remove_member(&mut self, id: &Name) -> Option<Member> {
+        self.set_current_assignment(id, CurrentAssignment::default());
         let member = self.members.remove(id)?;
-        if let Some(instance) = &member.said.instance_id
+        if let Some(instance) = &member.metadata.instance_id
             && self.instances.get(instance) == Some(id)
         {
             self.instances.remove(instance);
@@ -213,49 +224,51 @@ impl ConsumerGroup {
         Some(member)
     }
 
-    /// Whether a member that speaks with an epoch is the one that is known.
+    /// Checks the member epoch of a heartbeat, and returns `FENCED_MEMBER_EPOCH` if it is not
+    /// acceptable.
     pub(super) fn check_epoch(
         member: &Member,
         epoch: i32,
         owned: Option<&Partitions>,
-    ) -> Result<(), Refusal> {
-        let known = member.at.epoch;
-        let fenced = |how: &str| {
-            Err(Refusal::new(
+    ) -> Result<(), GroupRejection> {
+        let current_epoch = member.current.epoch;
+        let fenced = |comparison: &str| {
+            Err(GroupRejection::new(
                 ErrorCode::FencedMemberEpoch,
                 format!(
-                    "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group coordinator \
-                     ({known}). The member must abandon all its partitions and rejoin."
+                    "Member epoch {epoch} is {comparison} than the current member epoch {current_epoch}. Release all partitions and rejoin with epoch 0."
                 ),
             ))
         };
         match epoch {
-            // Who joins has nothing.
-            JOINS => Ok(()),
-            _ if epoch > known => fenced("greater"),
-            _ if epoch < known && !member.at.may_follow(epoch, owned) => fenced("smaller"),
+            // A joining member owns no partitions.
+            JOIN_EPOCH => Ok(()),
+            _ if epoch > current_epoch => fenced("greater"),
+            _ if epoch < current_epoch && !member.current.accepts_previous_epoch(epoch, owned) => {
+                fenced("smaller")
+            }
             _ => Ok(()),
         }
     }
 
-    /// Nothing is to happen any more if this member is silent.
-    pub(super) fn expects_nothing(&self, scene: &mut Scene<'_>, member: &Name) {
+    /// Cancels all timers of a member.
+    pub(super) fn cancel_timers(&self, ctx: &mut StepContext<'_>, member: &Name) {
         for timer in [
-            self.session(member),
-            self.revocation(member),
-            self.rejoining(member),
-            self.syncing(member),
+            self.session_timer(member),
+            self.revocation_timer(member),
+            self.rejoin_timer(member),
+            self.sync_timer(member),
         ] {
-            scene.timers.cancel(&timer);
+            ctx.timers.cancel(&timer);
         }
     }
 
-    pub(super) fn session(&self, member: &Name) -> Timer {
+    pub(super) fn session_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Session { group, member }
     }
 
-    pub(super) fn revocation(&self, member: &Name) -> Timer {
+    pub(super) fn revocation_timer(&self, member: &Name) -> Timer {
         let (group, member) = (self.id.clone(), member.clone());
         Timer::Revocation { group, member }
     }

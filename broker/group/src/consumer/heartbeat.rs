@@ -1,50 +1,53 @@
-//! ConsumerGroupHeartbeat: a member says that it is there, what it wants and what it owns, and learns what it may read.
+//! ConsumerGroupHeartbeat: a member renews its session, reports its subscription and owned
+//! partitions, and receives its assignment.
 
-use super::admission::Speaker;
+use super::admission::Admission;
 use super::group::ConsumerGroup;
-use super::member::{Member, Position, Said, State};
-use super::reconcile::Way;
-use super::{JOINS, Partitions};
-use crate::classic::Client;
-use crate::{Name, Refusal, Scene};
+use super::member::{CurrentAssignment, Member, MemberMetadata, MemberState};
+use super::reconcile::Reconciler;
+use super::{JOIN_EPOCH, Partitions};
+use crate::classic::ClientInfo;
+use crate::{GroupRejection, Name, StepContext};
 use std::collections::BTreeSet;
 
-/// A member that waits for a decision, or for partitions which others give back, is asked to come again soon: nobody can call it.
-const WAITING_HEARTBEAT_MS: u32 = 500;
+/// The heartbeat interval for a member that is waiting for a target assignment or for other members
+/// to revoke partitions. It is short because the coordinator cannot push updates.
+const WAITING_HEARTBEAT_INTERVAL_MS: u32 = 500;
 
+/// A ConsumerGroupHeartbeat request. A field that is `None` is unchanged since the last heartbeat.
 #[derive(Clone, Debug)]
-pub struct Heartbeat {
+pub struct HeartbeatParams {
     pub member_id: Name,
     pub epoch: i32,
-    pub client: Client,
+    pub client: ClientInfo,
     pub instance_id: Option<Name>,
     pub rack_id: Option<Name>,
     pub rebalance_timeout_ms: Option<i32>,
     pub topics: Option<BTreeSet<Name>>,
-    /// An empty one takes back the one before.
+    /// An empty pattern clears the previous one.
     pub pattern: Option<Name>,
     pub assignor: Option<Name>,
     pub owned: Option<Partitions>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Beat {
+pub struct HeartbeatResult {
     pub member_id: Name,
     pub epoch: i32,
     pub heartbeat_interval_ms: u32,
-    /// If there is news, or the member wants to know.
+    /// Set if the assignment changed, or if the member is joining or sent a full heartbeat.
     pub assignment: Option<Partitions>,
 }
 
-impl Heartbeat {
-    /// A member that says everything again has missed something.
+impl HeartbeatParams {
+    /// Returns true if all fields are set, which a client does after missing a response.
     fn is_full(&self) -> bool {
-        let says_topics = self.topics.is_some() || self.pattern.is_some();
-        self.rebalance_timeout_ms.is_some() && says_topics && self.owned.is_some()
+        let has_subscription = self.topics.is_some() || self.pattern.is_some();
+        self.rebalance_timeout_ms.is_some() && has_subscription && self.owned.is_some()
     }
 
-    fn said_by_new(&self) -> Said {
-        Said {
+    fn initial_metadata(&self) -> MemberMetadata {
+        MemberMetadata {
             instance_id: self.instance_id.clone(),
             rack_id: self.rack_id.clone(),
             client: self.client.clone(),
@@ -60,213 +63,247 @@ impl Heartbeat {
         self.pattern.clone().filter(|pattern| !pattern.is_empty())
     }
 
-    /// What a member says now, if that is anything new.
-    fn said_after(&self, before: &Said) -> Option<Said> {
-        let differs = |said: &Option<Name>, before: &Option<Name>| said.is_some() && said != before;
-        let is_new = self.client != before.client
-            || before.classic.is_some()
-            || differs(&self.instance_id, &before.instance_id)
-            || differs(&self.rack_id, &before.rack_id)
-            || differs(&self.assignor, &before.assignor)
-            || (self.pattern.is_some() && self.pattern() != before.pattern)
+    /// Merges the request into the member's metadata. Returns `None` if nothing changed.
+    fn updated_metadata(&self, previous: &MemberMetadata) -> Option<MemberMetadata> {
+        let differs =
+            |sent: &Option<Name>, previous: &Option<Name>| sent.is_some() && sent != previous;
+        let has_changed = self.client != previous.client
+            || previous.classic.is_some()
+            || differs(&self.instance_id, &previous.instance_id)
+            || differs(&self.rack_id, &previous.rack_id)
+            || differs(&self.assignor, &previous.assignor)
+            || (self.pattern.is_some() && self.pattern() != previous.pattern)
             || self
                 .topics
                 .as_ref()
-                .is_some_and(|topics| *topics != before.topics)
+                .is_some_and(|topics| *topics != previous.topics)
             || self
                 .rebalance_timeout_ms
-                .is_some_and(|ms| ms != before.rebalance_timeout_ms);
-        is_new.then(|| Said {
-            instance_id: self.instance_id.clone().or(before.instance_id.clone()),
-            rack_id: self.rack_id.clone().or(before.rack_id.clone()),
+                .is_some_and(|ms| ms != previous.rebalance_timeout_ms);
+        has_changed.then(|| MemberMetadata {
+            instance_id: self.instance_id.clone().or(previous.instance_id.clone()),
+            rack_id: self.rack_id.clone().or(previous.rack_id.clone()),
             client: self.client.clone(),
             rebalance_timeout_ms: self
                 .rebalance_timeout_ms
-                .unwrap_or(before.rebalance_timeout_ms),
-            topics: self.topics.clone().unwrap_or_else(|| before.topics.clone()),
+                .unwrap_or(previous.rebalance_timeout_ms),
+            topics: self
+                .topics
+                .clone()
+                .unwrap_or_else(|| previous.topics.clone()),
             pattern: match self.pattern {
                 Some(_) => self.pattern(),
-                None => before.pattern.clone(),
+                None => previous.pattern.clone(),
             },
-            assignor: self.assignor.clone().or(before.assignor.clone()),
+            assignor: self.assignor.clone().or(previous.assignor.clone()),
             classic: None,
         })
     }
 }
 
 impl ConsumerGroup {
-    pub fn heartbeat(&mut self, scene: &mut Scene<'_>, beat: &Heartbeat) -> Result<Beat, Refusal> {
-        let speaker = self.admit(scene, beat)?;
-        let id = &beat.member_id;
-        let has_other_wishes = match speaker {
-            Speaker::New => {
-                self.add(scene, id, beat.said_by_new());
+    pub fn heartbeat(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        request: &HeartbeatParams,
+    ) -> Result<HeartbeatResult, GroupRejection> {
+        let admission = self.admit(ctx, request)?;
+        let id = &request.member_id;
+        let subscription_changed = match admission {
+            Admission::New => {
+                self.add_member(ctx, id, request.initial_metadata());
                 true
             }
-            Speaker::Member => self.hear(scene, id, beat),
-            Speaker::InPlaceOf(former) => {
-                self.replace(scene, &former, id);
-                self.hear(scene, id, beat)
+            Admission::Existing => self.apply_heartbeat(ctx, id, request),
+            Admission::Replaces(former) => {
+                self.replace_static_member(ctx, &former, id);
+                self.apply_heartbeat(ctx, id, request)
             }
         };
-        let has_news = self.go_on(scene, id, has_other_wishes, beat.owned.as_ref());
-        self.heard(scene, id);
+        let assignment_changed =
+            self.reconcile_member(ctx, id, subscription_changed, request.owned.as_ref());
+        self.reset_session_timer(ctx, id);
         let member = self.member(id)?;
-        let tells = beat.epoch == JOINS || beat.is_full() || has_news;
-        Ok(Beat {
+        let include_assignment =
+            request.epoch == JOIN_EPOCH || request.is_full() || assignment_changed;
+        Ok(HeartbeatResult {
             member_id: id.clone(),
-            epoch: member.at.epoch,
-            heartbeat_interval_ms: self.interval_ms(scene, member),
-            assignment: tells.then(|| member.at.assignment()),
+            epoch: member.current.epoch,
+            heartbeat_interval_ms: self.interval_ms(ctx, member),
+            assignment: include_assignment.then(|| member.current.assignment()),
         })
     }
 
-    /// A member of the new protocol says something that may be new. Whether it wants to read other things than before.
-    fn hear(&mut self, scene: &mut Scene<'_>, id: &Name, beat: &Heartbeat) -> bool {
+    /// Applies the metadata in a heartbeat to the member. Returns true if its subscription changed.
+    fn apply_heartbeat(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        id: &Name,
+        request: &HeartbeatParams,
+    ) -> bool {
         let Some(member) = self.members.get_mut(id) else {
             return false;
         };
-        let Some(said) = beat.said_after(&member.said) else {
+        let Some(metadata) = request.updated_metadata(&member.metadata) else {
             return false;
         };
-        scene.timers.cancel(&self.rejoining(id));
-        scene.timers.cancel(&self.syncing(id));
-        self.say(scene, id, said)
+        ctx.timers.cancel(&self.rejoin_timer(id));
+        ctx.timers.cancel(&self.sync_timer(id));
+        self.update_metadata(ctx, id, metadata)
     }
 
-    /// A member is known by this from now on. Whether it wants to read other things than before.
-    pub(super) fn say(&mut self, scene: &mut Scene<'_>, id: &Name, said: Said) -> bool {
+    /// Replaces and records a member's metadata. Returns true if its topics, pattern, assignor or
+    /// rack changed.
+    pub(super) fn update_metadata(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        id: &Name,
+        metadata: MemberMetadata,
+    ) -> bool {
         let Some(member) = self.members.get_mut(id) else {
             return false;
         };
-        let has_other_wishes = said.topics != member.said.topics
-            || said.pattern != member.said.pattern
-            || said.assignor != member.said.assignor
-            || said.rack_id != member.said.rack_id;
-        if let Some(instance) = &said.instance_id {
+        let subscription_changed = metadata.topics != member.metadata.topics
+            || metadata.pattern != member.metadata.pattern
+            || metadata.assignor != member.metadata.assignor
+            || metadata.rack_id != member.metadata.rack_id;
+        if let Some(instance) = &metadata.instance_id {
             self.instances.insert(instance.clone(), id.clone());
         }
-        member.said = said;
+        member.metadata = metadata;
         let record = member.record(&self.id);
-        scene.effects.records.push(record);
-        has_other_wishes
+        ctx.effects.records.push(record);
+        subscription_changed
     }
 
-    pub(super) fn add(&mut self, scene: &mut Scene<'_>, id: &Name, said: Said) {
-        if let Some(instance) = &said.instance_id {
+    pub(super) fn add_member(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        id: &Name,
+        metadata: MemberMetadata,
+    ) {
+        if let Some(instance) = &metadata.instance_id {
             self.instances.insert(instance.clone(), id.clone());
         }
         let member = Member {
             id: id.clone(),
-            said,
-            at: Position::default(),
+            metadata,
+            current: CurrentAssignment::default(),
         };
-        scene.effects.records.push(member.record(&self.id));
+        ctx.effects.records.push(member.record(&self.id));
         self.members.insert(id.clone(), member);
     }
 
-    /// An instance is back under another id: it is to read what it was to read, and has it as soon as it asks.
-    pub(super) fn replace(&mut self, scene: &mut Scene<'_>, former: &Name, id: &Name) {
-        self.expects_nothing(scene, former);
+    /// Moves a returning static member to its new member ID. It keeps its target assignment and
+    /// receives those partitions when it next reconciles.
+    pub(super) fn replace_static_member(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        former: &Name,
+        id: &Name,
+    ) {
+        self.cancel_timers(ctx, former);
         let target = self.target.members.remove(former);
-        let Some(member) = self.forget(former) else {
+        let Some(member) = self.remove_member(former) else {
             return;
         };
-        self.bury(scene, former, target.is_some());
-        self.add(scene, id, member.said);
+        self.write_member_tombstones(ctx, former, target.is_some());
+        self.add_member(ctx, id, member.metadata);
         if let Some(target) = target {
-            scene.effects.records.push(self.target_record(id, &target));
+            ctx.effects.records.push(self.target_record(id, &target));
             self.target.members.insert(id.clone(), target);
         }
-        let record = self.position_record(id, &Position::default());
-        scene.effects.records.push(record);
+        let record = self.current_assignment_record(id, &CurrentAssignment::default());
+        ctx.effects.records.push(record);
     }
 
-    /// Everything that follows from what a member said: the group's epoch, the target, and the member's own step. Whether the member
-    /// may read something else now.
-    pub(super) fn go_on(
+    /// Updates the group epoch and the target assignment if needed, and then reconciles the member.
+    /// Returns true if the member's assigned partitions changed.
+    pub(super) fn reconcile_member(
         &mut self,
-        scene: &mut Scene<'_>,
+        ctx: &mut StepContext<'_>,
         id: &Name,
-        has_other_wishes: bool,
+        subscription_changed: bool,
         owned: Option<&Partitions>,
     ) -> bool {
-        self.advance(scene, has_other_wishes);
-        self.decide(scene);
+        self.maybe_bump_epoch(ctx, subscription_changed);
+        self.maybe_update_target(ctx);
         let Some(member) = self.members.get(id) else {
             return false;
         };
-        // Most heartbeats end here.
-        if member.at.has_reached(self.target.epoch) && !has_other_wishes {
+        // Fast path, taken by most heartbeats.
+        if member.current.is_reconciled_to(self.target.epoch) && !subscription_changed {
             return false;
         }
-        let wants = self.wishes(member, scene.catalog);
-        let is_free = |topic: &uuid::Uuid, at: i32| {
-            let holder = self.holders.get(&(*topic, at));
-            holder.is_none_or(|holder| holder == id)
+        let subscribed = self.subscribed_topic_ids(member, ctx.catalog);
+        let is_free = |topic: &uuid::Uuid, partition: i32| {
+            let owner = self.owners.get(&(*topic, partition));
+            owner.is_none_or(|owner| owner == id)
         };
-        let way = Way {
-            at: &member.at,
+        let reconciler = Reconciler {
+            current: &member.current,
             target_epoch: self.target.epoch,
             target: self.target_of(id),
             owned,
-            wants: &wants,
-            has_other_wishes,
+            subscribed: &subscribed,
+            subscription_changed,
             is_free: &is_free,
         };
-        let Some(next) = way.next() else {
+        let Some(next) = reconciler.next() else {
             return false;
         };
-        let reads_other = {
-            let had = member
-                .at
+        let assignment_changed = {
+            let old = member
+                .current
                 .assigned
                 .iter()
-                .map(|(topic, held)| (topic, held.keys()));
-            let has = next
+                .map(|(topic, partitions)| (topic, partitions.keys()));
+            let new = next
                 .assigned
                 .iter()
-                .map(|(topic, held)| (topic, held.keys()));
-            !had.map(|(topic, held)| (topic, held.collect::<Vec<_>>()))
-                .eq(has.map(|(topic, held)| (topic, held.collect::<Vec<_>>())))
+                .map(|(topic, partitions)| (topic, partitions.keys()));
+            !old.map(|(topic, partitions)| (topic, partitions.collect::<Vec<_>>()))
+                .eq(new.map(|(topic, partitions)| (topic, partitions.collect::<Vec<_>>())))
         };
         match next.state {
-            State::Unrevoked => self.awaits_revocation(scene, member),
-            State::Stable | State::Unreleased => scene.timers.cancel(&self.revocation(id)),
+            MemberState::Unrevoked => self.schedule_revocation_timeout(ctx, member),
+            MemberState::Stable | MemberState::Unreleased => {
+                ctx.timers.cancel(&self.revocation_timer(id))
+            }
         }
-        let record = self.position_record(id, &next);
-        scene.effects.records.push(record);
-        self.place(id, next);
-        reads_other
+        let record = self.current_assignment_record(id, &next);
+        ctx.effects.records.push(record);
+        self.set_current_assignment(id, next);
+        assignment_changed
     }
 
-    /// The member has as long as it said to give back what it is to give back.
-    pub(super) fn awaits_revocation(&self, scene: &mut Scene<'_>, member: &Member) {
-        let timeout_ms = u64::try_from(member.said.rebalance_timeout_ms).unwrap_or(0);
-        let due_ms = scene.now.clock_ms + timeout_ms;
-        scene.timers.set(self.revocation(&member.id), due_ms);
+    /// Starts the revocation deadline, which is the member's rebalance timeout.
+    pub(super) fn schedule_revocation_timeout(&self, ctx: &mut StepContext<'_>, member: &Member) {
+        let timeout_ms = u64::try_from(member.metadata.rebalance_timeout_ms).unwrap_or(0);
+        let due_ms = ctx.now.monotonic_ms + timeout_ms;
+        ctx.timers.set(self.revocation_timer(&member.id), due_ms);
     }
 
-    /// Its session begins anew.
-    pub(super) fn heard(&self, scene: &mut Scene<'_>, id: &Name) {
+    /// Restarts a member's session timeout.
+    pub(super) fn reset_session_timer(&self, ctx: &mut StepContext<'_>, id: &Name) {
         let Some(member) = self.members.get(id) else {
             return;
         };
-        let session_ms = match &member.said.classic {
+        let session_ms = match &member.metadata.classic {
             Some(classic) => u64::try_from(classic.session_timeout_ms).unwrap_or(0),
-            None => scene.settings.pace(&self.id).session_timeout_ms.into(),
+            None => ctx.settings.timing(&self.id).session_timeout_ms.into(),
         };
-        let due_ms = scene.now.clock_ms + session_ms;
-        scene.timers.set(self.session(id), due_ms);
+        let due_ms = ctx.now.monotonic_ms + session_ms;
+        ctx.timers.set(self.session_timer(id), due_ms);
     }
 
-    /// When a member should speak again.
-    fn interval_ms(&self, scene: &Scene<'_>, member: &Member) -> u32 {
-        let interval_ms = scene.settings.pace(&self.id).heartbeat_interval_ms;
-        match member.at.state {
-            _ if self.epoch > self.target.epoch => interval_ms.min(WAITING_HEARTBEAT_MS),
-            State::Unreleased => interval_ms.min(WAITING_HEARTBEAT_MS),
-            State::Stable | State::Unrevoked => interval_ms,
+    /// Returns the heartbeat interval to send to a member.
+    fn interval_ms(&self, ctx: &StepContext<'_>, member: &Member) -> u32 {
+        let interval_ms = ctx.settings.timing(&self.id).heartbeat_interval_ms;
+        match member.current.state {
+            _ if self.epoch > self.target.epoch => interval_ms.min(WAITING_HEARTBEAT_INTERVAL_MS),
+            MemberState::Unreleased => interval_ms.min(WAITING_HEARTBEAT_INTERVAL_MS),
+            MemberState::Stable | MemberState::Unrevoked => interval_ms,
         }
     }
 }

@@ -1,40 +1,44 @@
-//! Members that leave, and members that are gone without a word.
+//! Member removal: on request, on session expiry and on revocation timeout.
 
 use super::group::ConsumerGroup;
-use super::member::State;
-use super::{Beat, Held, LEAVES_FOR_NOW};
-use crate::{Name, Refusal, Scene};
+use super::member::MemberState;
+use super::{HeartbeatResult, PartitionEpochs, STATIC_LEAVE_EPOCH};
+use crate::{GroupRejection, Name, StepContext};
 
-/// A heartbeat with which a member leaves.
+/// A heartbeat with a negative member epoch, which leaves the group.
 #[derive(Clone, Debug)]
-pub struct Leave {
+pub struct LeaveParams {
     pub member_id: Name,
     pub instance_id: Option<Name>,
     pub epoch: i32,
 }
 
 impl ConsumerGroup {
-    pub fn leave(&mut self, scene: &mut Scene<'_>, leave: &Leave) -> Result<Beat, Refusal> {
+    pub fn leave(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        leave: &LeaveParams,
+    ) -> Result<HeartbeatResult, GroupRejection> {
         let id = &leave.member_id;
         match &leave.instance_id {
             None => {
                 self.member(id)?;
-                self.remove(scene, std::slice::from_ref(id));
+                self.remove_members(ctx, std::slice::from_ref(id));
             }
             Some(instance) => {
-                let Some(holder) = self.instances.get(instance) else {
+                let Some(owner) = self.instances.get(instance) else {
                     return Err(Self::unknown_instance(instance));
                 };
-                if holder != id {
-                    return Err(self.fenced(id, instance, holder));
+                if owner != id {
+                    return Err(self.fenced_instance(id, instance, owner));
                 }
                 match leave.epoch {
-                    LEAVES_FOR_NOW => self.leave_for_now(scene, id),
-                    _ => self.remove(scene, std::slice::from_ref(id)),
+                    STATIC_LEAVE_EPOCH => self.leave_temporarily(ctx, id),
+                    _ => self.remove_members(ctx, std::slice::from_ref(id)),
                 }
             }
         }
-        Ok(Beat {
+        Ok(HeartbeatResult {
             member_id: id.clone(),
             epoch: leave.epoch,
             heartbeat_interval_ms: 0,
@@ -42,65 +46,73 @@ impl ConsumerGroup {
         })
     }
 
-    /// An instance will be back: nobody gets what it reads until its session is over.
-    fn leave_for_now(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Marks a static member as temporarily absent. It keeps its assigned partitions until its
+    /// session expires.
+    fn leave_temporarily(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         let Some(member) = self.members.get(id) else {
             return;
         };
-        let mut at = member.at.clone();
-        at.previous_epoch = at.epoch;
-        at.epoch = LEAVES_FOR_NOW;
-        at.revoking = Held::new();
-        scene.timers.cancel(&self.revocation(id));
-        let record = self.position_record(id, &at);
-        scene.effects.records.push(record);
-        self.place(id, at);
+        let mut current = member.current.clone();
+        current.previous_epoch = current.epoch;
+        current.epoch = STATIC_LEAVE_EPOCH;
+        current.revoking = PartitionEpochs::new();
+        ctx.timers.cancel(&self.revocation_timer(id));
+        let record = self.current_assignment_record(id, &current);
+        ctx.effects.records.push(record);
+        self.set_current_assignment(id, current);
     }
 
-    /// A member has been silent for its session's time.
-    pub fn session_timed_out(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Handles the expiry of a member's session timer.
+    pub fn session_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         if self.members.contains_key(id) {
             tracing::info!(
                 group = &*self.id,
                 member = &**id,
-                "a silent member is removed"
+                "removing group member: session timed out"
             );
-            self.remove(scene, std::slice::from_ref(id));
+            self.remove_members(ctx, std::slice::from_ref(id));
         }
     }
 
-    /// A member has not given back in time what it was to give back.
-    pub fn revocation_timed_out(&mut self, scene: &mut Scene<'_>, id: &Name) {
+    /// Removes a member that did not revoke its partitions within its rebalance timeout.
+    pub fn revocation_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
         let member = self.members.get(id);
-        if member.is_some_and(|member| member.at.state == State::Unrevoked) {
+        if member.is_some_and(|member| member.current.state == MemberState::Unrevoked) {
             tracing::info!(
                 group = &*self.id,
                 member = &**id,
-                "a member that does not give partitions back is removed"
+                "removing group member: partition revocation timed out"
             );
-            self.remove(scene, std::slice::from_ref(id));
+            self.remove_members(ctx, std::slice::from_ref(id));
         }
     }
 
-    /// Takes members out. What they held is free at once; who is to have it is decided when somebody speaks.
-    pub(super) fn remove(&mut self, scene: &mut Scene<'_>, ids: &[Name]) {
+    /// Removes members and releases their partitions immediately. The new target assignment is
+    /// computed on the next heartbeat.
+    pub(super) fn remove_members(&mut self, ctx: &mut StepContext<'_>, ids: &[Name]) {
         for id in ids {
-            self.expects_nothing(scene, id);
+            self.cancel_timers(ctx, id);
             let has_target = self.target.members.contains_key(id);
-            if self.forget(id).is_some() {
-                self.bury(scene, id, has_target);
+            if self.remove_member(id).is_some() {
+                self.write_member_tombstones(ctx, id, has_target);
             }
         }
-        // Those who stay are in their epoch still when it goes on as a generation.
-        if !self.may_be_classic(scene.settings) {
-            self.advance(scene, true);
+        // If the group is about to be downgraded, keep the epoch: it becomes the generation, and
+        // the remaining members must still match it.
+        if !self.can_downgrade(ctx.settings) {
+            self.maybe_bump_epoch(ctx, true);
         }
     }
 
-    /// Takes a member out of the log.
-    pub(super) fn bury(&self, scene: &mut Scene<'_>, id: &Name, has_target: bool) {
-        let records = &mut scene.effects.records;
-        records.push(self.position_tombstone(id));
+    /// Writes the tombstones that delete a member from the log.
+    pub(super) fn write_member_tombstones(
+        &self,
+        ctx: &mut StepContext<'_>,
+        id: &Name,
+        has_target: bool,
+    ) {
+        let records = &mut ctx.effects.records;
+        records.push(self.current_assignment_tombstone(id));
         if has_target {
             records.push(self.target_tombstone(id));
         }

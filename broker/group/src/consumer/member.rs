@@ -1,136 +1,144 @@
-//! One member of a consumer group: what it has said, and how far it has come on its way to what it is to read.
+//! A member of a consumer group: its metadata and its current assignment.
 
-use super::{Held, Partitions};
+use super::{PartitionEpochs, Partitions};
 use crate::Name;
-use crate::classic::Client;
+use crate::classic::ClientInfo;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: Name,
-    pub said: Said,
-    pub at: Position,
+    pub metadata: MemberMetadata,
+    pub current: CurrentAssignment,
 }
 
-/// What a member says of itself. Kept until it says otherwise.
+/// The metadata that a member reports about itself. Each field is kept until the member changes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Said {
+pub struct MemberMetadata {
     pub instance_id: Option<Name>,
     pub rack_id: Option<Name>,
-    pub client: Client,
-    /// How long it may take to give partitions back.
+    pub client: ClientInfo,
+    /// How long the member may take to revoke partitions.
     pub rebalance_timeout_ms: i32,
     pub topics: BTreeSet<Name>,
-    /// Topics by a pattern of their names, besides.
+    /// A regular expression that subscribes to topics in addition to `topics`.
     pub pattern: Option<Name>,
-    /// The assignor that it wishes for.
+    /// The server-side assignor that the member requests.
     pub assignor: Option<Name>,
-    /// Of a member that speaks the classic protocol.
-    pub classic: Option<ClassicSide>,
+    /// Set if the member uses the classic protocol.
+    pub classic: Option<ClassicMetadata>,
 }
 
-/// What the classic protocol says that the new one has no place for.
+/// Classic protocol fields that have no equivalent in the consumer protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClassicSide {
+pub struct ClassicMetadata {
     pub session_timeout_ms: i32,
-    /// The protocols it can do, each with what it has to say in it.
+    /// The supported protocols and their metadata.
     pub protocols: Vec<(Name, Bytes)>,
 }
 
+/// A member's epoch and partitions, which track its progress toward the target assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Position {
-    pub state: State,
+pub struct CurrentAssignment {
+    pub state: MemberState,
     pub epoch: i32,
-    /// The epoch before it: its answer may have been lost on the way.
+    /// The previous member epoch, kept because the response with the new epoch may have been lost.
     pub previous_epoch: i32,
-    /// What it may read, each with the epoch since when.
-    pub assigned: Held,
-    /// What it has not yet given back.
-    pub revoking: Held,
+    /// The assigned partitions, each with the epoch in which it was assigned.
+    pub assigned: PartitionEpochs,
+    /// The partitions pending revocation.
+    pub revoking: PartitionEpochs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// It has what it is to have, as far as it knows.
+pub enum MemberState {
+    /// The member has its full assignment for its current epoch.
     Stable,
-    /// It has to give partitions back.
+    /// The member must revoke partitions.
     Unrevoked,
-    /// It waits for partitions that others have not given back yet.
+    /// The member is waiting for other members to revoke partitions.
     Unreleased,
 }
 
-impl State {
-    /// As it stands in records.
+impl MemberState {
+    /// Returns the value stored in records.
     pub fn code(self) -> i8 {
         match self {
-            State::Stable => 0,
-            State::Unrevoked => 1,
-            State::Unreleased => 2,
+            MemberState::Stable => 0,
+            MemberState::Unrevoked => 1,
+            MemberState::Unreleased => 2,
         }
     }
 
-    /// States that are not known here were written by something newer.
-    pub fn from_code(code: i8) -> Option<State> {
-        [State::Stable, State::Unrevoked, State::Unreleased]
-            .into_iter()
-            .find(|state| state.code() == code)
+    /// Returns `None` for an unknown state, which a newer version may have written.
+    pub fn from_code(code: i8) -> Option<MemberState> {
+        [
+            MemberState::Stable,
+            MemberState::Unrevoked,
+            MemberState::Unreleased,
+        ]
+        .into_iter()
+        .find(|state| state.code() == code)
     }
 }
 
-impl Default for Position {
-    /// Of who is about to join.
-    fn default() -> Position {
-        Position {
-            state: State::Stable,
+impl Default for CurrentAssignment {
+    /// Returns the assignment of a member that is about to join.
+    fn default() -> CurrentAssignment {
+        CurrentAssignment {
+            state: MemberState::Stable,
             epoch: 0,
             previous_epoch: 0,
-            assigned: Held::new(),
-            revoking: Held::new(),
+            assigned: PartitionEpochs::new(),
+            revoking: PartitionEpochs::new(),
         }
     }
 }
 
-impl Position {
-    /// All that nobody else may have meanwhile.
-    pub fn held(&self) -> impl Iterator<Item = (uuid::Uuid, i32)> {
+impl CurrentAssignment {
+    /// Returns the partitions that the member owns: those assigned and those pending revocation.
+    pub fn owned_partitions(&self) -> impl Iterator<Item = (uuid::Uuid, i32)> {
         let both = self.assigned.iter().chain(&self.revoking);
-        both.flat_map(|(topic, partitions)| partitions.keys().map(|at| (*topic, *at)))
+        both.flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
     }
 
-    /// It has all that it is to have in this epoch.
-    pub fn has_reached(&self, epoch: i32) -> bool {
-        self.state == State::Stable && self.epoch == epoch
+    /// Returns true if the member is fully reconciled to this epoch.
+    pub fn is_reconciled_to(&self, epoch: i32) -> bool {
+        self.state == MemberState::Stable && self.epoch == epoch
     }
 
-    /// Whether an answer that led here may have been lost: the member still is where it was, and has nothing that it should not have.
-    pub fn may_follow(&self, epoch: i32, owned: Option<&Partitions>) -> bool {
+    /// Returns true if the member may just have missed the last response: it sent the previous
+    /// epoch, and it owns only partitions that are still assigned to it.
+    pub fn accepts_previous_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> bool {
         epoch == self.previous_epoch
             && owned.is_some_and(|owned| {
                 owned.iter().all(|(topic, partitions)| {
                     let assigned = self.assigned.get(topic);
                     assigned.is_some_and(|assigned| {
-                        partitions.iter().all(|at| assigned.contains_key(at))
+                        partitions
+                            .iter()
+                            .all(|partition| assigned.contains_key(partition))
                     })
                 })
             })
     }
 
-    /// Since which epoch the member has this partition, if it has it.
-    pub fn since(&self, topic: &uuid::Uuid, partition: i32) -> Option<i32> {
-        let of = |held: &Held| held.get(topic)?.get(&partition).copied();
-        of(&self.assigned).or_else(|| of(&self.revoking))
+    /// Returns the epoch in which a partition was assigned, if the member owns it.
+    pub fn assignment_epoch(&self, topic: &uuid::Uuid, partition: i32) -> Option<i32> {
+        let epoch_in = |epochs: &PartitionEpochs| epochs.get(topic)?.get(&partition).copied();
+        epoch_in(&self.assigned).or_else(|| epoch_in(&self.revoking))
     }
 
-    pub fn holding(&self) -> Partitions {
-        let mut holding = Partitions::new();
-        for (topic, at) in self.held() {
-            holding.entry(topic).or_default().insert(at);
+    pub fn owned_by_topic(&self) -> Partitions {
+        let mut owned_by_topic = Partitions::new();
+        for (topic, partition) in self.owned_partitions() {
+            owned_by_topic.entry(topic).or_default().insert(partition);
         }
-        holding
+        owned_by_topic
     }
 
-    /// What it may read.
+    /// Returns the assigned partitions, without their epochs.
     pub fn assignment(&self) -> Partitions {
         let topics = self.assigned.iter();
         topics

@@ -1,49 +1,57 @@
-//! A group goes over from one protocol to the other while its members are in it (KIP-848): a classic group becomes a consumer
-//! group when the first member joins by the new protocol, and a classic one again when the last such member has gone.
+//! Online migration between the classic and consumer protocols (KIP-848).
+//!
+//! A classic group is upgraded when the first member joins with the consumer protocol. It is
+//! downgraded again when the last such member leaves.
 
-use super::classic::{assignment, by_id};
+use super::classic::{encode_assignment, key_by_topic_id};
 use super::group::ConsumerGroup;
-use super::member::{ClassicSide, Member, Position, Said, State};
-use super::{Held, Partitions};
-use crate::Scene;
+use super::member::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
+use super::{PartitionEpochs, Partitions};
+use crate::StepContext;
 use crate::classic::{self, ClassicGroup};
-use crate::settings::Settings;
+use crate::settings::CoordinatorSettings;
 use bytes::Bytes;
 use millrace_wire::consumer_protocol::{self, Assignment, Subscription};
 use millrace_wire::group_records::GroupRecord;
 
-/// As Kafka says it.
-const CUSTOM_ASSIGNOR: &str = "an unsupported custom assignor is in use. Please refer to the documentation or switch to a default assignor before re-attempting the upgrade";
+/// The reason for rejecting an upgrade when an assignment carries user data.
+const CUSTOM_ASSIGNOR_REASON: &str = "its assignor attaches user data to assignments, which consumer groups cannot carry. Move the members to a built-in assignor first";
 
 impl ConsumerGroup {
-    /// Why a classic group cannot go on as a consumer group, if it cannot: what members have said or were given is not what consumers say, or has more
-    /// to it than there is a place for.
+    /// Checks that a classic group can be upgraded. Every subscription and assignment must be in
+    /// the consumer protocol format, and no assignment may carry user data.
     pub fn check_upgrade(group: &ClassicGroup) -> Result<(), String> {
         for member in group.members() {
-            Subscription::decode(said_by(group, member)).map_err(|error| error.to_string())?;
-            let given = Assignment::decode(member.assignment.clone());
-            let given = given.map_err(|error| error.to_string())?;
-            if given.user_data.is_some_and(|data| !data.is_empty()) {
-                return Err(CUSTOM_ASSIGNOR.to_owned());
+            Subscription::decode(subscription_bytes(group, member))
+                .map_err(|error| error.to_string())?;
+            let classic_assignment = Assignment::decode(member.assignment.clone());
+            let classic_assignment = classic_assignment.map_err(|error| error.to_string())?;
+            if classic_assignment
+                .user_data
+                .is_some_and(|data| !data.is_empty())
+            {
+                return Err(CUSTOM_ASSIGNOR_REASON.to_owned());
             }
         }
         Ok(())
     }
 
-    /// What a classic group goes on as: its members read what they read, and its generation is the epoch.
+    /// Converts a classic group to a consumer group. Members keep their partitions, and the
+    /// generation becomes the group epoch.
     pub fn upgraded(
-        scene: &mut Scene<'_>,
+        ctx: &mut StepContext<'_>,
         group: &ClassicGroup,
     ) -> Result<ConsumerGroup, consumer_protocol::Error> {
         let mut upgraded = ConsumerGroup::new(group.id.clone());
         upgraded.epoch = group.generation().max(0);
         upgraded.target.epoch = upgraded.epoch;
         for member in group.members() {
-            let subscription = Subscription::decode(said_by(group, member))?;
-            let given = Assignment::decode(member.assignment.clone())?;
-            let assigned = upgraded.held(by_id(&given.partitions, scene.catalog));
+            let subscription = Subscription::decode(subscription_bytes(group, member))?;
+            let classic_assignment = Assignment::decode(member.assignment.clone())?;
+            let assigned = upgraded
+                .unowned_partitions(key_by_topic_id(&classic_assignment.partitions, ctx.catalog));
             let target = assigned.iter();
-            let target = target.map(|(topic, held)| (*topic, held.keys().copied().collect()));
+            let target = target.map(|(topic, epochs)| (*topic, epochs.keys().copied().collect()));
             upgraded
                 .target
                 .members
@@ -58,97 +66,104 @@ impl ConsumerGroup {
                 member.id.clone(),
                 Member {
                     id: member.id.clone(),
-                    said: said(member, subscription),
-                    at: Position::default(),
+                    metadata: metadata_from_classic(member, subscription),
+                    current: CurrentAssignment::default(),
                 },
             );
-            let at = Position {
-                state: State::Stable,
+            let current = CurrentAssignment {
+                state: MemberState::Stable,
                 epoch: upgraded.epoch,
                 previous_epoch: upgraded.epoch,
                 assigned,
-                revoking: Held::new(),
+                revoking: PartitionEpochs::new(),
             };
-            upgraded.place(&member.id, at);
+            upgraded.set_current_assignment(&member.id, current);
         }
-        upgraded.metadata_hash = upgraded.hash(scene.catalog);
-        upgraded.seen_catalog = scene.catalog.version;
-        upgraded.write(&mut scene.effects.records);
+        upgraded.metadata_hash = upgraded.compute_metadata_hash(ctx.catalog);
+        upgraded.catalog_version = ctx.catalog.version;
+        upgraded.write_all_records(&mut ctx.effects.records);
         let ids: Vec<_> = upgraded.members.keys().cloned().collect();
         for id in &ids {
-            upgraded.heard(scene, id);
+            upgraded.reset_session_timer(ctx, id);
         }
         tracing::info!(
             group = &*upgraded.id,
-            "a classic group goes on as a consumer group"
+            "upgraded classic group to consumer group"
         );
         Ok(upgraded)
     }
 
-    /// What nobody holds yet: a careless assignor may have given a partition away twice.
-    fn held(&self, given: Partitions) -> Held {
-        let mut held = Held::new();
-        for (topic, partitions) in given {
-            for at in partitions {
-                if !self.holders.contains_key(&(topic, at)) {
-                    held.entry(topic).or_default().insert(at, self.epoch);
+    /// Returns the partitions that have no owner yet, tagged with the group epoch. A faulty
+    /// client-side assignor may have assigned a partition twice.
+    fn unowned_partitions(&self, classic_assignment: Partitions) -> PartitionEpochs {
+        let mut unowned = PartitionEpochs::new();
+        for (topic, partitions) in classic_assignment {
+            for partition in partitions {
+                if !self.owners.contains_key(&(topic, partition)) {
+                    unowned
+                        .entry(topic)
+                        .or_default()
+                        .insert(partition, self.epoch);
                 }
             }
         }
-        held
+        unowned
     }
 
-    /// The whole group as records.
-    fn write(&self, records: &mut Vec<GroupRecord>) {
+    /// Writes the records for the whole group.
+    fn write_all_records(&self, records: &mut Vec<GroupRecord>) {
         records.extend(self.members.values().map(|member| member.record(&self.id)));
         records.push(self.record());
         let targets = self.target.members.iter();
         records.extend(targets.map(|(id, target)| self.target_record(id, target)));
         records.push(self.target_epoch_record());
         let members = self.members.values();
-        records.extend(members.map(|member| self.position_record(&member.id, &member.at)));
+        records.extend(
+            members.map(|member| self.current_assignment_record(&member.id, &member.current)),
+        );
     }
 
-    /// Whether nobody speaks the new protocol any more, and the group may go on as a classic one.
-    pub fn may_be_classic(&self, settings: &Settings) -> bool {
+    /// Returns true if only classic members remain and the settings allow a downgrade.
+    pub fn can_downgrade(&self, settings: &CoordinatorSettings) -> bool {
         let mut members = self.members.values();
         !self.members.is_empty()
             && self.members.len() <= settings.max_size
             && settings.consumer.migration.may_downgrade()
-            && members.all(|member| member.said.classic.is_some())
+            && members.all(|member| member.metadata.classic.is_some())
     }
 
-    /// What it goes on as. Its members are told to join the next generation.
-    pub fn downgraded(&self, scene: &mut Scene<'_>) -> ClassicGroup {
-        scene.effects.records.extend(self.tombstones());
+    /// Converts the group to a classic group and starts a rebalance.
+    pub fn downgraded(&self, ctx: &mut StepContext<'_>) -> ClassicGroup {
+        ctx.effects.records.extend(self.tombstones());
         let members = self.members.values().filter_map(|member| {
-            self.expects_nothing(scene, &member.id);
-            let side = member.said.classic.as_ref()?;
-            let (_, metadata) = side.protocols.first()?;
+            self.cancel_timers(ctx, &member.id);
+            let classic_metadata = member.metadata.classic.as_ref()?;
+            let (_, metadata) = classic_metadata.protocols.first()?;
             Some(classic::Member {
                 id: member.id.clone(),
-                instance_id: member.said.instance_id.clone(),
-                client: member.said.client.clone(),
-                rebalance_timeout_ms: member.said.rebalance_timeout_ms,
-                session_timeout_ms: side.session_timeout_ms,
-                protocols: side.protocols.clone(),
-                assignment: assignment(member, metadata, scene.catalog),
+                instance_id: member.metadata.instance_id.clone(),
+                client: member.metadata.client.clone(),
+                rebalance_timeout_ms: member.metadata.rebalance_timeout_ms,
+                session_timeout_ms: classic_metadata.session_timeout_ms,
+                protocols: classic_metadata.protocols.clone(),
+                assignment: encode_assignment(member, metadata, ctx.catalog),
                 is_new: false,
-                joining: None,
-                syncing: None,
+                awaiting_join: None,
+                awaiting_sync: None,
             })
         });
         let members: Vec<classic::Member> = members.collect();
         tracing::info!(
             group = &*self.id,
-            "a consumer group goes on as a classic group"
+            "downgraded consumer group to classic group"
         );
-        ClassicGroup::begun_with(scene, self.id.clone(), self.epoch, members)
+        ClassicGroup::from_downgrade(ctx, self.id.clone(), self.epoch, members)
     }
 }
 
-/// In the chosen protocol, or in the one that it likes best while none is chosen.
-fn said_by(group: &ClassicGroup, member: &classic::Member) -> Bytes {
+/// Returns a member's metadata for the selected protocol or, if none is selected, for its preferred
+/// protocol.
+fn subscription_bytes(group: &ClassicGroup, member: &classic::Member) -> Bytes {
     let first = || {
         member
             .protocols
@@ -159,8 +174,8 @@ fn said_by(group: &ClassicGroup, member: &classic::Member) -> Bytes {
     metadata.or_else(first).unwrap_or_default()
 }
 
-fn said(member: &classic::Member, subscription: Subscription) -> Said {
-    Said {
+fn metadata_from_classic(member: &classic::Member, subscription: Subscription) -> MemberMetadata {
+    MemberMetadata {
         instance_id: member.instance_id.clone(),
         rack_id: subscription.rack.map(Into::into),
         client: member.client.clone(),
@@ -168,7 +183,7 @@ fn said(member: &classic::Member, subscription: Subscription) -> Said {
         topics: subscription.topics.into_iter().map(Into::into).collect(),
         pattern: None,
         assignor: None,
-        classic: Some(ClassicSide {
+        classic: Some(ClassicMetadata {
             session_timeout_ms: member.session_timeout_ms,
             protocols: member.protocols.clone(),
         }),

@@ -1,9 +1,14 @@
-//! A consumer group (KIP-848): the coordinator decides which member reads what, and leads each member there step by step.
+//! Consumer groups (KIP-848): the coordinator computes the assignment and reconciles each member
+//! toward it incrementally.
 //!
-//! Everything is said in heartbeats ([`heartbeat`]). What members say changes the group's epoch; for each epoch an [`assignor`]
-//! decides on a target ([`target`]); and each member goes towards it by itself ([`reconcile`]): it gives back what it is not to
-//! have, and is given what nobody else holds. A member that is silent, or takes too long to give something back, is taken out
-//! ([`leave`]). Members may speak the classic protocol ([`classic`]) while a group goes over to the new one, or back ([`migration`]).
+//! Members communicate only through heartbeats ([`heartbeat`]). A change in membership or
+//! subscriptions bumps the group epoch. An [`assignor`] then computes the target assignment for
+//! that epoch ([`target`]). Each member converges independently ([`reconcile`]): it first revokes
+//! the partitions it must lose, and then receives the partitions that no other member owns.
+//!
+//! A member whose session expires, or that does not revoke in time, is removed ([`leave`]). During
+//! an online upgrade or downgrade ([`migration`]), some members use the classic protocol
+//! ([`classic`]).
 
 mod admission;
 pub mod assignor;
@@ -20,26 +25,26 @@ mod reconcile;
 mod record;
 mod target;
 
-pub use commit::Committer;
+pub use commit::CommitValidator;
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
 pub use group::{ConsumerGroup, GroupState};
-pub use heartbeat::{Beat, Heartbeat};
-pub use leave::Leave;
+pub use heartbeat::{HeartbeatParams, HeartbeatResult};
+pub use leave::LeaveParams;
 
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// Partitions by the ids of their topics; no topic is there without a partition.
+/// Partitions by topic ID. Every topic in the map has at least one partition.
 pub type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
-/// The same, with the epoch in which each was given.
-pub type Held = BTreeMap<Uuid, BTreeMap<i32, i32>>;
+/// Partitions by topic ID, each with the epoch in which it was assigned.
+pub type PartitionEpochs = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
-/// Said by who joins.
-pub const JOINS: i32 = 0;
+/// The member epoch that a client sends to join the group.
+pub const JOIN_EPOCH: i32 = 0;
 
-/// Said by who leaves.
-pub const LEAVES: i32 = -1;
+/// The member epoch that a client sends to leave the group.
+pub const LEAVE_EPOCH: i32 = -1;
 
-/// Said by an instance that will be back.
-pub const LEAVES_FOR_NOW: i32 = -2;
+/// The member epoch that a static member sends to leave temporarily.
+pub const STATIC_LEAVE_EPOCH: i32 = -2;

@@ -1,34 +1,34 @@
-//! Topics by a pattern of their names: a regular expression of RE2's kind, which the whole name must match.
+//! Regex subscriptions. A pattern uses RE2 syntax and must match the whole topic name.
 
-use crate::catalog::Catalog;
-use crate::{Name, Refusal};
+use crate::catalog::TopicCatalog;
+use crate::{GroupRejection, Name};
 use millrace_wire::ErrorCode;
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
 
-/// What a compiled pattern may take: a pattern comes from a stranger.
-const COMPILED_BYTES: usize = 256 << 10;
+/// Limit on the size of a compiled pattern, since patterns are untrusted input.
+const MAX_COMPILED_BYTES: usize = 256 << 10;
 
-/// What a pattern stands for.
+/// The topics that a pattern resolved to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Matches {
+pub struct ResolvedPattern {
     pub topics: BTreeSet<Name>,
-    /// Of the catalog that was looked through.
+    /// The version of the catalog that the pattern was resolved against.
     pub version: u64,
-    pub at_ms: i64,
+    pub resolved_at_ms: i64,
 }
 
-/// Whether it is one.
-pub fn check(pattern: &str) -> Result<(), Refusal> {
+/// Checks that a pattern is a valid regular expression.
+pub fn check(pattern: &str) -> Result<(), GroupRejection> {
     compile(pattern).map(drop).map_err(|error| {
         let message =
-            format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {error}");
-        Refusal::new(ErrorCode::InvalidRegularExpression, message)
+            format!("Cannot compile the subscription pattern `{pattern}` as an RE2 regular expression: {error}");
+        GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
     })
 }
 
-/// The topics that match; none for what is no pattern.
-pub fn matches(pattern: &str, catalog: &Catalog) -> BTreeSet<Name> {
+/// Returns the topics that match. An invalid pattern matches none.
+pub fn matches(pattern: &str, catalog: &TopicCatalog) -> BTreeSet<Name> {
     let Ok(regex) = compile(pattern) else {
         return BTreeSet::new();
     };
@@ -37,20 +37,21 @@ pub fn matches(pattern: &str, catalog: &Catalog) -> BTreeSet<Name> {
 }
 
 fn compile(pattern: &str) -> Result<Regex, String> {
-    let pattern = unquoted(pattern);
+    let pattern = expand_quotes(pattern);
     let build = |pattern: &str| {
         let built = RegexBuilder::new(pattern)
-            .size_limit(COMPILED_BYTES)
+            .size_limit(MAX_COMPILED_BYTES)
             .build();
         built.map_err(|error| error.to_string())
     };
-    // By itself first: parentheses that close what was not opened would pass below.
+    // Compile the pattern alone first. Unbalanced input such as `a)(b` would be valid once wrapped.
     build(&pattern)?;
     build(&format!(r"\A(?:{pattern})\z"))
 }
 
-/// RE2 takes everything between `\Q` and `\E` for what it says; `Pattern.quote` of Java writes topics so.
-fn unquoted(pattern: &str) -> String {
+/// Replaces each `\Q...\E` section with escaped text. RE2 treats these sections as literals, and
+/// Java's `Pattern.quote` produces them.
+fn expand_quotes(pattern: &str) -> String {
     let mut plain = String::new();
     let mut rest = pattern;
     while let Some(at) = rest.find('\\') {
@@ -79,17 +80,17 @@ fn unquoted(pattern: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Topic;
+    use crate::catalog::TopicInfo;
     use uuid::Uuid;
 
     fn matched(pattern: &str) -> Vec<String> {
         let names = ["a", "ab", "abc", "b.c", "bxc", "logs-1", "logs-2"];
-        let topics = names.into_iter().zip(1..).map(|(name, id)| Topic {
+        let topics = names.into_iter().zip(1..).map(|(name, id)| TopicInfo {
             id: Uuid::from_u128(id),
             name: name.into(),
             racks: Vec::new(),
         });
-        let catalog = Catalog::from_iter(topics);
+        let catalog = TopicCatalog::from_iter(topics);
         let matches = matches(pattern, &catalog);
         matches.iter().map(|name| name.to_string()).collect()
     }
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_quoted_is_taken_for_what_it_says() {
+    fn quoted_text_matches_literally() {
         assert_eq!(matched("b.c"), ["b.c", "bxc"]);
         assert_eq!(matched(r"\Qb.c\E"), ["b.c"]);
         assert_eq!(matched(r"\Qb.\Ec|\Qa"), ["a", "b.c"]);
@@ -113,11 +114,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern_is_refused_by_name() {
+    fn invalid_pattern_is_rejected_and_named_in_the_error() {
         for bad in ["(", "a)(b", "*", r"\", "[a", "a{99999}{99999}"] {
-            let refusal = check(bad).expect_err(bad);
-            assert_eq!(refusal.code, ErrorCode::InvalidRegularExpression);
-            assert!(refusal.message.contains(bad), "{}", refusal.message);
+            let rejection = check(bad).expect_err(bad);
+            assert_eq!(rejection.code, ErrorCode::InvalidRegularExpression);
+            assert!(rejection.message.contains(bad), "{}", rejection.message);
         }
         assert_eq!(check("a+"), Ok(()));
     }

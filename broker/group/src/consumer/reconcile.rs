@@ -1,131 +1,156 @@
-//! A member's next step on its way from what it has to what it is to have.
+//! Reconciliation: computes a member's next step from its current assignment toward its target.
 //!
-//! **Architecture invariant:** a partition goes to a member only when nobody else holds it, and who has to give one back holds it until
-//! they say that they do not own it any more.
+//! **Architecture invariant:** a partition is assigned to a member only when no other member owns
+//! it. A member that must revoke a partition owns it until a heartbeat reports otherwise.
 
-use super::member::{Position, State};
-use super::{Held, Partitions};
+use super::member::{CurrentAssignment, MemberState};
+use super::{PartitionEpochs, Partitions};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// Where a member stands, and where it is to go.
-pub struct Way<'a> {
-    pub at: &'a Position,
+/// The inputs for reconciling one member.
+pub struct Reconciler<'a> {
+    pub current: &'a CurrentAssignment,
     pub target_epoch: i32,
     pub target: &'a Partitions,
-    /// What the member says it owns; `None` if it does not say.
+    /// The partitions that the member reports owning, or `None` if the heartbeat omits them.
     pub owned: Option<&'a Partitions>,
-    /// The topics that it wants to read now: the target may be older.
-    pub wants: &'a BTreeSet<Uuid>,
-    /// Whether what it wants has just changed.
-    pub has_other_wishes: bool,
-    /// Whether nobody else holds a partition.
+    /// The member's current subscription, which may be newer than the target assignment.
+    pub subscribed: &'a BTreeSet<Uuid>,
+    /// True if this heartbeat changed the subscription.
+    pub subscription_changed: bool,
+    /// Returns true if no other member owns the partition.
     pub is_free: &'a dyn Fn(&Uuid, i32) -> bool,
 }
 
-impl Way<'_> {
-    /// `None` while there is nothing to do.
-    pub fn next(&self) -> Option<Position> {
-        match self.at.state {
-            State::Stable if self.at.epoch != self.target_epoch => Some(self.go_on()),
-            State::Stable => self.shed(),
-            State::Unrevoked if self.owns_any(&self.at.revoking) => self.shed(),
-            State::Unrevoked => Some(self.go_on()),
-            State::Unreleased => Some(self.go_on()).filter(|next| !next.says_the_same(self.at)),
+impl Reconciler<'_> {
+    /// Returns the member's next assignment, or `None` if it does not change.
+    pub fn next(&self) -> Option<CurrentAssignment> {
+        match self.current.state {
+            MemberState::Stable if self.current.epoch != self.target_epoch => {
+                Some(self.advance_to_target())
+            }
+            MemberState::Stable => self.revoke_unsubscribed(),
+            MemberState::Unrevoked if self.owns_any(&self.current.revoking) => {
+                self.revoke_unsubscribed()
+            }
+            MemberState::Unrevoked => Some(self.advance_to_target()),
+            MemberState::Unreleased => {
+                Some(self.advance_to_target()).filter(|next| !next.is_equivalent(self.current))
+            }
         }
     }
 
-    /// A member that does not say what it owns owns everything.
-    fn owns_any(&self, held: &Held) -> bool {
+    /// Returns true if the member still owns any of these partitions. A member that does not report
+    /// its partitions is assumed to own them all.
+    fn owns_any(&self, candidates: &PartitionEpochs) -> bool {
         let Some(owned) = self.owned else {
-            return !held.is_empty();
+            return !candidates.is_empty();
         };
-        held.iter().any(|(topic, partitions)| {
+        candidates.iter().any(|(topic, partitions)| {
             let owned = owned.get(topic);
-            owned.is_some_and(|owned| partitions.keys().any(|at| owned.contains(at)))
+            owned.is_some_and(|owned| partitions.keys().any(|partition| owned.contains(partition)))
         })
     }
 
-    fn moved(&self, state: State, epoch: i32, assigned: Held, revoking: Held) -> Position {
-        Position {
+    fn transition(
+        &self,
+        state: MemberState,
+        epoch: i32,
+        assigned: PartitionEpochs,
+        revoking: PartitionEpochs,
+    ) -> CurrentAssignment {
+        CurrentAssignment {
             state,
             epoch,
-            previous_epoch: self.at.epoch,
+            previous_epoch: self.current.epoch,
             assigned,
             revoking,
         }
     }
 
-    /// Towards the target: first gives back, then takes what is free.
-    fn go_on(&self) -> Position {
-        let mut kept = Held::new();
-        let mut revoking = Held::new();
-        for (topic, partitions) in &self.at.assigned {
+    /// Moves toward the target: first revokes partitions, then assigns those that are free.
+    fn advance_to_target(&self) -> CurrentAssignment {
+        let mut kept = PartitionEpochs::new();
+        let mut revoking = PartitionEpochs::new();
+        for (topic, partitions) in &self.current.assigned {
             let target = self
                 .target
                 .get(topic)
-                .filter(|_| self.wants.contains(topic));
-            for (at, since) in partitions {
-                let stays = target.is_some_and(|target| target.contains(at));
-                let held = if stays { &mut kept } else { &mut revoking };
-                held.entry(*topic).or_default().insert(*at, *since);
+                .filter(|_| self.subscribed.contains(topic));
+            for (partition, assigned_epoch) in partitions {
+                let stays = target.is_some_and(|target| target.contains(partition));
+                let destination = if stays { &mut kept } else { &mut revoking };
+                destination
+                    .entry(*topic)
+                    .or_default()
+                    .insert(*partition, *assigned_epoch);
             }
         }
         if self.owns_any(&revoking) {
-            return self.moved(State::Unrevoked, self.at.epoch, kept, revoking);
+            return self.transition(MemberState::Unrevoked, self.current.epoch, kept, revoking);
         }
         let mut is_complete = true;
         for (topic, partitions) in self.target {
-            if !self.wants.contains(topic) {
+            if !self.subscribed.contains(topic) {
                 continue;
             }
-            for at in partitions {
-                if kept.get(topic).is_some_and(|kept| kept.contains_key(at)) {
+            for partition in partitions {
+                if kept
+                    .get(topic)
+                    .is_some_and(|kept| kept.contains_key(partition))
+                {
                     continue;
                 }
-                if (self.is_free)(topic, *at) {
+                if (self.is_free)(topic, *partition) {
                     let kept = kept.entry(*topic).or_default();
-                    kept.insert(*at, self.target_epoch);
+                    kept.insert(*partition, self.target_epoch);
                 } else {
                     is_complete = false;
                 }
             }
         }
         let state = match is_complete {
-            true => State::Stable,
-            false => State::Unreleased,
+            true => MemberState::Stable,
+            false => MemberState::Unreleased,
         };
-        self.moved(state, self.target_epoch, kept, Held::new())
+        self.transition(state, self.target_epoch, kept, PartitionEpochs::new())
     }
 
-    /// The target is not new, but the member does not want some topics any more.
-    fn shed(&self) -> Option<Position> {
-        if !self.has_other_wishes {
+    /// Revokes the partitions of topics that the member unsubscribed from, without waiting for a
+    /// new target assignment.
+    fn revoke_unsubscribed(&self) -> Option<CurrentAssignment> {
+        if !self.subscription_changed {
             return None;
         }
-        let (kept, unwanted): (Held, Held) = self
-            .at
+        let (kept, unsubscribed): (PartitionEpochs, PartitionEpochs) = self
+            .current
             .assigned
             .clone()
             .into_iter()
-            .partition(|(topic, _)| self.wants.contains(topic));
-        if unwanted.is_empty() {
+            .partition(|(topic, _)| self.subscribed.contains(topic));
+        if unsubscribed.is_empty() {
             return None;
         }
-        let mut revoking = self.at.revoking.clone();
-        for (topic, partitions) in unwanted {
+        let mut revoking = self.current.revoking.clone();
+        for (topic, partitions) in unsubscribed {
             revoking.entry(topic).or_default().extend(partitions);
         }
         Some(match self.owns_any(&revoking) {
-            true => self.moved(State::Unrevoked, self.at.epoch, kept, revoking),
-            false => self.moved(self.at.state, self.at.epoch, kept, Held::new()),
+            true => self.transition(MemberState::Unrevoked, self.current.epoch, kept, revoking),
+            false => self.transition(
+                self.current.state,
+                self.current.epoch,
+                kept,
+                PartitionEpochs::new(),
+            ),
         })
     }
 }
 
-impl Position {
-    /// A step that leads nowhere is not worth a record.
-    fn says_the_same(&self, other: &Position) -> bool {
+impl CurrentAssignment {
+    /// Compares everything but the previous epoch, to avoid writing a record for a no-op step.
+    fn is_equivalent(&self, other: &CurrentAssignment) -> bool {
         (self.state, self.epoch, &self.assigned, &self.revoking)
             == (other.state, other.epoch, &other.assigned, &other.revoking)
     }

@@ -1,11 +1,11 @@
-//! A consumer group in the log, in Kafka's records, and back.
+//! Converts a consumer group to and from Kafka's `__consumer_offsets` records.
 
 use super::group::ConsumerGroup;
-use super::member::{ClassicSide, Member, Position, Said, State};
-use super::pattern::Matches;
-use super::{Held, Partitions};
-use crate::classic::Client;
-use crate::{Name, Scene};
+use super::member::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
+use super::pattern::ResolvedPattern;
+use super::{PartitionEpochs, Partitions};
+use crate::classic::ClientInfo;
+use crate::{Name, StepContext};
 use millrace_wire::group_records::consumer_group_current_member_assignment_value::TopicPartitions;
 use millrace_wire::group_records::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,
@@ -31,7 +31,7 @@ fn name(text: &StrBytes) -> Name {
 
 impl Member {
     pub(super) fn record(&self, group: &str) -> GroupRecord {
-        let said = &self.said;
+        let said = &self.metadata;
         let optional = |name: &Option<Name>| name.as_deref().map(text);
         let classic = said.classic.as_ref().map(|classic| {
             let protocols = classic.protocols.iter().map(|(name, metadata)| {
@@ -63,7 +63,7 @@ fn member_key(group: &str, member: &str) -> ConsumerGroupMemberMetadataKey {
         .with_member_id(text(member))
 }
 
-fn position_key(group: &str, member: &str) -> ConsumerGroupCurrentMemberAssignmentKey {
+fn current_assignment_key(group: &str, member: &str) -> ConsumerGroupCurrentMemberAssignmentKey {
     ConsumerGroupCurrentMemberAssignmentKey::default()
         .with_group_id(text(group))
         .with_member_id(text(member))
@@ -81,8 +81,8 @@ fn pattern_key(group: &str, pattern: &str) -> ConsumerGroupRegularExpressionKey 
         .with_regular_expression(text(pattern))
 }
 
-fn written(held: &Held) -> Vec<TopicPartitions> {
-    let topics = held.iter().map(|(topic, partitions)| {
+fn encode_partitions(epochs: &PartitionEpochs) -> Vec<TopicPartitions> {
+    let topics = epochs.iter().map(|(topic, partitions)| {
         TopicPartitions::default()
             .with_topic_id(*topic)
             .with_partitions(partitions.keys().copied().collect())
@@ -91,13 +91,18 @@ fn written(held: &Held) -> Vec<TopicPartitions> {
     topics.collect()
 }
 
-/// Records of before partitions had epochs say the member's.
-fn read(topics: &[TopicPartitions], member_epoch: i32) -> Held {
+/// Decodes partitions and their assignment epochs. Older records have no such epochs, so the member
+/// epoch is used instead.
+fn decode_partitions(topics: &[TopicPartitions], member_epoch: i32) -> PartitionEpochs {
     let topics = topics.iter().map(|topic| {
         let epochs = topic.assignment_epochs.as_deref().unwrap_or_default();
         let partitions = topic.partitions.iter().enumerate();
-        let partitions = partitions
-            .map(|(at, partition)| (*partition, epochs.get(at).copied().unwrap_or(member_epoch)));
+        let partitions = partitions.map(|(index, partition)| {
+            (
+                *partition,
+                epochs.get(index).copied().unwrap_or(member_epoch),
+            )
+        });
         (topic.topic_id, partitions.collect())
     });
     topics.collect()
@@ -115,7 +120,7 @@ impl ConsumerGroup {
         let key = ConsumerGroupTargetAssignmentMetadataKey::default().with_group_id(text(&self.id));
         let value = ConsumerGroupTargetAssignmentMetadataValue::default()
             .with_assignment_epoch(self.target.epoch)
-            .with_assignment_timestamp(self.target.at_ms);
+            .with_assignment_timestamp(self.target.computed_at_ms);
         GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, Some(value))
     }
 
@@ -130,22 +135,26 @@ impl ConsumerGroup {
         GroupRecord::ConsumerGroupTargetAssignmentMember(target_key(&self.id, member), Some(value))
     }
 
-    pub(super) fn position_record(&self, member: &str, at: &Position) -> GroupRecord {
+    pub(super) fn current_assignment_record(
+        &self,
+        member: &str,
+        current: &CurrentAssignment,
+    ) -> GroupRecord {
         let value = ConsumerGroupCurrentMemberAssignmentValue::default()
-            .with_member_epoch(at.epoch)
-            .with_previous_member_epoch(at.previous_epoch)
-            .with_state(at.state.code())
-            .with_assigned_partitions(written(&at.assigned))
-            .with_partitions_pending_revocation(written(&at.revoking));
-        let key = position_key(&self.id, member);
+            .with_member_epoch(current.epoch)
+            .with_previous_member_epoch(current.previous_epoch)
+            .with_state(current.state.code())
+            .with_assigned_partitions(encode_partitions(&current.assigned))
+            .with_partitions_pending_revocation(encode_partitions(&current.revoking));
+        let key = current_assignment_key(&self.id, member);
         GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value))
     }
 
-    pub(super) fn pattern_record(&self, pattern: &str, matches: &Matches) -> GroupRecord {
+    pub(super) fn pattern_record(&self, pattern: &str, matches: &ResolvedPattern) -> GroupRecord {
         let value = ConsumerGroupRegularExpressionValue::default()
             .with_topics(matches.topics.iter().map(|name| text(name)).collect())
             .with_version(i64::try_from(matches.version).unwrap_or(i64::MAX))
-            .with_timestamp(matches.at_ms);
+            .with_timestamp(matches.resolved_at_ms);
         GroupRecord::ConsumerGroupRegularExpression(pattern_key(&self.id, pattern), Some(value))
     }
 
@@ -153,8 +162,11 @@ impl ConsumerGroup {
         GroupRecord::ConsumerGroupMemberMetadata(member_key(&self.id, member), None)
     }
 
-    pub(super) fn position_tombstone(&self, member: &str) -> GroupRecord {
-        GroupRecord::ConsumerGroupCurrentMemberAssignment(position_key(&self.id, member), None)
+    pub(super) fn current_assignment_tombstone(&self, member: &str) -> GroupRecord {
+        GroupRecord::ConsumerGroupCurrentMemberAssignment(
+            current_assignment_key(&self.id, member),
+            None,
+        )
     }
 
     pub(super) fn target_tombstone(&self, member: &str) -> GroupRecord {
@@ -165,11 +177,11 @@ impl ConsumerGroup {
         GroupRecord::ConsumerGroupRegularExpression(pattern_key(&self.id, pattern), None)
     }
 
-    /// What takes a group out of the log, with all that is in it.
+    /// Returns the tombstones that delete the group and all its members from the log.
     pub fn tombstones(&self) -> Vec<GroupRecord> {
         let mut records = Vec::new();
         for member in self.members.keys() {
-            records.push(self.position_tombstone(member));
+            records.push(self.current_assignment_tombstone(member));
         }
         for member in self.target.members.keys() {
             records.push(self.target_tombstone(member));
@@ -191,8 +203,9 @@ impl ConsumerGroup {
         records
     }
 
-    /// The group that a record is about; `None` for records that are not of consumer groups.
-    pub fn of_record(record: &GroupRecord) -> Option<&str> {
+    /// Returns the ID of the group that a record belongs to, or `None` if it is not a consumer
+    /// group record.
+    pub fn group_id_of(record: &GroupRecord) -> Option<&str> {
         Some(match record {
             GroupRecord::ConsumerGroupMetadata(key, _) => &key.group_id,
             GroupRecord::ConsumerGroupMemberMetadata(key, _) => &key.group_id,
@@ -204,7 +217,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Whether it only says that something is no more.
+    /// Returns true if the record is a consumer group tombstone.
     pub fn is_tombstone(record: &GroupRecord) -> bool {
         matches!(
             record,
@@ -217,8 +230,10 @@ impl ConsumerGroup {
         )
     }
 
-    /// The next record of the log that is about this group. Compaction keeps the newest record of each key, so that they may come in
-    /// another order than they were first written in. Whether the group is still there.
+    /// Applies one of this group's records, and returns false if it deletes the group.
+    ///
+    /// Compaction keeps only the latest record for each key, so keys may appear in a different
+    /// order than they were first written.
     pub fn replay(&mut self, record: &GroupRecord) -> bool {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
@@ -229,7 +244,7 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
                 let value = value.as_ref();
                 self.target.epoch = value.map_or(0, |value| value.assignment_epoch);
-                self.target.at_ms = value.map_or(0, |value| value.assignment_timestamp);
+                self.target.computed_at_ms = value.map_or(0, |value| value.assignment_timestamp);
             }
             GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
                 let id = name(&key.member_id);
@@ -249,10 +264,10 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupMemberMetadata(key, value) => {
                 let id = name(&key.member_id);
                 match value {
-                    Some(value) => self.replay_said(&id, value),
+                    Some(value) => self.replay_member_metadata(&id, value),
                     None => {
                         let target = self.target.members.remove(&id);
-                        self.forget(&id);
+                        self.remove_member(&id);
                         self.target
                             .members
                             .extend(target.map(|target| (id, target)));
@@ -264,28 +279,33 @@ impl ConsumerGroup {
                 match value {
                     Some(value) => {
                         let epoch = value.member_epoch;
-                        let at = Position {
-                            // Whoever is in a state that is not known here goes on from what it has.
-                            state: State::from_code(value.state).unwrap_or(State::Unreleased),
+                        let current = CurrentAssignment {
+                            // A member in an unknown state resumes reconciling from its current
+                            // partitions.
+                            state: MemberState::from_code(value.state)
+                                .unwrap_or(MemberState::Unreleased),
                             epoch,
                             previous_epoch: value.previous_member_epoch,
-                            assigned: read(&value.assigned_partitions, epoch),
-                            revoking: read(&value.partitions_pending_revocation, epoch),
+                            assigned: decode_partitions(&value.assigned_partitions, epoch),
+                            revoking: decode_partitions(
+                                &value.partitions_pending_revocation,
+                                epoch,
+                            ),
                         };
-                        self.replayed(&id);
-                        self.place(&id, at);
+                        self.get_or_create_member(&id);
+                        self.set_current_assignment(&id, current);
                     }
-                    None => self.place(&id, Position::default()),
+                    None => self.set_current_assignment(&id, CurrentAssignment::default()),
                 }
             }
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 let pattern = name(&key.regular_expression);
                 match value {
                     Some(value) => {
-                        let matches = Matches {
+                        let matches = ResolvedPattern {
                             topics: value.topics.iter().map(name).collect(),
                             version: value.version.unsigned_abs(),
-                            at_ms: value.timestamp,
+                            resolved_at_ms: value.timestamp,
                         };
                         self.patterns.insert(pattern, matches);
                     }
@@ -299,20 +319,20 @@ impl ConsumerGroup {
         true
     }
 
-    fn replay_said(&mut self, id: &Name, value: &ConsumerGroupMemberMetadataValue) {
+    fn replay_member_metadata(&mut self, id: &Name, value: &ConsumerGroupMemberMetadataValue) {
         let classic = value.classic_member_metadata.as_ref().map(|classic| {
             let protocols = classic.supported_protocols.iter();
-            ClassicSide {
+            ClassicMetadata {
                 session_timeout_ms: classic.session_timeout_ms,
                 protocols: protocols
                     .map(|protocol| (name(&protocol.name), protocol.metadata.clone()))
                     .collect(),
             }
         });
-        let said = Said {
+        let metadata = MemberMetadata {
             instance_id: value.instance_id.as_ref().map(name),
             rack_id: value.rack_id.as_ref().map(name),
-            client: Client {
+            client: ClientInfo {
                 id: name(&value.client_id),
                 host: name(&value.client_host),
             },
@@ -326,30 +346,30 @@ impl ConsumerGroup {
             assignor: value.server_assignor.as_ref().map(name),
             classic,
         };
-        if let Some(instance) = &said.instance_id {
+        if let Some(instance) = &metadata.instance_id {
             self.instances.insert(instance.clone(), id.clone());
         }
-        self.replayed(id).said = said;
+        self.get_or_create_member(id).metadata = metadata;
     }
 
-    /// A member of which one record is there, and another may follow.
-    fn replayed(&mut self, id: &Name) -> &mut Member {
+    /// Returns the member, creating a placeholder if this is the first of its records.
+    fn get_or_create_member(&mut self, id: &Name) -> &mut Member {
         self.members.entry(id.clone()).or_insert_with(|| Member {
             id: id.clone(),
-            said: Said::default(),
-            at: Position::default(),
+            metadata: MemberMetadata::default(),
+            current: CurrentAssignment::default(),
         })
     }
 
-    /// After all records were read: everybody's session begins.
-    pub fn resume(&mut self, scene: &mut Scene<'_>) {
+    /// Starts the session and revocation timers after the log has been replayed.
+    pub fn resume(&mut self, ctx: &mut StepContext<'_>) {
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in &ids {
-            self.heard(scene, id);
+            self.reset_session_timer(ctx, id);
             if let Some(member) = self.members.get(id)
-                && member.at.state == State::Unrevoked
+                && member.current.state == MemberState::Unrevoked
             {
-                self.awaits_revocation(scene, member);
+                self.schedule_revocation_timeout(ctx, member);
             }
         }
     }

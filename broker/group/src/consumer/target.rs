@@ -1,66 +1,69 @@
-//! From what members want to who is to read what.
+//! Maintains the group epoch and computes the target assignment from the members' subscriptions.
 
 use super::assignor::Subscriber;
-use super::group::{ConsumerGroup, NOTHING};
-use super::pattern::{self, Matches};
-use crate::{Name, Scene};
+use super::group::{ConsumerGroup, NO_PARTITIONS};
+use super::pattern::{self, ResolvedPattern};
+use crate::{Name, StepContext};
 
 impl ConsumerGroup {
-    /// Begins the group's next epoch, if anything has changed that asks for another assignment.
-    pub(super) fn advance(&mut self, scene: &mut Scene<'_>, has_other_wishes: bool) {
-        let sees_news = self.seen_catalog != scene.catalog.version;
-        if !has_other_wishes && !sees_news {
+    /// Bumps the group epoch if the subscriptions or the subscribed topics' metadata changed.
+    pub(super) fn maybe_bump_epoch(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        subscription_changed: bool,
+    ) {
+        let catalog_changed = self.catalog_version != ctx.catalog.version;
+        if !subscription_changed && !catalog_changed {
             return;
         }
-        let has_other_matches = self.match_patterns(scene, sees_news);
-        let hash = self.hash(scene.catalog);
-        self.seen_catalog = scene.catalog.version;
-        if has_other_wishes || has_other_matches || hash != self.metadata_hash {
+        let patterns_changed = self.resolve_patterns(ctx, catalog_changed);
+        let hash = self.compute_metadata_hash(ctx.catalog);
+        self.catalog_version = ctx.catalog.version;
+        if subscription_changed || patterns_changed || hash != self.metadata_hash {
             self.metadata_hash = hash;
-            self.begin_epoch(scene);
+            self.bump_epoch(ctx);
         }
     }
 
-    pub(super) fn begin_epoch(&mut self, scene: &mut Scene<'_>) {
+    pub(super) fn bump_epoch(&mut self, ctx: &mut StepContext<'_>) {
         self.epoch = self.epoch.saturating_add(1);
-        scene.effects.records.push(self.record());
+        ctx.effects.records.push(self.record());
     }
 
-    /// Looks for the topics of patterns that are new, or of all; forgets patterns that nobody has any more. Whether anything has
-    /// changed.
-    fn match_patterns(&mut self, scene: &mut Scene<'_>, all: bool) -> bool {
+    /// Resolves new patterns (or all patterns, if `all` is set) and drops unused ones. Returns true
+    /// if anything changed.
+    fn resolve_patterns(&mut self, ctx: &mut StepContext<'_>, all: bool) -> bool {
         let members = self.members.values();
         let patterns: std::collections::BTreeSet<Name> = members
-            .filter_map(|member| member.said.pattern.clone())
+            .filter_map(|member| member.metadata.pattern.clone())
             .collect();
-        let gone: Vec<Name> = self
+        let unused: Vec<Name> = self
             .patterns
             .keys()
-            .filter(|one| !patterns.contains(*one))
+            .filter(|pattern| !patterns.contains(*pattern))
             .cloned()
             .collect();
-        let mut has_changed = !gone.is_empty();
-        for pattern in gone {
+        let mut has_changed = !unused.is_empty();
+        for pattern in unused {
             self.patterns.remove(&pattern);
-            scene.effects.records.push(self.pattern_tombstone(&pattern));
+            ctx.effects.records.push(self.pattern_tombstone(&pattern));
         }
         for pattern in patterns {
-            let before = self.patterns.get(&pattern);
-            if before.is_some() && !all {
+            let previous = self.patterns.get(&pattern);
+            if previous.is_some() && !all {
                 continue;
             }
-            let topics = pattern::matches(&pattern, scene.catalog);
-            if before.is_some_and(|before| before.topics == topics) {
+            let topics = pattern::matches(&pattern, ctx.catalog);
+            if previous.is_some_and(|previous| previous.topics == topics) {
                 continue;
             }
             has_changed = true;
-            let matches = Matches {
+            let matches = ResolvedPattern {
                 topics,
-                version: scene.catalog.version,
-                at_ms: scene.now.wall_ms,
+                version: ctx.catalog.version,
+                resolved_at_ms: ctx.now.wall_ms,
             };
-            scene
-                .effects
+            ctx.effects
                 .records
                 .push(self.pattern_record(&pattern, &matches));
             self.patterns.insert(pattern, matches);
@@ -68,20 +71,21 @@ impl ConsumerGroup {
         has_changed
     }
 
-    /// How long it is until the next decision may be taken.
-    pub(super) fn decides_in_ms(&self, scene: &Scene<'_>) -> u32 {
-        let interval_ms = scene.settings.pace(&self.id).assignment_interval_ms;
-        let since_ms = scene.now.wall_ms.saturating_sub(self.target.at_ms);
-        match u32::try_from(since_ms) {
-            Ok(since_ms) if self.target.epoch > 0 => interval_ms.saturating_sub(since_ms),
-            // The first one, or long ago, or the clock went back.
+    /// Returns the time until the assignment interval allows the next target assignment.
+    pub(super) fn next_assignment_in_ms(&self, ctx: &StepContext<'_>) -> u32 {
+        let interval_ms = ctx.settings.timing(&self.id).assignment_interval_ms;
+        let elapsed_ms = ctx.now.wall_ms.saturating_sub(self.target.computed_at_ms);
+        match u32::try_from(elapsed_ms) {
+            Ok(elapsed_ms) if self.target.epoch > 0 => interval_ms.saturating_sub(elapsed_ms),
+            // This is the first assignment, the last one was long ago, or the clock went backward.
             _ => 0,
         }
     }
 
-    /// Decides who is to read what in this epoch, unless that is done or was done a moment ago.
-    pub(super) fn decide(&mut self, scene: &mut Scene<'_>) {
-        if self.epoch <= self.target.epoch || self.decides_in_ms(scene) > 0 {
+    /// Computes the target assignment for the group epoch, unless it is up to date or the
+    /// assignment interval has not elapsed.
+    pub(super) fn maybe_update_target(&mut self, ctx: &mut StepContext<'_>) {
+        if self.epoch <= self.target.epoch || self.next_assignment_in_ms(ctx) > 0 {
             return;
         }
         let members: Vec<Subscriber<'_>> = self
@@ -89,30 +93,32 @@ impl ConsumerGroup {
             .values()
             .map(|member| Subscriber {
                 id: &member.id,
-                instance_id: member.said.instance_id.as_ref(),
-                rack: member.said.rack_id.as_ref(),
-                topics: self.wishes(member, scene.catalog),
-                had: self.target.members.get(&member.id).unwrap_or(&NOTHING),
+                instance_id: member.metadata.instance_id.as_ref(),
+                rack: member.metadata.rack_id.as_ref(),
+                topics: self.subscribed_topic_ids(member, ctx.catalog),
+                previous: self
+                    .target
+                    .members
+                    .get(&member.id)
+                    .unwrap_or(&NO_PARTITIONS),
             })
             .collect();
-        let assigned = self
-            .assignor(scene.settings)
-            .assign(&members, scene.catalog);
+        let assigned = self.assignor(ctx.settings).assign(&members, ctx.catalog);
         let ids: Vec<Name> = members.iter().map(|member| member.id.clone()).collect();
         for (id, target) in ids.into_iter().zip(assigned) {
             if self.target.members.get(&id) != Some(&target) {
-                scene.effects.records.push(self.target_record(&id, &target));
+                ctx.effects.records.push(self.target_record(&id, &target));
                 self.target.members.insert(id, target);
             }
         }
         self.target.epoch = self.epoch;
-        self.target.at_ms = scene.now.wall_ms;
-        scene.effects.records.push(self.target_epoch_record());
+        self.target.computed_at_ms = ctx.now.wall_ms;
+        ctx.effects.records.push(self.target_epoch_record());
         tracing::debug!(
             group = &*self.id,
             epoch = self.epoch,
             members = self.members.len(),
-            "it is decided who reads what"
+            "computed new target assignment"
         );
     }
 }

@@ -1,6 +1,6 @@
 //! Classic groups.
 
-use super::play::check;
+use super::harness::check;
 use expect_test::expect;
 
 #[test]
@@ -69,7 +69,7 @@ fn a_follower_that_syncs_first_waits_for_the_leader() {
 }
 
 #[test]
-fn a_new_member_makes_everybody_join_again() {
+fn new_member_triggers_a_rebalance() {
     check(
         "
         join g a range
@@ -107,7 +107,7 @@ fn a_new_member_makes_everybody_join_again() {
 }
 
 #[test]
-fn a_client_that_can_return_gets_its_id_first() {
+fn new_client_gets_member_id_required_first() {
     check(
         "
         join g a range v=4
@@ -134,7 +134,7 @@ fn a_client_that_can_return_gets_its_id_first() {
 }
 
 #[test]
-fn a_silent_member_is_removed_and_the_others_are_told() {
+fn session_expiry_removes_the_member_and_rebalances() {
     check(
         "
         join g a range
@@ -181,7 +181,7 @@ fn a_silent_member_is_removed_and_the_others_are_told() {
 }
 
 #[test]
-fn who_does_not_join_again_in_time_is_left_behind() {
+fn member_that_does_not_rejoin_in_time_is_removed() {
     check(
         "
         join g a range rebalance=20000 session=100000
@@ -216,7 +216,7 @@ fn who_does_not_join_again_in_time_is_left_behind() {
 }
 
 #[test]
-fn who_never_asks_for_its_assignment_is_removed() {
+fn member_that_never_syncs_is_removed() {
     check(
         "
         join g a range rebalance=20000 session=100000
@@ -284,7 +284,7 @@ fn the_last_member_leaves_an_empty_group() {
 }
 
 #[test]
-fn a_static_member_that_is_back_does_not_disturb_the_others() {
+fn static_member_rejoins_without_a_rebalance() {
     check(
         "
         join g a range instance=i
@@ -324,7 +324,7 @@ fn a_static_member_that_is_back_does_not_disturb_the_others() {
 }
 
 #[test]
-fn a_static_member_without_patience_is_waited_for() {
+fn static_member_with_zero_rebalance_timeout_is_waited_for() {
     check(
         "
         join g s range instance=i rebalance=0
@@ -362,7 +362,7 @@ fn a_static_member_without_patience_is_waited_for() {
 }
 
 #[test]
-fn a_static_leader_that_says_the_same_skips_the_assignment() {
+fn unchanged_static_leader_skips_the_assignment() {
     check(
         "
         join g a range instance=i
@@ -389,7 +389,7 @@ fn a_static_leader_that_says_the_same_skips_the_assignment() {
 }
 
 #[test]
-fn a_static_member_leaves_by_the_name_of_its_instance() {
+fn static_member_leaves_by_instance_id() {
     check(
         "
         join g a range instance=i
@@ -415,7 +415,7 @@ fn a_static_member_leaves_by_the_name_of_its_instance() {
 }
 
 #[test]
-fn the_protocol_that_all_can_do_and_most_like_is_chosen() {
+fn most_preferred_common_protocol_is_selected() {
     check(
         "
         join g a range,sticky
@@ -438,7 +438,7 @@ fn the_protocol_that_all_can_do_and_most_like_is_chosen() {
 }
 
 #[test]
-fn who_shares_no_protocol_is_refused() {
+fn member_without_a_common_protocol_is_rejected() {
     check(
         "
         join g a range
@@ -463,7 +463,7 @@ fn who_shares_no_protocol_is_refused() {
 }
 
 #[test]
-fn a_full_group_takes_nobody() {
+fn full_group_rejects_new_members() {
     check(
         "
         join g a range
@@ -489,7 +489,7 @@ fn a_full_group_takes_nobody() {
 }
 
 #[test]
-fn what_is_not_a_members_to_ask_is_refused() {
+fn invalid_member_generation_or_timeout_is_rejected() {
     check(
         "
         join g a range session=5999
@@ -528,7 +528,7 @@ fn what_is_not_a_members_to_ask_is_refused() {
 }
 
 #[test]
-fn a_rebalance_in_the_middle_of_another_refuses_who_waits() {
+fn new_rebalance_fails_pending_syncs() {
     check(
         "
         join g a range
@@ -573,7 +573,7 @@ fn a_rebalance_in_the_middle_of_another_refuses_who_waits() {
 }
 
 #[test]
-fn a_request_that_is_repeated_answers_the_first_one() {
+fn repeated_request_completes_the_earlier_one() {
     check(
         "
         join g a range

@@ -1,10 +1,10 @@
 //! Consumer groups (KIP-848).
 
-use super::play::check;
+use super::harness::check;
 use expect_test::expect;
 
 #[test]
-fn who_is_alone_reads_everything() {
+fn single_member_gets_all_partitions() {
     check(
         "
         topics t=3
@@ -30,7 +30,7 @@ fn who_is_alone_reads_everything() {
 }
 
 #[test]
-fn partitions_go_from_one_to_the_other_only_when_they_were_given_back() {
+fn partitions_are_reassigned_only_after_revocation() {
     check(
         "
         topics t=4
@@ -88,7 +88,7 @@ fn partitions_go_from_one_to_the_other_only_when_they_were_given_back() {
 }
 
 #[test]
-fn a_decision_that_was_just_taken_stands_for_a_while() {
+fn target_assignment_waits_for_the_assignment_interval() {
     check(
         "
         topics t=2
@@ -128,7 +128,7 @@ fn a_decision_that_was_just_taken_stands_for_a_while() {
 }
 
 #[test]
-fn who_does_not_give_back_in_time_is_taken_out() {
+fn member_that_does_not_revoke_in_time_is_removed() {
     check(
         "
         topics t=2
@@ -186,7 +186,7 @@ fn who_does_not_give_back_in_time_is_taken_out() {
 }
 
 #[test]
-fn who_is_silent_is_taken_out() {
+fn member_is_removed_on_session_expiry() {
     check(
         "
         topics t=2
@@ -223,7 +223,7 @@ fn who_is_silent_is_taken_out() {
 }
 
 #[test]
-fn an_answer_that_was_lost_is_given_again() {
+fn member_recovers_from_a_lost_response() {
     check(
         "
         topics t=2
@@ -269,7 +269,7 @@ fn an_answer_that_was_lost_is_given_again() {
 }
 
 #[test]
-fn an_instance_that_comes_back_has_what_it_had() {
+fn returning_static_member_keeps_its_assignment() {
     check(
         "
         topics t=2
@@ -352,7 +352,7 @@ fn an_instance_that_comes_back_has_what_it_had() {
 }
 
 #[test]
-fn an_instance_that_stays_away_loses_what_it_had() {
+fn absent_static_member_is_removed_on_session_expiry() {
     check(
         "
         topics t=2
@@ -385,7 +385,7 @@ fn an_instance_that_stays_away_loses_what_it_had() {
 }
 
 #[test]
-fn topics_are_found_by_a_pattern_when_they_come() {
+fn pattern_subscription_tracks_topic_changes() {
     check(
         "
         topics logs-a=1 other=1
@@ -441,7 +441,7 @@ fn topics_are_found_by_a_pattern_when_they_come() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_by_name() {
+fn invalid_requests_get_specific_errors() {
     check(
         "
         topics t=1
@@ -488,7 +488,7 @@ fn what_cannot_be_is_refused_by_name() {
 }
 
 #[test]
-fn members_commit_in_their_epoch_or_what_they_had_before() {
+fn stale_epoch_may_commit_only_partitions_it_already_owned() {
     check(
         "
         topics t=2
@@ -562,7 +562,7 @@ fn members_commit_in_their_epoch_or_what_they_had_before() {
 }
 
 #[test]
-fn a_group_that_nobody_is_in_may_change_its_protocol() {
+fn empty_group_can_change_protocol() {
     check(
         "
         topics t=1
@@ -604,7 +604,7 @@ fn a_group_that_nobody_is_in_may_change_its_protocol() {
 }
 
 #[test]
-fn the_assignor_that_most_wish_for_is_taken() {
+fn most_requested_assignor_is_used() {
     check(
         "
         topics t=4

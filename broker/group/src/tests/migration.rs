@@ -1,10 +1,10 @@
-//! Groups that go over from one protocol to the other while they are in use.
+//! Online migration between the classic and consumer protocols.
 
-use super::play::check;
+use super::harness::check;
 use expect_test::expect;
 
 #[test]
-fn a_classic_group_goes_over_one_member_after_the_other_and_back() {
+fn classic_group_upgrades_member_by_member_and_downgrades() {
     check(
         "
         topics t=4
@@ -151,7 +151,7 @@ fn a_classic_group_goes_over_one_member_after_the_other_and_back() {
 }
 
 #[test]
-fn who_cannot_go_over_is_told_why() {
+fn rejected_upgrade_reports_the_reason() {
     check(
         "
         topics t=1
@@ -193,7 +193,7 @@ fn who_cannot_go_over_is_told_why() {
 }
 
 #[test]
-fn a_member_that_is_called_and_does_not_come_is_taken_out() {
+fn classic_member_stays_while_its_target_is_unreleased() {
     check(
         "
         topics t=2

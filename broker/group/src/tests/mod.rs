@@ -1,11 +1,11 @@
-//! Golden scripts: commands, one a line, and the exact trace of what they come to. `UPDATE_EXPECT=1 cargo test` writes the
-//! traces anew; read what changed.
+//! Golden tests: each runs a script with one command per line and compares the exact trace.
+//! `UPDATE_EXPECT=1 cargo test` regenerates the traces; review the diff.
 #![allow(clippy::unwrap_used)]
 
 mod classic;
 mod consumer;
+mod harness;
 mod migration;
 mod offsets;
-mod owners;
-mod play;
+mod ownership;
 mod replay;

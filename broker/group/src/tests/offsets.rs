@@ -1,10 +1,10 @@
-//! Offsets: who may commit them, and when they expire.
+//! Validation and expiry of committed offsets.
 
-use super::play::check;
+use super::harness::check;
 use expect_test::expect;
 
 #[test]
-fn offsets_may_be_kept_by_who_is_in_no_group() {
+fn non_member_can_commit_to_an_empty_group() {
     check(
         "
         commit g - -1 t/0=5 t/1=6
@@ -66,7 +66,7 @@ fn members_commit_in_their_generation_only() {
 }
 
 #[test]
-fn what_a_client_writes_beside_an_offset_is_bounded() {
+fn offset_metadata_size_is_limited() {
     check(
         "
         commit g - -1 t/0=5 meta=8
@@ -150,7 +150,7 @@ fn offsets_expire_after_their_group_is_empty() {
 }
 
 #[test]
-fn offsets_of_who_is_in_no_group_expire_one_by_one() {
+fn standalone_offsets_expire_individually() {
     check(
         "
         commit g - -1 t/0=1
@@ -181,7 +181,7 @@ fn offsets_of_who_is_in_no_group_expire_one_by_one() {
 }
 
 #[test]
-fn a_client_may_say_how_long_its_offset_is_kept() {
+fn client_retention_time_is_honored() {
     check(
         "
         commit g - -1 t/0=1 keep=50
@@ -205,7 +205,7 @@ fn a_client_may_say_how_long_its_offset_is_kept() {
 }
 
 #[test]
-fn offsets_are_deleted_where_nobody_reads() {
+fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
     check(
         "
         commit g - -1 t/0=1 t/1=2

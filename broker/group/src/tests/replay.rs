@@ -1,8 +1,8 @@
-//! A machine that is read from its log is the machine that wrote it.
+//! Replaying the log restores the state machine that wrote it.
 
-use super::play::{Play, settings};
+use super::harness::{Harness, settings};
 use crate::effects::Effects;
-use crate::machine::Machine;
+use crate::state_machine::GroupStateMachine;
 use std::sync::Arc;
 
 const SCRIPT: &str = "
@@ -26,10 +26,10 @@ const SCRIPT: &str = "
 ";
 
 #[test]
-fn groups_and_offsets_come_back_from_the_log() {
-    let mut before = Play::new();
-    before.play(SCRIPT);
-    let mut after = Machine::new(settings(), Arc::default());
+fn replay_restores_groups_and_offsets() {
+    let mut before = Harness::new();
+    before.run(SCRIPT);
+    let mut after = GroupStateMachine::new(settings(), Arc::default());
     for record in &before.log {
         let (key, value) = record.encode().unwrap();
         let record = millrace_wire::group_records::GroupRecord::decode(key, value);
@@ -38,35 +38,35 @@ fn groups_and_offsets_come_back_from_the_log() {
     let mut effects = Effects::default();
     after.resume(before.now, &mut effects);
     assert!(effects.is_empty());
-    let sorted = |machine: &Machine| {
+    let sorted = |machine: &GroupStateMachine| {
         let mut listed = machine.list();
         listed.sort_by(|a, b| a.id.cmp(&b.id));
         listed
     };
-    assert_eq!(sorted(&after), sorted(&before.machine));
+    assert_eq!(sorted(&after), sorted(&before.state_machine));
     for group in ["g", "h", "empty", "gone"] {
         assert_eq!(
             after.describe(group),
-            before.machine.describe(group),
+            before.state_machine.describe(group),
             "{group}"
         );
-        let fetch = |machine: &Machine| machine.fetch(group, None, -1).unwrap().cloned();
-        assert_eq!(fetch(&after), fetch(&before.machine), "{group}");
+        let fetch = |machine: &GroupStateMachine| machine.fetch(group, None, -1).unwrap().cloned();
+        assert_eq!(fetch(&after), fetch(&before.state_machine), "{group}");
     }
 }
 
 #[test]
-fn members_that_come_back_from_the_log_are_given_their_time() {
-    let mut before = Play::new();
-    before.play(SCRIPT);
-    let mut after = Play::new();
+fn replayed_members_get_a_full_session_timeout() {
+    let mut before = Harness::new();
+    before.run(SCRIPT);
+    let mut after = Harness::new();
     after.now = before.now;
     for record in &before.log {
-        after.machine.replay(record);
+        after.state_machine.replay(record);
     }
     let mut effects = Effects::default();
-    after.machine.resume(after.now, &mut effects);
-    let trace = after.play(
+    after.state_machine.resume(after.now, &mut effects);
+    let trace = after.run(
         "
         advance 9999
         heartbeat g a 1

@@ -1,17 +1,18 @@
-//! Log compaction, the part that decides: batches in, batches out, no I/O and no clock. As Kafka's log cleaner does it.
+//! The log cleaner: decides which records survive compaction, following the rules of Kafka's log
+//! cleaner. It maps batches to batches and uses no I/O or clock.
 //!
-//! A round first builds an [`OffsetMap`] of the part of the log that is not yet clean, then passes the *whole* log up to
-//! [`OffsetMap::end`] or further, in order and from its start, through one [`Cleaner`].
+//! A round first builds an [`OffsetMap`] of the dirty part of the log. It then passes the *whole*
+//! log, in order from its start to at least [`OffsetMap::end`], through one [`Cleaner`].
 //!
-//! **Invariants:** offsets never change, and a batch that lost nothing leaves byte for byte. Neither map nor cleaner is shown
-//! anything at or beyond the last stable offset.
+//! **Invariants:** offsets never change, and a batch that keeps all its records is returned byte
+//! for byte. Neither the map nor the cleaner is given anything at or beyond the last stable offset.
 
 mod offset_map;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
-pub use offset_map::{MapSettings, OffsetMap};
+pub use offset_map::{OffsetMap, OffsetMapSettings};
 pub use transactions::{AbortedRange, AbortedRanges};
 
 use bytes::Bytes;
@@ -23,50 +24,53 @@ use std::collections::HashMap;
 use transactions::OpenTransactions;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Policy {
+pub struct CleanerPolicy {
     pub now_ms: i64,
-    /// How long a tombstone or a marker stays once a pass has seen that only it is left (`delete.retention.ms`).
+    /// How long a tombstone or marker is kept after a pass finds that the data it refers to is gone
+    /// (`delete.retention.ms`).
     pub delete_retention_ms: i64,
-    /// The round's last batch ends before this offset; it is kept, if only empty, so that the log's end is not lost.
+    /// The offset after the round's last batch. That batch is kept, even if empty, to preserve the
+    /// log end offset.
     pub round_end: Option<i64>,
-    /// Of one batch, decompressed.
+    /// The maximum decompressed size of one batch.
     pub limit_bytes: usize,
 }
 
-/// What a producer that is still known wrote last. That batch stays, if only empty: it holds the producer's epoch and its
-/// last sequence, without which its next append would look out of order.
+/// Identifies the last batch of an active producer. That batch is kept, even if empty, because it
+/// holds the producer's epoch and last sequence. Without them the next append would appear out of
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LastOfProducer {
-    /// The last offset of its last batch of data.
+pub enum LastProducerBatch {
+    /// The last offset of the producer's last data batch.
     Data { last_offset: i64 },
-    /// It has no data, only markers, the last one of this epoch.
+    /// The producer has only markers, and the last marker has this epoch.
     Marker { producer_epoch: i16 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cleaned {
-    /// The batch as it came.
+pub enum CleanedBatch {
+    /// The batch is unchanged.
     Keep(Bytes),
-    /// It lost records, or its delete horizon was set.
+    /// Records were removed, or the delete horizon was set.
     Rewritten(Bytes),
-    /// It lost all records, and is there for its header only.
+    /// All records were removed, but the header is kept.
     Emptied(Bytes),
     Dropped,
 }
 
-impl Cleaned {
-    /// What the clean log holds of the batch.
+impl CleanedBatch {
+    /// Returns the bytes to write to the compacted log, if any.
     pub fn into_bytes(self) -> Option<Bytes> {
         match self {
-            Cleaned::Keep(bytes) | Cleaned::Rewritten(bytes) | Cleaned::Emptied(bytes) => {
-                Some(bytes)
-            }
-            Cleaned::Dropped => None,
+            CleanedBatch::Keep(bytes)
+            | CleanedBatch::Rewritten(bytes)
+            | CleanedBatch::Emptied(bytes) => Some(bytes),
+            CleanedBatch::Dropped => None,
         }
     }
 }
 
-/// A stored batch cannot be read or written: the round ends, and the old log stays.
+/// A stored batch cannot be read or rewritten. The round stops and the old log is kept.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("cannot read the batch at offset {base_offset}: {error}")]
@@ -80,14 +84,14 @@ pub enum Error {
         error: control::Error,
     },
     #[error(
-        "the batch at offset {base_offset} has a record at delta {offset_delta}, its last is {last_offset_delta}"
+        "the batch at offset {base_offset} has a record with offset delta {offset_delta}, outside 0..={last_offset_delta}"
     )]
-    OffsetOutside {
+    OffsetOutsideBatch {
         base_offset: i64,
         offset_delta: i32,
         last_offset_delta: i32,
     },
-    #[error("cannot write the batch at offset {base_offset} anew: {error}")]
+    #[error("cannot rewrite the batch at offset {base_offset}: {error}")]
     Build {
         base_offset: i64,
         error: builder::Error,
@@ -98,79 +102,82 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Cleaner<'a> {
     map: &'a OffsetMap,
-    policy: Policy,
+    policy: CleanerPolicy,
     aborted: &'a AbortedRanges,
-    last_of_producers: &'a HashMap<i64, LastOfProducer>,
+    last_producer_batches: &'a HashMap<i64, LastProducerBatch>,
     open: OpenTransactions,
 }
 
-/// What a look through a batch's records found.
+/// The result of scanning a batch's records.
 #[derive(Default)]
-struct Survey {
+struct RecordScan {
     kept: u32,
-    lost: u32,
+    removed: u32,
     keeps_tombstones: bool,
 }
 
 impl<'a> Cleaner<'a> {
     pub fn new(
         map: &'a OffsetMap,
-        policy: Policy,
+        policy: CleanerPolicy,
         aborted: &'a AbortedRanges,
-        last_of_producers: &'a HashMap<i64, LastOfProducer>,
+        last_producer_batches: &'a HashMap<i64, LastProducerBatch>,
     ) -> Cleaner<'a> {
         Cleaner {
             map,
             policy,
             aborted,
-            last_of_producers,
+            last_producer_batches,
             open: OpenTransactions::default(),
         }
     }
 
-    /// What is left of the next batch.
-    pub fn clean(&mut self, batch: &Batch) -> Result<Cleaned, Error> {
+    /// Cleans the next batch of the log.
+    pub fn clean(&mut self, batch: &Batch) -> Result<CleanedBatch, Error> {
         let header = batch.header();
         let is_control = header.attributes.is_control();
-        let is_over = if is_control {
-            self.open.see_control(batch, self.policy.limit_bytes)?
+        let is_obsolete = if is_control {
+            self.open.on_control_batch(batch, self.policy.limit_bytes)?
         } else {
-            self.open.see_data(header);
-            self.aborted.contain(header)
+            self.open.on_data_batch(header);
+            self.aborted.contains(header)
         };
-        // Consumers are told of an aborted transaction for as long as the partition remembers it, and leave out what its
-        // producer wrote from then on until they meet its marker. Kafka forgets both together.
-        let may_go = || self.is_past_horizon(header) && !self.aborted.end_with(header);
-        let discards = is_over && (!is_control || may_go());
-        let survey = if discards {
-            Survey::default()
+        // Consumers are told about an aborted transaction as long as it is in the aborted index,
+        // and they skip the producer's records until they see its marker. The marker must therefore
+        // outlive the index entry. Kafka removes both together.
+        let may_drop_marker =
+            || self.is_past_horizon(header) && !self.aborted.is_abort_marker(header);
+        let discards = is_obsolete && (!is_control || may_drop_marker());
+        let scan = if discards {
+            RecordScan::default()
         } else {
-            self.survey(batch)?
+            self.scan_records(batch)?
         };
-        if survey.kept == 0 {
+        if scan.kept == 0 {
             return self.without_records(batch);
         }
         let starts_horizon = !header.attributes.has_delete_horizon()
-            && (survey.keeps_tombstones || (is_control && is_over));
-        if survey.lost == 0 && !starts_horizon {
-            return Ok(Cleaned::Keep(batch.bytes().clone()));
+            && (scan.keeps_tombstones || (is_control && is_obsolete));
+        if scan.removed == 0 && !starts_horizon {
+            return Ok(CleanedBatch::Keep(batch.bytes().clone()));
         }
-        self.rewrite(batch, starts_horizon).map(Cleaned::Rewritten)
+        self.rewrite(batch, starts_horizon)
+            .map(CleanedBatch::Rewritten)
     }
 
-    fn survey(&self, batch: &Batch) -> Result<Survey, Error> {
-        let mut survey = Survey::default();
+    fn scan_records(&self, batch: &Batch) -> Result<RecordScan, Error> {
+        let mut scan = RecordScan::default();
         for record in self.records(batch)? {
             let record = record?;
             if self.retains(batch.header(), &record)? {
-                survey.kept += 1;
-                survey.keeps_tombstones |=
+                scan.kept += 1;
+                scan.keeps_tombstones |=
                     record.value.is_none() && !batch.header().attributes.is_control();
             } else {
-                survey.lost += 1;
+                scan.removed += 1;
             }
         }
-        Ok(survey)
+        Ok(scan)
     }
 
     fn retains(&self, header: &BatchHeader, record: &Record) -> Result<bool, Error> {
@@ -178,7 +185,7 @@ impl<'a> Cleaner<'a> {
         if header.attributes.is_control() || offset >= self.map.end() {
             return Ok(true);
         }
-        // Nothing could ever supersede a record without a key.
+        // A record without a key could never be superseded, so it is dropped.
         let Some(key) = &record.key else {
             return Ok(false);
         };
@@ -191,14 +198,14 @@ impl<'a> Cleaner<'a> {
         horizon_ms.is_some_and(|horizon_ms| horizon_ms <= self.policy.now_ms)
     }
 
-    fn without_records(&self, batch: &Batch) -> Result<Cleaned, Error> {
+    fn without_records(&self, batch: &Batch) -> Result<CleanedBatch, Error> {
         let header = batch.header();
         let is_round_end = self.policy.round_end == Some(header.next_offset());
-        if !is_round_end && !self.is_last_of_producer(header) {
-            return Ok(Cleaned::Dropped);
+        if !is_round_end && !self.is_last_producer_batch(header) {
+            return Ok(CleanedBatch::Dropped);
         }
         if header.record_count == 0 {
-            return Ok(Cleaned::Keep(batch.bytes().clone()));
+            return Ok(CleanedBatch::Keep(batch.bytes().clone()));
         }
         let settings = BatchSettings {
             compression: Compression::None,
@@ -206,23 +213,24 @@ impl<'a> Cleaner<'a> {
             max_timestamp_ms: Some(header.max_timestamp_ms),
             ..settings_of(header)?
         };
-        build(header, BatchBuilder::new(settings)).map(Cleaned::Emptied)
+        build(header, BatchBuilder::new(settings)).map(CleanedBatch::Emptied)
     }
 
-    fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
+    fn is_last_producer_batch(&self, header: &BatchHeader) -> bool {
         if !header.has_producer_id() {
             return false;
         }
-        match self.last_of_producers.get(&header.producer_id) {
-            Some(&LastOfProducer::Data { last_offset }) => header.last_offset() == last_offset,
-            Some(&LastOfProducer::Marker { producer_epoch }) => {
+        match self.last_producer_batches.get(&header.producer_id) {
+            Some(&LastProducerBatch::Data { last_offset }) => header.last_offset() == last_offset,
+            Some(&LastProducerBatch::Marker { producer_epoch }) => {
                 header.attributes.is_control() && header.producer_epoch == producer_epoch
             }
             None => false,
         }
     }
 
-    /// Reads the records a second time rather than holding them: decompressed they are many times the batch.
+    /// Rebuilds the batch from its retained records. They are read a second time instead of being
+    /// buffered, because decompressed they can be many times the size of the batch.
     fn rewrite(&self, batch: &Batch, starts_horizon: bool) -> Result<Bytes, Error> {
         let header = batch.header();
         let mut settings = settings_of(header)?;
@@ -252,11 +260,11 @@ impl<'a> Cleaner<'a> {
     }
 }
 
-/// The record's offset, which lies inside its batch.
+/// Returns the record's offset after checking that it is inside the batch's range.
 fn offset_of(header: &BatchHeader, record: &Record) -> Result<i64, Error> {
     let (offset_delta, last_offset_delta) = (record.offset_delta, header.last_offset_delta);
     if !(0..=last_offset_delta).contains(&offset_delta) {
-        return Err(Error::OffsetOutside {
+        return Err(Error::OffsetOutsideBatch {
             base_offset: header.base_offset,
             offset_delta,
             last_offset_delta,
@@ -266,7 +274,7 @@ fn offset_of(header: &BatchHeader, record: &Record) -> Result<i64, Error> {
 }
 
 fn settings_of(header: &BatchHeader) -> Result<BatchSettings, Error> {
-    BatchSettings::of(header).map_err(|error| Error::Records {
+    BatchSettings::from_header(header).map_err(|error| Error::Records {
         base_offset: header.base_offset,
         error: error.into(),
     })

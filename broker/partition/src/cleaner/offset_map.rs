@@ -1,37 +1,39 @@
-//! Which offset is the last of each key, in a bounded amount of memory.
+//! A map from each key to its last offset, with bounded memory.
 
 use super::{AbortedRanges, Error, offset_of};
 use millrace_wire::Batch;
 use siphasher::sip128::SipHasher13;
 
-/// Room for a few keys, however little memory is granted: cleaning must get ahead.
+/// The minimum table size, so that cleaning makes progress however little memory is configured.
 const MIN_SLOTS: usize = 16;
 const SLOT_BYTES: usize = size_of::<Slot>();
-/// Beyond this a search visits too many slots: 13 on average for a key that is not there, at 9/10 already 50.
+/// The maximum load factor, as a fraction. A lookup of a missing key probes 13 slots on average at
+/// 4/5, and 50 at 9/10.
 const MAX_LOAD: (usize, usize) = (4, 5);
 
-/// A key's 128-bit hash and its last offset + 1; all zeros is an empty slot, so that a large table is untouched memory.
+/// A key's 128-bit hash and its last offset + 1. An empty slot is all zeros, so the unused pages of
+/// a large table are never touched.
 type Slot = [u64; 3];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MapSettings {
-    /// As Kafka's `log.cleaner.dedupe.buffer.size`, at 24 bytes a key.
+pub struct OffsetMapSettings {
+    /// The memory limit, like Kafka's `log.cleaner.dedupe.buffer.size`. Each key takes 24 bytes.
     pub memory_bytes: usize,
-    /// There are no more: a short round takes no more memory than it needs.
+    /// An upper bound on the number of keys, so that a short round allocates only what it needs.
     pub max_keys: u64,
-    /// Fresh randomness for each map, see [`OffsetMap`].
+    /// A new random key for each map. See [`OffsetMap`].
     pub hash_key: [u64; 2],
-    /// Where the log is not yet clean.
+    /// The first dirty offset.
     pub from: i64,
-    /// Of one batch, decompressed.
+    /// The maximum decompressed size of one batch.
     pub limit_bytes: usize,
 }
 
 /// The last offset of each key in `from..end`.
 ///
-/// Keys are known by their hash alone, and two keys of one hash would cost the earlier one its record. SipHash-1-3 with a
-/// secret key and 128 bits makes that a matter of chance, 2^-65 for four billion keys, which no producer can better; Kafka's
-/// MD5 has known collisions.
+/// Only key hashes are stored, so a collision would delete the record of the earlier key. With
+/// 128-bit SipHash-1-3 and a secret key, the probability is 2^-65 for four billion keys, and a
+/// producer cannot increase it. Kafka uses MD5, which has known collisions.
 #[derive(Debug)]
 pub struct OffsetMap {
     slots: Vec<Slot>,
@@ -43,11 +45,13 @@ pub struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Reads `batches`, ascending and from the one that holds `from` on, until they end or the map is full.
+    /// Builds the map from `batches` until they end or the map is full. The batches must be in
+    /// offset order, starting with the batch that contains `from`.
     ///
-    /// They must end at or before the last stable offset: what is in no aborted range counts as committed.
+    /// They must end at or before the last stable offset, because everything outside an aborted
+    /// range is treated as committed.
     pub fn build<E: From<Error>>(
-        settings: MapSettings,
+        settings: OffsetMapSettings,
         aborted: &AbortedRanges,
         batches: impl IntoIterator<Item = Result<Batch, E>>,
     ) -> Result<OffsetMap, E> {
@@ -73,27 +77,27 @@ impl OffsetMap {
         Ok(map)
     }
 
-    /// The first offset that the map does not cover: how far it got.
+    /// Returns the first offset that the map does not cover.
     pub fn end(&self) -> i64 {
         self.end
     }
 
-    /// Whether it stopped for lack of room: then the log needs another round from `end` on.
+    /// Returns true if the map filled up. The log then needs another round starting at `end`.
     pub fn is_full(&self) -> bool {
         self.is_full
     }
 
-    /// How many keys there are in `from..end`.
+    /// Returns the number of keys in `from..end`.
     pub fn keys(&self) -> usize {
         self.keys
     }
 
-    /// What its table takes.
+    /// Returns the size of the table.
     pub fn memory_bytes(&self) -> usize {
         self.slots.len() * SLOT_BYTES
     }
 
-    /// The last offset of `key` in `from..end`.
+    /// Returns the last offset of `key` in `from..end`.
     pub fn last_offset(&self, key: &[u8]) -> Option<i64> {
         let slot = self.slots[self.find(self.hash(key))];
         (slot[2] != 0).then(|| (slot[2] - 1) as i64)
@@ -109,7 +113,7 @@ impl OffsetMap {
         if header.next_offset() <= self.end {
             return Ok(());
         }
-        if !header.attributes.is_control() && !aborted.contain(header) {
+        if !header.attributes.is_control() && !aborted.contains(header) {
             let base_offset = header.base_offset;
             let records = batch
                 .records(limit_bytes)
@@ -143,7 +147,8 @@ impl OffsetMap {
         self.slots[at] = [hash[0], hash[1], offset as u64 + 1];
     }
 
-    /// The slot that holds `hash`, or the empty one where it belongs. There is one: the map is never filled.
+    /// Returns the slot that holds `hash`, or the empty slot where it belongs. The load limit
+    /// guarantees that an empty slot exists.
     fn find(&self, hash: [u64; 2]) -> usize {
         let slots = self.slots.len();
         let mut at = ((u128::from(hash[0]) * slots as u128) >> 64) as usize;

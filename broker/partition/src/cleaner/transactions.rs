@@ -1,11 +1,13 @@
-//! What log compaction must know of transactions: which were aborted, and of which some data is left.
+//! Transaction tracking for log compaction: which transactions were aborted, and which still have
+//! data in the log.
 
 use super::Error;
 use millrace_wire::control::ControlType;
 use millrace_wire::{Batch, BatchHeader};
 use std::collections::{HashMap, HashSet};
 
-/// An aborted transaction: `producer_id`'s batches in `first_offset..=last_offset`, where its marker is.
+/// An aborted transaction: the batches of `producer_id` in `first_offset..=last_offset`. The marker
+/// is at `last_offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedRange {
     pub producer_id: i64,
@@ -15,7 +17,7 @@ pub struct AbortedRange {
 
 #[derive(Clone, Debug, Default)]
 pub struct AbortedRanges {
-    /// By producer; ascending and disjoint.
+    /// Each producer's ranges, ascending and disjoint.
     by_producer: HashMap<i64, Vec<(i64, i64)>>,
 }
 
@@ -34,8 +36,8 @@ impl FromIterator<AbortedRange> for AbortedRanges {
 }
 
 impl AbortedRanges {
-    /// Whether the batch is data of an aborted transaction.
-    pub fn contain(&self, header: &BatchHeader) -> bool {
+    /// Returns true if the batch is a data batch of an aborted transaction.
+    pub fn contains(&self, header: &BatchHeader) -> bool {
         if !header.attributes.is_transactional() || header.attributes.is_control() {
             return false;
         }
@@ -46,8 +48,8 @@ impl AbortedRanges {
         after > 0 && header.last_offset() <= ranges[after - 1].1
     }
 
-    /// Whether the control batch is the marker of one of them.
-    pub(super) fn end_with(&self, header: &BatchHeader) -> bool {
+    /// Returns true if the control batch is the marker of one of these transactions.
+    pub(super) fn is_abort_marker(&self, header: &BatchHeader) -> bool {
         self.by_producer
             .get(&header.producer_id)
             .is_some_and(|ranges| {
@@ -58,20 +60,25 @@ impl AbortedRanges {
     }
 }
 
-/// The producers of whose transaction a batch was seen, and its marker not yet.
+/// The producers for which the pass has seen transactional data but no marker yet.
 #[derive(Debug, Default)]
 pub(super) struct OpenTransactions(HashSet<i64>);
 
 impl OpenTransactions {
-    pub(super) fn see_data(&mut self, header: &BatchHeader) {
+    pub(super) fn on_data_batch(&mut self, header: &BatchHeader) {
         if header.attributes.is_transactional() {
             self.0.insert(header.producer_id);
         }
     }
 
-    /// Whether nothing depends on the control batch any more: the pass met no data that it ends. Data that this very pass
-    /// removes counts as met (as in Kafka), so a marker's delete horizon starts one pass after its data is gone.
-    pub(super) fn see_control(&mut self, batch: &Batch, limit_bytes: usize) -> Result<bool, Error> {
+    /// Returns true if the control batch is obsolete, because the pass saw no data from its
+    /// transaction. As in Kafka, data removed by this same pass counts as seen, so a marker's
+    /// delete horizon is set one pass after its data is gone.
+    pub(super) fn on_control_batch(
+        &mut self,
+        batch: &Batch,
+        limit_bytes: usize,
+    ) -> Result<bool, Error> {
         let header = batch.header();
         let base_offset = header.base_offset;
         let fail = |error| Error::Records { base_offset, error };

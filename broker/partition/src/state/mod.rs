@@ -1,57 +1,64 @@
 //! A partition's replicated state machine.
 //!
-//! [`Committed`] is what all replicas agree on; a leader adds a [`Tail`] of what it has proposed since. `prepare` decides
-//! against both and changes neither: its outcome waits in `pending` until raft says at which index it went into the log.
+//! All replicas agree on the [`CommittedState`]. The leader also keeps an [`UncommittedTail`] with
+//! the entries it has proposed since. `prepare` validates a command against both and changes
+//! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
-//! Read on: `prepare.rs` makes entries of commands, `joining.rs` one entry of several appends.
+//! `prepare.rs` turns commands into entries, and `coalesce.rs` merges several appends into one
+//! entry.
 
-mod joining;
+mod coalesce;
 mod prepare;
 
-use super::cleaner::LastOfProducer;
-use super::command::{Command, Origin, Output, Refusal};
-use super::committed::{Committed, Fault};
+use super::cleaner::LastProducerBatch;
+use super::command::{AppendOrigin, Command, Output, PartitionRejection};
+use super::committed::{CommittedState, PartitionFault};
 use super::config::TopicConfig;
 use super::epochs::leader_epoch_of;
 use super::producer::Producer;
 use super::producers::IdleProducers;
-use super::shared::{PartitionView, Positions, Role};
-use super::tail::{Pending, Tail};
-use millrace_common::ports::{FOUNDING_TERM, Joined, PeerId, Prepared, StateMachine};
+use super::tail::{PendingEntry, UncommittedTail};
+use super::view::{PartitionView, Positions, Role};
 use bytes::Bytes;
+use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
 
 #[derive(Debug)]
 pub struct Partition {
     config: TopicConfig,
-    /// What this replica's log takes for one entry.
+    /// The maximum entry size of this replica's log.
     max_entry_bytes: usize,
-    committed: Committed,
-    /// While this replica leads.
-    tail: Option<Tail>,
-    pending: Option<Pending>,
+    committed: CommittedState,
+    /// Present while this replica is the leader.
+    tail: Option<UncommittedTail>,
+    pending: Option<PendingEntry>,
     idle: IdleProducers,
     view: PartitionView,
 }
 
 impl Partition {
-    /// A new, empty partition. No entry is made larger than `max_entry_bytes` by what joins it; a single append as large as
-    /// that is for the caller to refuse.
+    /// Creates an empty partition. Merging appends never grows an entry beyond `max_entry_bytes`.
+    /// The caller must reject a single append that exceeds it.
     pub fn new(config: TopicConfig, max_entry_bytes: usize) -> Partition {
-        Partition::with(config, max_entry_bytes, Committed::empty())
+        Partition::with_state(config, max_entry_bytes, CommittedState::empty())
     }
 
-    /// A partition as it was when `row` was its [`StateMachine::snapshot`]; entries above that index are then applied to it.
+    /// Restores a partition from `row`, the output of [`StateMachine::snapshot`]. Entries after the
+    /// snapshot's index are applied afterwards.
     pub fn from_snapshot_row(
         config: TopicConfig,
         max_entry_bytes: usize,
         row: &[u8],
-    ) -> Result<Partition, Fault> {
-        let committed = Committed::decode(row)?;
-        Ok(Partition::with(config, max_entry_bytes, committed))
+    ) -> Result<Partition, PartitionFault> {
+        let committed = CommittedState::decode(row)?;
+        Ok(Partition::with_state(config, max_entry_bytes, committed))
     }
 
-    fn with(config: TopicConfig, max_entry_bytes: usize, committed: Committed) -> Partition {
+    fn with_state(
+        config: TopicConfig,
+        max_entry_bytes: usize,
+        committed: CommittedState,
+    ) -> Partition {
         let view = PartitionView::new(
             Positions {
                 log_start: committed.log_start,
@@ -60,7 +67,7 @@ impl Partition {
                 log_end: committed.high_watermark,
                 role: Role::Leaderless,
                 term: 0,
-                is_current: false,
+                has_committed_in_term: false,
             },
             committed.epochs.clone(),
             committed.aborted.clone(),
@@ -76,7 +83,7 @@ impl Partition {
         }
     }
 
-    /// The handle that others hold.
+    /// Returns a handle for other threads.
     pub fn view(&self) -> PartitionView {
         self.view.clone()
     }
@@ -85,28 +92,29 @@ impl Partition {
         &self.config
     }
 
-    /// From the next command on. Only `prepare` looks at it, so replicas may change it at different times.
+    /// Replaces the configuration, starting with the next command. `apply` does not read it, so
+    /// replicas may change it at different times.
     pub fn set_config(&mut self, config: TopicConfig) {
         self.config = config;
     }
 
-    /// The largest timestamp that was ever committed, or -1.
+    /// Returns the largest timestamp ever committed, or -1.
     pub fn max_timestamp_ms(&self) -> i64 {
         self.committed.max_timestamp_ms
     }
 
-    /// The committed state of each producer (DescribeProducers).
+    /// Returns the committed state of each producer (DescribeProducers).
     pub fn producers(&self) -> impl Iterator<Item = (i64, &Producer)> {
         self.committed.producers.iter()
     }
 
-    /// The last batch of each producer, which log compaction keeps for its header.
-    pub fn last_of_producers(&self) -> Vec<(i64, LastOfProducer)> {
+    /// Returns the last batch of each producer. Log compaction keeps the headers of these batches.
+    pub fn last_producer_batches(&self) -> Vec<(i64, LastProducerBatch)> {
         let last = |producer: &Producer| match producer.recent.back() {
-            Some(batch) => LastOfProducer::Data {
+            Some(batch) => LastProducerBatch::Data {
                 last_offset: batch.last_offset.0,
             },
-            None => LastOfProducer::Marker {
+            None => LastProducerBatch::Marker {
                 producer_epoch: producer.epoch,
             },
         };
@@ -115,8 +123,8 @@ impl Partition {
             .collect()
     }
 
-    /// Forgets producers that were idle for `producer.id.expiration.ms`; to be called every few minutes on every replica.
-    /// Returns how many went.
+    /// Removes producers that have been idle for `producer.id.expiration.ms` and returns their
+    /// number. Every replica must call this every few minutes.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
         let expired = self.idle.expired(
             &self.committed.producers,
@@ -124,13 +132,13 @@ impl Partition {
             self.config.producer_id_expiration_ms,
         );
         for producer_id in &expired {
-            self.committed.producers.forget(*producer_id);
+            self.committed.producers.remove(*producer_id);
         }
         expired.len()
     }
 
-    /// Drops what was not committed, and shows the view who leads.
-    fn stand(&mut self, term: u64, role: Role, tail: Option<Tail>) {
+    /// Discards the uncommitted state and publishes the new role and term to the view.
+    fn set_role(&mut self, term: u64, role: Role, tail: Option<UncommittedTail>) {
         self.pending = None;
         self.tail = tail;
         let epochs = match &self.tail {
@@ -142,19 +150,20 @@ impl Partition {
         self.view.publish(|positions| {
             positions.role = role;
             positions.term = term;
-            positions.is_current = false;
-            // A deposed leader's log still holds its tail; storage says when raft has cut it.
+            positions.has_committed_in_term = false;
+            // A deposed leader's log still contains its uncommitted entries. The storage layer
+            // reports the new log end when raft truncates them.
             positions.log_end = log_end.unwrap_or(positions.log_end);
         });
     }
 
-    /// After an entry of this term was applied.
+    /// Publishes the committed offsets after applying an entry from `term`.
     fn publish_committed(&self, term: u64) {
         let log_end = self.tail.as_ref().map(|tail| tail.log_end);
-        // The first entry of a leader's own term is committed: so is everything before it.
-        let is_of_leader = self.tail.as_ref().is_some_and(|tail| tail.term == term);
+        // Once an entry from the leader's own term is committed, all earlier entries are too.
+        let is_own_term = self.tail.as_ref().is_some_and(|tail| tail.term == term);
         self.view.publish(|positions| {
-            positions.is_current |= is_of_leader;
+            positions.has_committed_in_term |= is_own_term;
             positions.log_start = self.committed.log_start;
             positions.last_stable = self.committed.last_stable();
             positions.high_watermark = self.committed.high_watermark;
@@ -168,19 +177,23 @@ impl Partition {
 impl StateMachine for Partition {
     type Command = Command;
     type Output = Output;
-    type Refusal = Refusal;
-    type Fault = Fault;
+    type Rejection = PartitionRejection;
+    type Fault = PartitionFault;
 
-    fn prepare(&mut self, term: u64, command: Command) -> Result<Prepared<Output>, Refusal> {
+    fn prepare(
+        &mut self,
+        term: u64,
+        command: Command,
+    ) -> Result<PreparedCommand<Output>, PartitionRejection> {
         self.pending = None;
         if leader_epoch_of(term).is_none() {
-            return Err(Refusal::TermTooLarge { term });
+            return Err(PartitionRejection::TermTooLarge { term });
         }
         let tail = self
             .tail
             .as_ref()
             .filter(|tail| tail.term == term)
-            .ok_or(Refusal::NotLeader { term })?;
+            .ok_or(PartitionRejection::NotLeader { term })?;
         let (prepared, pending) = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
@@ -189,31 +202,38 @@ impl StateMachine for Partition {
         Ok(prepared)
     }
 
-    fn is_owed(command: &Command) -> bool {
+    fn bypasses_backpressure(command: &Command) -> bool {
         let Command::Append(append) = command else {
             return false;
         };
-        matches!(append.origin, Origin::Coordinator { .. })
+        matches!(append.origin, AppendOrigin::Coordinator { .. })
     }
 
-    fn may_grow(&self) -> bool {
-        matches!(self.pending, Some(Pending::Batches { may_grow: true, .. }))
+    fn can_merge(&self) -> bool {
+        matches!(
+            self.pending,
+            Some(PendingEntry::Batches { may_grow: true, .. })
+        )
     }
 
-    fn join(&mut self, term: u64, command: Command) -> Joined<Command, Output, Refusal> {
+    fn merge(
+        &mut self,
+        term: u64,
+        command: Command,
+    ) -> MergeResult<Command, Output, PartitionRejection> {
         let Some(tail) = self.tail.as_ref().filter(|tail| tail.term == term) else {
-            return Joined::Apart(command);
+            return MergeResult::Separate(command);
         };
         let mut append = match command {
             Command::Append(append) => append,
-            command => return Joined::Apart(command),
+            command => return MergeResult::Separate(command),
         };
-        match self.join_append(tail, &mut append) {
-            None => Joined::Apart(Command::Append(append)),
-            Some(Err(refusal)) => Joined::Refused(refusal),
+        match self.merge_append(tail, &mut append) {
+            None => MergeResult::Separate(Command::Append(append)),
+            Some(Err(rejection)) => MergeResult::Rejected(rejection),
             Some(Ok((part, changed))) => {
-                self.grow(&part, changed);
-                Joined::Part {
+                self.extend_pending(&part, changed);
+                MergeResult::Merged {
                     context: part.header.encode(),
                     data: part.data,
                     output: part.output,
@@ -224,38 +244,39 @@ impl StateMachine for Partition {
 
     fn proposed(&mut self, term: u64, index: u64) {
         let (Some(tail), Some(pending)) = (&mut self.tail, self.pending.take()) else {
-            debug_assert!(false, "an entry at {index} was proposed, but none prepared");
+            debug_assert!(false, "entry {index} was proposed without being prepared");
             return;
         };
         debug_assert_eq!(tail.term, term);
-        tail.adopt(index, pending);
+        tail.push(index, pending);
         let log_end = tail.log_end;
         self.view.publish(|positions| positions.log_end = log_end);
     }
 
-    fn lead(&mut self, term: u64, unapplied: &[Entry]) {
-        // Somebody led before: what producers sent there, and is lost, comes again.
-        if term > FOUNDING_TERM + 1 {
-            self.view.note_refused();
+    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+        // Batches sent to the previous leader may have been lost, and producers will retry them.
+        if term > BOOTSTRAP_TERM + 1 {
+            self.view.record_retriable_rejection();
         }
-        // A log that cannot be read is a fault once it is applied; until then this leader accepts nothing.
+        // An unreadable entry causes a fault when it is applied. Until then, this leader rejects
+        // all commands.
         let tail = leader_epoch_of(term)
-            .and_then(|epoch| Tail::new(term, epoch, &self.committed, unapplied).ok());
-        self.stand(term, Role::Leader, tail);
+            .and_then(|epoch| UncommittedTail::new(term, epoch, &self.committed, unapplied).ok());
+        self.set_role(term, Role::Leader, tail);
     }
 
-    fn follow(&mut self, term: u64, leader: PeerId) {
+    fn become_follower(&mut self, term: u64, leader: PeerId) {
         let role = match leader {
             0 => Role::Leaderless,
             leader => Role::Follower { leader },
         };
-        self.stand(term, role, None);
+        self.set_role(term, role, None);
     }
 
-    fn apply(&mut self, entry: &Entry) -> Result<(), Fault> {
+    fn apply(&mut self, entry: &Entry) -> Result<(), PartitionFault> {
         let changes = self.committed.apply(entry)?;
         if let Some(tail) = &mut self.tail {
-            tail.applied(entry.index, &changes.producer_ids, &self.committed);
+            tail.on_applied(entry.index, &changes.producer_ids, &self.committed);
             if changes.is_new_log_start {
                 tail.epochs.truncate_from_start(self.committed.log_start);
                 self.view.publish_epochs(&tail.epochs);
@@ -266,7 +287,8 @@ impl StateMachine for Partition {
         if changes.is_new_log_start {
             self.view.publish_aborted(&self.committed.aborted);
         }
-        // Before the last stable offset moves: who reads up to it must see what was aborted below.
+        // Publish aborts before the last stable offset advances, so that a reader sees every abort
+        // below it.
         for aborted in changes.aborted {
             self.view.publish_abort(aborted);
         }
@@ -274,21 +296,22 @@ impl StateMachine for Partition {
         Ok(())
     }
 
-    /// Where the log ends on this replica, storage tells the view ([`PartitionView::set_log_end`]): it knows the offset.
+    /// Does nothing. The storage layer knows the log end offset and reports it through
+    /// [`PartitionView::set_log_end`].
     fn persisted(&mut self, _index: u64) {}
 
-    fn snapshot(&mut self) -> Result<Bytes, Fault> {
+    fn snapshot(&mut self) -> Result<Bytes, PartitionFault> {
         Ok(self.committed.encode())
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Fault> {
-        self.committed = Committed::decode(&snapshot.data)?;
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), PartitionFault> {
+        self.committed = CommittedState::decode(&snapshot.data)?;
         self.tail = None;
         self.pending = None;
         self.idle = IdleProducers::default();
         self.view.publish_epochs(&self.committed.epochs);
         self.view.publish_aborted(&self.committed.aborted);
-        // The log starts anew behind the snapshot.
+        // The log restarts after the snapshot.
         let high_watermark = self.committed.high_watermark;
         self.view.publish(|positions| {
             positions.log_start = self.committed.log_start;

@@ -1,52 +1,53 @@
-//! From a command to an entry, or to an answer that needs none. Nothing here changes the partition.
+//! Turns a command into a raft entry, or into a result that needs no new entry. This code does not
+//! modify the partition.
 
 use super::Partition;
-use super::joining::may_grow;
+use super::coalesce::may_grow;
 use crate::append;
-use crate::command::{Append, Appended, Origin, Output, Refusal, SetLogStart};
+use crate::batch_effect::BatchEffect;
+use crate::command::{Append, AppendInfo, AppendOrigin, Output, PartitionRejection, SetLogStart};
 use crate::config::TimestampType;
 use crate::producer::{Producer, RecentBatch};
-use crate::tail::{Pending, Tail};
-use crate::tracked::Tracked;
-use millrace_common::ports::Prepared;
+use crate::tail::{PendingEntry, UncommittedTail};
+use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
-use bytes::Bytes;
+use millrace_common::ports::PreparedCommand;
 
-/// An append whose batches begin at `header.base_offset`.
-pub(super) struct Placed {
+/// An append that has been positioned at `header.base_offset`.
+pub(super) struct PlacedAppend {
     pub(super) header: EntryHeader,
-    pub(super) batches: Vec<Tracked>,
+    pub(super) batches: Vec<BatchEffect>,
 }
 
 impl Partition {
     pub(super) fn prepare_append(
         &self,
-        tail: &Tail,
+        tail: &UncommittedTail,
         append: Append,
-    ) -> Result<(Prepared<Output>, Option<Pending>), Refusal> {
-        if let Origin::Coordinator { term } = append.origin
+    ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
+        if let AppendOrigin::Coordinator { term } = append.origin
             && term != tail.term
         {
-            return Err(Refusal::NotLeader { term });
+            return Err(PartitionRejection::NotLeader { term });
         }
         let placed = self.place(tail.log_end, &append)?;
-        if append.origin == Origin::Client
-            && let Some(answer) = self.duplicate(tail, &placed.batches)
+        if append.origin == AppendOrigin::Client
+            && let Some(prepared) = self.duplicate_result(tail, &placed.batches)
         {
-            return Ok((answer, None));
+            return Ok((prepared, None));
         }
         let producers = self.check_producers(tail, &[], &placed.batches, append.origin)?;
         let may_grow = may_grow(&append);
         let time = self.log_append_time_ms(&append);
         let (data, output) = self.assign(tail, &placed, append.batches, time)?;
-        let pending = Pending::Batches {
+        let pending = PendingEntry::Batches {
             header: placed.header,
             producers,
             bytes: data.len(),
             may_grow,
         };
-        let prepared = Prepared::Entry {
+        let prepared = PreparedCommand::Entry {
             context: placed.header.encode(),
             data,
             output,
@@ -54,24 +55,28 @@ impl Partition {
         Ok((prepared, Some(pending)))
     }
 
-    /// An append at `base_offset`, but for what its producers sent before.
-    pub(super) fn place(&self, base_offset: Offset, append: &Append) -> Result<Placed, Refusal> {
-        let exhausted = Refusal::OffsetsExhausted {
+    /// Positions an append at `base_offset`, without checking producer state.
+    pub(super) fn place(
+        &self,
+        base_offset: Offset,
+        append: &Append,
+    ) -> Result<PlacedAppend, PartitionRejection> {
+        let exhausted = PartitionRejection::OffsetsExhausted {
             records: append.records.unsigned_abs(),
             log_end: base_offset,
         };
-        let is_room = base_offset.0.checked_add(append.records).is_some();
-        let offsets = u32::try_from(append.records).ok().filter(|_| is_room);
+        let fits = base_offset.0.checked_add(append.records).is_some();
+        let offsets = u32::try_from(append.records).ok().filter(|_| fits);
         let log_append_time_ms = self.log_append_time_ms(append);
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset,
-            offsets: offsets.ok_or(exhausted)?,
+            offset_count: offsets.ok_or(exhausted)?,
             max_timestamp_ms: log_append_time_ms.unwrap_or(append.max_timestamp_ms),
         };
-        let batches = append.tracked.iter();
-        let batches = batches.map(|batch| batch.placed(base_offset, log_append_time_ms));
-        Ok(Placed {
+        let batches = append.effects.iter();
+        let batches = batches.map(|batch| batch.shifted(base_offset, log_append_time_ms));
+        Ok(PlacedAppend {
             header,
             batches: batches.collect(),
         })
@@ -84,19 +89,20 @@ impl Partition {
         }
     }
 
-    /// The bytes as they are stored, and the answer. The only reference to the bytes is changed in place.
+    /// Writes offsets into the batches and returns the bytes to store and the result. Works in
+    /// place if `batches` is the only reference to its bytes.
     pub(super) fn assign(
         &self,
-        tail: &Tail,
-        placed: &Placed,
+        tail: &UncommittedTail,
+        placed: &PlacedAppend,
         batches: Bytes,
         log_append_time_ms: Option<i64>,
-    ) -> Result<(Bytes, Output), Refusal> {
+    ) -> Result<(Bytes, Output), PartitionRejection> {
         let header = &placed.header;
         let (base_offset, epoch) = (header.base_offset, tail.leader_epoch);
         let data = append::assign(batches, base_offset, epoch, log_append_time_ms)
-            .map_err(|error| Refusal::CorruptBatch { position: 0, error })?;
-        let output = Output::Appended(Appended {
+            .map_err(|error| PartitionRejection::CorruptBatch { position: 0, error })?;
+        let output = Output::Appended(AppendInfo {
             base_offset: header.base_offset,
             last_offset: header.next_offset() + -1,
             log_append_time_ms,
@@ -105,12 +111,16 @@ impl Partition {
         Ok((data, output))
     }
 
-    /// The answer to an append that repeats an earlier one, whole. One that repeats it in part was never sent by a client
-    /// that keeps its order, and fails the check of sequences.
-    fn duplicate(&self, tail: &Tail, batches: &[Tracked]) -> Option<Prepared<Output>> {
+    /// Returns the result for an append that entirely duplicates an earlier append. A well-behaved
+    /// client never sends a partial duplicate, which fails the sequence check.
+    fn duplicate_result(
+        &self,
+        tail: &UncommittedTail,
+        batches: &[BatchEffect],
+    ) -> Option<PreparedCommand<Output>> {
         let mut originals: Option<(RecentBatch, RecentBatch)> = None;
         for batch in batches {
-            let Tracked::Records(batch) = batch else {
+            let BatchEffect::Records(batch) = batch else {
                 return None;
             };
             let original = tail
@@ -125,7 +135,7 @@ impl Partition {
             });
         }
         let (first, last) = originals?;
-        let output = Output::Appended(Appended {
+        let output = Output::Appended(AppendInfo {
             base_offset: first.base_offset,
             last_offset: last.last_offset,
             log_append_time_ms: match self.config.message_timestamp_type {
@@ -136,47 +146,50 @@ impl Partition {
         });
         Some(match tail.index_of(last.last_offset) {
             Some(index) if last.last_offset >= self.committed.high_watermark => {
-                Prepared::After { index, output }
+                PreparedCommand::After { index, output }
             }
-            _ => Prepared::Done(output),
+            _ => PreparedCommand::Done(output),
         })
     }
 
-    /// The producers of `batches` as they are after them; `pending` are those of the entry that is being made.
+    /// Validates `batches` against producer state and returns each producer's state after them.
+    /// `pending` holds the producer states of the entry being built.
     pub(super) fn check_producers(
         &self,
-        tail: &Tail,
+        tail: &UncommittedTail,
         pending: &[(i64, Producer)],
-        batches: &[Tracked],
-        origin: Origin,
-    ) -> Result<Vec<(i64, Producer)>, Refusal> {
+        batches: &[BatchEffect],
+        origin: AppendOrigin,
+    ) -> Result<Vec<(i64, Producer)>, PartitionRejection> {
         let mut producers: Vec<(i64, Producer)> = Vec::new();
-        let is_client = origin == Origin::Client;
+        let is_client = origin == AppendOrigin::Client;
         for batch in batches {
             match batch {
-                Tracked::Plain => {}
-                Tracked::Records(batch) => {
+                BatchEffect::Plain => {}
+                BatchEffect::Records(batch) => {
                     let producer =
                         self.producer_in(&mut producers, tail, pending, batch.producer_id);
-                    if is_client && producer.lacks_before(batch) && self.view.is_out_of_turn(batch)
+                    if is_client
+                        && producer.has_gap_before(batch)
+                        && self.view.must_await_earlier_batch(batch)
                     {
                         let producer_id = batch.producer_id;
-                        return Err(Refusal::OutOfTurn { producer_id });
+                        return Err(PartitionRejection::AwaitingEarlierBatch { producer_id });
                     }
                     producer.check(batch, is_client)?;
                     producer.record(batch);
                 }
-                Tracked::End(marker) => {
+                BatchEffect::Marker(marker) => {
                     let version = match origin {
-                        Origin::TransactionMarkers {
+                        AppendOrigin::TransactionMarkers {
                             transaction_version,
                         } => transaction_version,
-                        Origin::Client | Origin::Coordinator { .. } => 0,
+                        AppendOrigin::Client | AppendOrigin::Coordinator { .. } => 0,
                     };
                     let producer =
                         self.producer_in(&mut producers, tail, pending, marker.producer_id);
-                    producer.check_end(marker, version)?;
-                    producer.end(marker);
+                    producer.check_marker(marker, version)?;
+                    producer.end_transaction(marker);
                 }
             }
         }
@@ -186,7 +199,7 @@ impl Partition {
     fn producer_in<'a>(
         &self,
         producers: &'a mut Vec<(i64, Producer)>,
-        tail: &Tail,
+        tail: &UncommittedTail,
         pending: &[(i64, Producer)],
         producer_id: i64,
     ) -> &'a mut Producer {
@@ -200,10 +213,10 @@ impl Partition {
         &mut producers[at].1
     }
 
-    /// The producer with all that is in flight, and all that is pending.
+    /// Returns the producer's state, including in-flight and pending batches.
     pub(super) fn producer(
         &self,
-        tail: &Tail,
+        tail: &UncommittedTail,
         pending: &[(i64, Producer)],
         producer_id: i64,
     ) -> Producer {
@@ -215,16 +228,16 @@ impl Partition {
 
     pub(super) fn prepare_log_start(
         &self,
-        tail: &Tail,
+        tail: &UncommittedTail,
         command: SetLogStart,
-    ) -> Result<(Prepared<Output>, Option<Pending>), Refusal> {
+    ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
         if !self.config.cleanup_policy.is_delete() {
-            return Err(Refusal::DeletionNotAllowed);
+            return Err(PartitionRejection::DeletionNotAllowed);
         }
         let high_watermark = self.committed.high_watermark;
         let offset = command.offset.unwrap_or(high_watermark);
         if offset < Offset(0) || offset > high_watermark {
-            return Err(Refusal::OffsetOutOfRange {
+            return Err(PartitionRejection::OffsetOutOfRange {
                 found: offset,
                 log_start: self.committed.log_start,
                 high_watermark,
@@ -232,25 +245,25 @@ impl Partition {
         }
         if offset <= self.committed.log_start {
             let output = Output::LogStart(self.committed.log_start);
-            return Ok((Prepared::Done(output), None));
+            return Ok((PreparedCommand::Done(output), None));
         }
         if offset <= tail.log_start
             && let Some((index, log_start)) = tail.in_flight_log_start(offset)
         {
             let output = Output::LogStart(log_start);
-            return Ok((Prepared::After { index, output }, None));
+            return Ok((PreparedCommand::After { index, output }, None));
         }
         let header = EntryHeader {
             kind: EntryKind::LogStart,
             base_offset: offset,
-            offsets: 0,
+            offset_count: 0,
             max_timestamp_ms: -1,
         };
-        let prepared = Prepared::Entry {
+        let prepared = PreparedCommand::Entry {
             context: header.encode(),
             data: Bytes::new(),
             output: Output::LogStart(offset),
         };
-        Ok((prepared, Some(Pending::LogStart(offset))))
+        Ok((prepared, Some(PendingEntry::LogStart(offset))))
     }
 }

@@ -1,10 +1,10 @@
-//! What an append writes, and that it is all or nothing.
+//! Tests of what an append writes, and of its atomicity.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
 use crate::config::TimestampType;
-use millrace_common::entry::{EntryHeader, EntryKind};
 use bytes::BytesMut;
+use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_wire::Compression;
 use millrace_wire::batch::split;
 
@@ -22,18 +22,18 @@ fn batches_get_dense_offsets_and_the_leader_epoch_in_place() {
     ));
     let two = two.freeze();
     let address = two.as_ptr();
-    replica.ask(append(plain(4))).unwrap();
-    let answer = replica.ask(append(two)).unwrap();
-    assert_eq!(offsets(&answer), (4, 8));
+    replica.submit(append(plain(4))).unwrap();
+    let outcome = replica.submit(append(two)).unwrap();
+    assert_eq!(offsets(&outcome), (4, 8));
     let entry = replica.log.last().unwrap();
     assert_eq!(
         entry.data.as_ptr(),
         address,
-        "the only reference is not copied"
+        "uniquely owned bytes must not be copied"
     );
     let header = EntryHeader::decode(&entry.context).unwrap().unwrap();
     assert_eq!(header.kind, EntryKind::Batches);
-    assert_eq!((header.base_offset, header.offsets), (Offset(4), 5));
+    assert_eq!((header.base_offset, header.offset_count), (Offset(4), 5));
     assert_eq!(header.max_timestamp_ms, NOW_MS);
     let bases: Vec<(i64, i32)> = split(entry.data.clone())
         .map(|batch| {
@@ -46,48 +46,48 @@ fn batches_get_dense_offsets_and_the_leader_epoch_in_place() {
 }
 
 #[test]
-fn bytes_that_others_hold_are_not_changed() {
+fn shared_bytes_are_not_modified() {
     let mut replica = Replica::leader();
-    replica.ask(append(plain(4))).unwrap();
-    let held = plain(1);
-    let before = held.to_vec();
-    replica.ask(append(held.clone())).unwrap();
-    assert_eq!(held, before);
+    replica.submit(append(plain(4))).unwrap();
+    let shared = plain(1);
+    let before = shared.to_vec();
+    replica.submit(append(shared.clone())).unwrap();
+    assert_eq!(shared, before);
 }
 
 #[test]
-fn with_log_append_time_the_leaders_clock_is_written_and_answered_again() {
+fn log_append_time_is_written_and_returned_for_duplicates() {
     let mut replica = Replica::new(TopicConfig {
         message_timestamp_type: TimestampType::LogAppendTime,
         ..TopicConfig::default()
     });
     replica.lead(1);
-    let time = |answer: &Answer| match answer {
-        Answer::At(_, Output::Appended(a)) | Answer::After(_, Output::Appended(a)) => {
+    let time = |outcome: &Outcome| match outcome {
+        Outcome::At(_, Output::Appended(a)) | Outcome::After(_, Output::Appended(a)) => {
             a.log_append_time_ms
         }
         other => panic!("not an append: {other:?}"),
     };
-    let at = |now_ms| append_of(Origin::Client, of_producer(1, 0, 0, 2), now_ms);
-    assert_eq!(time(&replica.ask(at(77)).unwrap()), Some(77));
-    assert_eq!(time(&replica.ask(at(99)).unwrap()), Some(77));
+    let at = |now_ms| append_of(AppendOrigin::Client, idempotent(1, 0, 0, 2), now_ms);
+    assert_eq!(time(&replica.submit(at(77)).unwrap()), Some(77));
+    assert_eq!(time(&replica.submit(at(99)).unwrap()), Some(77));
     let batch = split(replica.log[1].data.clone()).next().unwrap().unwrap();
     batch.verify_crc().unwrap();
     assert_eq!(batch.header().max_timestamp_ms, 77);
 }
 
 #[test]
-fn a_second_batch_that_is_refused_takes_the_first_with_it() {
+fn rejected_batch_rejects_the_whole_append() {
     let mut replica = Replica::leader();
-    let mut two = BytesMut::from(&of_producer(1, 0, 0, 2)[..]);
-    two.extend_from_slice(&of_producer(1, 0, 3, 2));
+    let mut two = BytesMut::from(&idempotent(1, 0, 0, 2)[..]);
+    two.extend_from_slice(&idempotent(1, 0, 3, 2));
     assert!(matches!(
-        replica.ask(append(two.freeze())),
-        Err(Refusal::Producer(_))
+        replica.submit(append(two.freeze())),
+        Err(PartitionRejection::Producer(_))
     ));
     assert_eq!(replica.positions(), (0, 0, 0, 0));
     assert_eq!(
-        offsets(&replica.ask(append(of_producer(1, 0, 0, 2))).unwrap()),
+        offsets(&replica.submit(append(idempotent(1, 0, 0, 2))).unwrap()),
         (0, 1)
     );
 }
@@ -95,118 +95,124 @@ fn a_second_batch_that_is_refused_takes_the_first_with_it() {
 #[test]
 fn an_append_of_several_batches_is_a_duplicate_only_as_a_whole() {
     let both = |first: (i32, usize), second: (i32, usize)| {
-        let mut two = BytesMut::from(&of_producer(1, 0, first.0, first.1)[..]);
-        two.extend_from_slice(&of_producer(1, 0, second.0, second.1));
+        let mut two = BytesMut::from(&idempotent(1, 0, first.0, first.1)[..]);
+        two.extend_from_slice(&idempotent(1, 0, second.0, second.1));
         append(two.freeze())
     };
     let mut replica = Replica::leader();
-    replica.ask(both((0, 2), (2, 3))).unwrap();
-    let again = replica.ask(both((0, 2), (2, 3))).unwrap();
-    assert!(matches!(again, Answer::After(2, _)));
+    replica.submit(both((0, 2), (2, 3))).unwrap();
+    let again = replica.submit(both((0, 2), (2, 3))).unwrap();
+    assert!(matches!(again, Outcome::After(2, _)));
     assert_eq!(offsets(&again), (0, 4));
     assert!(matches!(
-        replica.ask(both((2, 3), (5, 1))),
-        Err(Refusal::Producer(_))
+        replica.submit(both((2, 3), (5, 1))),
+        Err(PartitionRejection::Producer(_))
     ));
 }
 
 #[test]
-fn a_log_start_that_waits_for_one_in_flight_answers_that_one() {
+fn log_start_covered_by_an_in_flight_entry_returns_its_result() {
     let mut replica = Replica::leader();
-    replica.ask(append(plain(5))).unwrap();
+    replica.submit(append(plain(5))).unwrap();
     replica.apply_all();
     let start = |offset| Output::LogStart(Offset(offset));
-    assert_eq!(replica.ask(delete_to(3)), Ok(Answer::At(3, start(3))));
-    assert_eq!(replica.ask(delete_to(4)), Ok(Answer::At(4, start(4))));
-    // Entry 4 may be lost when entry 3 is committed.
-    assert_eq!(replica.ask(delete_to(2)), Ok(Answer::After(3, start(3))));
+    assert_eq!(replica.submit(delete_to(3)), Ok(Outcome::At(3, start(3))));
+    assert_eq!(replica.submit(delete_to(4)), Ok(Outcome::At(4, start(4))));
+    // Wait for entry 3, because entry 4 can be lost even if entry 3 is committed.
+    assert_eq!(
+        replica.submit(delete_to(2)),
+        Ok(Outcome::After(3, start(3)))
+    );
 }
 
 #[test]
-fn small_appends_that_wait_together_share_an_entry() {
+fn queued_small_appends_share_an_entry() {
     let mut replica = Replica::leader();
-    replica.joins = true;
-    let answers: Vec<_> = [
+    replica.coalesce = true;
+    let outcomes: Vec<_> = [
         plain(2),
-        of_producer(5, 0, 0, 3),
-        of_producer(5, 0, 3, 1),
+        idempotent(5, 0, 0, 3),
+        idempotent(5, 0, 3, 1),
         transactional(6, 0, 0, 1),
     ]
-    .map(|batch| replica.ask(append(batch)).unwrap())
+    .map(|batch| replica.submit(append(batch)).unwrap())
     .to_vec();
     assert_eq!(
-        answers.iter().map(offsets).collect::<Vec<_>>(),
+        outcomes.iter().map(offsets).collect::<Vec<_>>(),
         [(0, 1), (2, 4), (5, 5), (6, 6)]
     );
-    let refused = replica.ask(append(of_producer(5, 0, 9, 1)));
-    assert!(matches!(refused, Err(Refusal::Producer(_))), "{refused:?}");
+    let rejected = replica.submit(append(idempotent(5, 0, 9, 1)));
+    assert!(
+        matches!(rejected, Err(PartitionRejection::Producer(_))),
+        "{rejected:?}"
+    );
     replica.propose();
     assert_eq!(replica.log.len(), 2);
     let entry = replica.log.last().unwrap();
     let header = EntryHeader::decode(&entry.context).unwrap().unwrap();
-    assert_eq!((header.base_offset, header.offsets), (Offset(0), 7));
+    assert_eq!((header.base_offset, header.offset_count), (Offset(0), 7));
     assert_eq!(replica.positions().3, 7);
     replica.apply_all();
     assert_eq!(replica.positions(), (0, 6, 7, 7));
 }
 
 #[test]
-fn what_repeats_a_batch_of_the_entry_in_the_making_waits_for_that_entry() {
+fn duplicate_of_a_pending_batch_waits_for_its_entry() {
     let mut replica = Replica::leader();
-    replica.joins = true;
-    let first = replica.ask(append(of_producer(5, 0, 0, 3))).unwrap();
-    replica.ask(append(plain(1))).unwrap();
-    let again = replica.ask(append(of_producer(5, 0, 0, 3))).unwrap();
-    assert!(matches!(again, Answer::After(2, _)), "{again:?}");
+    replica.coalesce = true;
+    let first = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
+    replica.submit(append(plain(1))).unwrap();
+    let again = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
+    assert!(matches!(again, Outcome::After(2, _)), "{again:?}");
     assert_eq!(offsets(&again), offsets(&first));
 }
 
-fn of_bytes(bytes: usize) -> Command {
+fn append_of_size(bytes: usize) -> Command {
     let mut builder = BatchBuilder::new(BatchSettings::default());
     builder.push(NOW_MS, None, Some(&vec![b'v'; bytes]));
     append(builder.build().unwrap())
 }
 
-/// The entries that follow the leader's own.
+/// Returns the sizes of the entries after the leader's empty entry.
 fn sizes(replica: &mut Replica) -> Vec<usize> {
     replica.propose();
     replica.log[1..].iter().map(|e| e.data.len()).collect()
 }
 
 #[test]
-fn an_entry_of_several_appends_is_bounded() {
+fn merged_entry_size_is_bounded() {
     let mut replica = Replica::leader();
-    replica.joins = true;
+    replica.coalesce = true;
     for _ in 0..20 {
-        replica.ask(of_bytes(7_000)).unwrap();
+        replica.submit(append_of_size(7_000)).unwrap();
     }
-    replica.ask(of_bytes(9_000)).unwrap();
-    replica.ask(of_bytes(100)).unwrap();
+    replica.submit(append_of_size(9_000)).unwrap();
+    replica.submit(append_of_size(100)).unwrap();
     let sizes = sizes(&mut replica);
     assert_eq!(sizes.len(), 3 + 1 + 1, "{sizes:?}");
     assert!(sizes.iter().all(|size| *size <= 64 * 1024), "{sizes:?}");
 }
 
 #[test]
-fn an_entry_of_several_appends_fits_the_log_it_is_for() {
-    let of_one = {
+fn merged_entry_respects_the_log_entry_limit() {
+    let single = {
         let mut replica = Replica::leader();
-        replica.ask(of_bytes(1_000)).unwrap();
+        replica.submit(append_of_size(1_000)).unwrap();
         sizes(&mut replica)[0]
     };
     for (max_entry_bytes, expected) in [
-        (3 * of_one, vec![3 * of_one, 3 * of_one, of_one]),
+        (3 * single, vec![3 * single, 3 * single, single]),
         (
-            3 * of_one - 1,
-            vec![2 * of_one, 2 * of_one, 2 * of_one, of_one],
+            3 * single - 1,
+            vec![2 * single, 2 * single, 2 * single, single],
         ),
-        (of_one, vec![of_one; 7]),
+        (single, vec![single; 7]),
     ] {
-        let mut replica = Replica::on_a_log(TopicConfig::default(), max_entry_bytes);
+        let mut replica = Replica::with_max_entry_bytes(TopicConfig::default(), max_entry_bytes);
         replica.lead(1);
-        replica.joins = true;
+        replica.coalesce = true;
         for _ in 0..7 {
-            replica.ask(of_bytes(1_000)).unwrap();
+            replica.submit(append_of_size(1_000)).unwrap();
         }
         assert_eq!(sizes(&mut replica), expected);
     }

@@ -1,12 +1,14 @@
-//! Random histories: rollback, take-over and restoring lose nothing and invent nothing.
+//! Property tests on random histories: rollback, leader change and snapshot restore neither lose
+//! nor invent state.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
 use proptest::prelude::*;
 
-/// A step of a random history. Producers keep their own sequence numbers, as clients do.
+/// One operation in a random history. Producers track their own sequence numbers, like real
+/// clients.
 #[derive(Clone, Debug)]
-enum Step {
+enum HistoryOp {
     Append { producer: usize, records: usize },
     Repeat { producer: usize },
     Gap { producer: usize },
@@ -18,22 +20,22 @@ enum Step {
     Drop,
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<HistoryOp>> {
     let producer = 0usize..3;
     prop::collection::vec(
         prop_oneof![
             4 => (producer.clone(), 1usize..5)
-                .prop_map(|(producer, records)| Step::Append { producer, records }),
-            2 => producer.clone().prop_map(|producer| Step::Repeat { producer }),
-            1 => producer.clone().prop_map(|producer| Step::Gap { producer }),
+                .prop_map(|(producer, records)| HistoryOp::Append { producer, records }),
+            2 => producer.clone().prop_map(|producer| HistoryOp::Repeat { producer }),
+            1 => producer.clone().prop_map(|producer| HistoryOp::Gap { producer }),
             2 => (producer.clone(), 1usize..5)
-                .prop_map(|(producer, records)| Step::Transactional { producer, records }),
+                .prop_map(|(producer, records)| HistoryOp::Transactional { producer, records }),
             2 => (producer, any::<bool>())
-                .prop_map(|(producer, is_commit)| Step::End { producer, is_commit }),
-            1 => (1usize..4).prop_map(|records| Step::Plain { records }),
-            1 => (0i64..60).prop_map(Step::DeleteTo),
-            2 => (0usize..4).prop_map(Step::Apply),
-            1 => Just(Step::Drop),
+                .prop_map(|(producer, is_commit)| HistoryOp::End { producer, is_commit }),
+            1 => (1usize..4).prop_map(|records| HistoryOp::Plain { records }),
+            1 => (0i64..60).prop_map(HistoryOp::DeleteTo),
+            2 => (0usize..4).prop_map(HistoryOp::Apply),
+            1 => Just(HistoryOp::Drop),
         ],
         0..40,
     )
@@ -45,52 +47,54 @@ struct Client {
     last: Option<(bool, i32, usize, (i64, i64))>,
 }
 
-/// Runs `steps` on a leader; accepted appends must be dense, repeats must get the original's offsets.
-fn run(replica: &mut Replica, clients: &mut [Client; 3], steps: &[Step]) {
+/// Runs `steps` on a leader. Checks that accepted appends get consecutive offsets and that retries
+/// get the original offsets.
+fn run(replica: &mut Replica, clients: &mut [Client; 3], steps: &[HistoryOp]) {
     let batch = |is_transactional, producer: usize, sequence, records| {
         if is_transactional {
             transactional(producer as i64, 0, sequence, records)
         } else {
-            of_producer(producer as i64, 0, sequence, records)
+            idempotent(producer as i64, 0, sequence, records)
         }
     };
     let mut next = replica.positions().3;
     for step in steps {
         match step {
-            Step::Append { producer, records } | Step::Transactional { producer, records } => {
-                let is_transactional = matches!(step, Step::Transactional { .. });
+            HistoryOp::Append { producer, records }
+            | HistoryOp::Transactional { producer, records } => {
+                let is_transactional = matches!(step, HistoryOp::Transactional { .. });
                 let client = &mut clients[*producer];
                 let sequence = client.next;
                 let sent = batch(is_transactional, *producer, sequence, *records);
-                if let Ok(answer) = replica.ask(append(sent)) {
-                    let found = offsets(&answer);
+                if let Ok(outcome) = replica.submit(append(sent)) {
+                    let found = offsets(&outcome);
                     assert_eq!(found, (next, next + *records as i64 - 1));
                     next = found.1 + 1;
                     client.next = producer::sequence_after(sequence, *records as i32);
                     client.last = Some((is_transactional, sequence, *records, found));
                 }
             }
-            Step::Repeat { producer } => {
+            HistoryOp::Repeat { producer } => {
                 let Some((kind, sequence, records, original)) = clients[*producer].last else {
                     continue;
                 };
-                let answer = replica
-                    .ask(append(batch(kind, *producer, sequence, records)))
+                let outcome = replica
+                    .submit(append(batch(kind, *producer, sequence, records)))
                     .unwrap();
                 assert!(
-                    !matches!(answer, Answer::At(..)),
+                    !matches!(outcome, Outcome::At(..)),
                     "a duplicate was appended"
                 );
-                assert_eq!(offsets(&answer), original);
+                assert_eq!(offsets(&outcome), original);
             }
-            Step::Gap { producer } => {
+            HistoryOp::Gap { producer } => {
                 if clients[*producer].last.is_some() {
                     let sequence = producer::sequence_after(clients[*producer].next, 1);
                     let sent = batch(false, *producer, sequence, 1);
-                    assert!(replica.ask(append(sent)).is_err());
+                    assert!(replica.submit(append(sent)).is_err());
                 }
             }
-            Step::End {
+            HistoryOp::End {
                 producer,
                 is_commit,
             } => {
@@ -99,24 +103,26 @@ fn run(replica: &mut Replica, clients: &mut [Client; 3], steps: &[Step]) {
                 } else {
                     ControlType::Abort
                 };
-                let answer = replica.ask(end(marker(*producer as i64, 0, kind))).unwrap();
-                assert_eq!(offsets(&answer), (next, next));
+                let outcome = replica
+                    .submit(append_marker(marker(*producer as i64, 0, kind)))
+                    .unwrap();
+                assert_eq!(offsets(&outcome), (next, next));
                 next += 1;
             }
-            Step::Plain { records } => {
-                let answer = replica.ask(append(plain(*records))).unwrap();
-                assert_eq!(offsets(&answer).0, next);
+            HistoryOp::Plain { records } => {
+                let outcome = replica.submit(append(plain(*records))).unwrap();
+                assert_eq!(offsets(&outcome).0, next);
                 next += *records as i64;
             }
-            Step::DeleteTo(offset) => {
+            HistoryOp::DeleteTo(offset) => {
                 let is_inside = *offset <= replica.positions().2;
-                assert_eq!(replica.ask(delete_to(*offset)).is_ok(), is_inside);
+                assert_eq!(replica.submit(delete_to(*offset)).is_ok(), is_inside);
             }
-            Step::Apply(count) => {
+            HistoryOp::Apply(count) => {
                 let to = replica.log.len().min(replica.applied + count);
                 replica.apply_to(to);
             }
-            Step::Drop => {
+            HistoryOp::Drop => {
                 let sent = plain(3);
                 replica.propose();
                 assert!(
@@ -127,14 +133,14 @@ fn run(replica: &mut Replica, clients: &mut [Client; 3], steps: &[Step]) {
                 );
             }
         }
-        if replica.making.is_none() {
+        if replica.open_entry.is_none() {
             assert_eq!(replica.positions().3, next);
         }
     }
     replica.propose();
 }
 
-/// Clients whose sequence numbers are about to wrap.
+/// Returns clients that start at sequence `first`, which may be close to wrapping.
 fn clients(first: i32) -> [Client; 3] {
     [(); 3].map(|()| Client {
         next: first,
@@ -148,14 +154,14 @@ fn first_sequence() -> impl Strategy<Value = i32> {
 
 proptest! {
     #[test]
-    fn after_a_rollback_only_what_was_applied_remains(
+    fn rollback_keeps_only_applied_entries(
         before in steps(),
         after in steps(),
         first in first_sequence(),
         joins: bool,
     ) {
         let mut replica = Replica::leader();
-        replica.joins = joins;
+        replica.coalesce = joins;
         run(&mut replica, &mut clients(first), &before);
         replica.follow();
         replica.truncate();
@@ -166,20 +172,21 @@ proptest! {
         prop_assert_eq!(replica.positions(), fresh.positions());
         replica.lead(2);
         fresh.lead(2);
-        fresh.joins = joins;
-        // Clients that know nothing of what came before: whatever the old leader said, the new one starts from the log.
+        fresh.coalesce = joins;
+        // These clients ignore earlier responses. The new leader's state must depend only on the
+        // log.
         for step in &after {
             let command = || match step {
-                Step::Append { producer, records } => {
-                    append(of_producer(*producer as i64, 1, 0, *records))
+                HistoryOp::Append { producer, records } => {
+                    append(idempotent(*producer as i64, 1, 0, *records))
                 }
-                Step::Transactional { producer, records } => {
+                HistoryOp::Transactional { producer, records } => {
                     append(transactional(*producer as i64, 0, first, *records))
                 }
-                Step::DeleteTo(offset) => delete_to(*offset),
+                HistoryOp::DeleteTo(offset) => delete_to(*offset),
                 _ => append(plain(1)),
             };
-            prop_assert_eq!(replica.ask(command()), fresh.ask(command()));
+            prop_assert_eq!(replica.submit(command()), fresh.submit(command()));
         }
         replica.apply_all();
         fresh.apply_all();
@@ -187,14 +194,14 @@ proptest! {
     }
 
     #[test]
-    fn a_new_leader_takes_over_what_is_not_applied(
+    fn new_leader_inherits_unapplied_entries(
         before in steps(),
         after in steps(),
         first in first_sequence(),
         joins: bool,
     ) {
         let mut replica = Replica::leader();
-        replica.joins = joins;
+        replica.coalesce = joins;
         let mut clients = clients(first);
         run(&mut replica, &mut clients, &before);
         let end = replica.positions().3;
@@ -206,7 +213,7 @@ proptest! {
         let led: Vec<_> = (0..4).map(|e| replica.partition.view().end_offset_for(e)).collect();
         replica.follow();
         let followed: Vec<_> = (0..4).map(|e| replica.partition.view().end_offset_for(e)).collect();
-        prop_assert_eq!(led, followed, "the leader's epochs are the committed ones");
+        prop_assert_eq!(led, followed, "the leader's epochs must match the committed epochs");
         let mut fresh = Replica::new(TopicConfig::default());
         fresh.log = replica.log.clone();
         fresh.apply_all();
@@ -214,14 +221,14 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_partition_goes_on_like_the_one_it_came_from(
+    fn restored_partition_behaves_like_the_original(
         before in steps(),
         after in steps(),
         first in first_sequence(),
         joins: bool,
     ) {
         let mut replica = Replica::leader();
-        replica.joins = joins;
+        replica.coalesce = joins;
         let mut known = clients(first);
         run(&mut replica, &mut known, &before);
         replica.apply_all();
@@ -231,8 +238,8 @@ proptest! {
             log: replica.log.clone(),
             applied: replica.applied,
             term: replica.term,
-            joins: replica.joins,
-            making: None,
+            coalesce: replica.coalesce,
+            open_entry: None,
         };
         prop_assert_eq!(copy.snapshot(), bytes);
         prop_assert_eq!(copy.positions(), replica.positions());
@@ -250,14 +257,15 @@ proptest! {
     }
 
     #[test]
-    fn appends_that_share_an_entry_mean_what_they_mean_apart(steps in steps(), first in first_sequence()) {
-        // What is applied when, and so how far records may be deleted, depends on the entries.
-        let steps: Vec<Step> = steps
+    fn merged_appends_are_equivalent_to_separate_appends(steps in steps(), first in first_sequence()) {
+        // Skip these steps: how much is applied, and so how far records may be deleted, depends on
+        // entry boundaries.
+        let steps: Vec<HistoryOp> = steps
             .into_iter()
-            .filter(|step| !matches!(step, Step::Apply(_) | Step::DeleteTo(_)))
+            .filter(|step| !matches!(step, HistoryOp::Apply(_) | HistoryOp::DeleteTo(_)))
             .collect();
         let (mut apart, mut together) = (Replica::leader(), Replica::leader());
-        together.joins = true;
+        together.coalesce = true;
         run(&mut apart, &mut clients(first), &steps);
         run(&mut together, &mut clients(first), &steps);
         let records = |replica: &Replica| {

@@ -1,17 +1,18 @@
-//! The state machine of a partition, driven without raft: a log, an applied index, and what a leader is told.
+//! Tests of the partition state machine. A fake replica with a log and an applied index drives it
+//! in place of raft.
 
 #![allow(clippy::unwrap_used)]
 
 mod appends;
 mod histories;
-mod refusals;
+mod rejections;
 mod replicas;
 mod scripts;
-use super::shared::IN_TURN;
+use super::view::RETRY_WINDOW;
 use super::*;
-use millrace_common::ports::{FOUNDING_TERM, Joined, Prepared, StateMachine};
-use millrace_common::ids::Offset;
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PreparedCommand, StateMachine};
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, Snapshot};
@@ -19,7 +20,7 @@ use std::time::Instant;
 
 const NOW_MS: i64 = 1_000_000;
 
-/// Of a log with segments as large as in production.
+/// The entry size limit of a log with production-sized segments.
 const MAX_ENTRY_BYTES: usize = 64 << 20;
 
 fn batch_of(records: usize, settings: BatchSettings) -> Bytes {
@@ -34,7 +35,7 @@ fn plain(records: usize) -> Bytes {
     batch_of(records, BatchSettings::default())
 }
 
-fn of_producer(producer_id: i64, epoch: i16, sequence: i32, records: usize) -> Bytes {
+fn idempotent(producer_id: i64, epoch: i16, sequence: i32, records: usize) -> Bytes {
     batch_of(
         records,
         BatchSettings {
@@ -75,17 +76,17 @@ fn marker(producer_id: i64, epoch: i16, kind: ControlType) -> Bytes {
 }
 
 fn append(batches: Bytes) -> Command {
-    append_of(Origin::Client, batches, NOW_MS)
+    append_of(AppendOrigin::Client, batches, NOW_MS)
 }
 
-fn end(batches: Bytes) -> Command {
-    let origin = Origin::TransactionMarkers {
+fn append_marker(batches: Bytes) -> Command {
+    let origin = AppendOrigin::TransactionMarkers {
         transaction_version: 1,
     };
     append_of(origin, batches, NOW_MS)
 }
 
-fn append_of(origin: Origin, batches: Bytes, now_ms: i64) -> Command {
+fn append_of(origin: AppendOrigin, batches: Bytes, now_ms: i64) -> Command {
     let append = Append::new(batches, now_ms, origin, &TopicConfig::default());
     Command::Append(append.unwrap())
 }
@@ -96,19 +97,19 @@ fn delete_to(offset: i64) -> Command {
     })
 }
 
-/// A replica and its log; entry `i` of the log has index `i + 1`.
+/// A replica and its log. `log[i]` has raft index `i + 1`.
 struct Replica {
     partition: Partition,
     log: Vec<Entry>,
     applied: usize,
     term: u64,
-    /// Whether commands join the entry that is being made, as they do when they wait together.
-    joins: bool,
-    making: Option<(Bytes, Vec<Bytes>)>,
+    /// Whether commands are merged into the open entry, as they are when queued together.
+    coalesce: bool,
+    open_entry: Option<(Bytes, Vec<Bytes>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Answer {
+enum Outcome {
     At(u64, Output),
     After(u64, Output),
     Done(Output),
@@ -116,21 +117,21 @@ enum Answer {
 
 impl Replica {
     fn new(config: TopicConfig) -> Replica {
-        Replica::on_a_log(config, MAX_ENTRY_BYTES)
+        Replica::with_max_entry_bytes(config, MAX_ENTRY_BYTES)
     }
 
-    fn on_a_log(config: TopicConfig, max_entry_bytes: usize) -> Replica {
+    fn with_max_entry_bytes(config: TopicConfig, max_entry_bytes: usize) -> Replica {
         Replica {
             partition: Partition::new(config, max_entry_bytes),
             log: Vec::new(),
             applied: 0,
             term: 0,
-            joins: false,
-            making: None,
+            coalesce: false,
+            open_entry: None,
         }
     }
 
-    /// A leader with nothing in its log but its own empty entry.
+    /// Returns a leader whose log contains only its own empty entry.
     fn leader() -> Replica {
         let mut replica = Replica::new(TopicConfig::default());
         replica.lead(1);
@@ -139,11 +140,14 @@ impl Replica {
 
     fn lead(&mut self, epoch: u64) {
         self.propose();
-        self.term = FOUNDING_TERM + 1 + epoch;
-        self.partition.lead(self.term, &self.log[self.applied..]);
-        // What producers sent to whoever led before was long ago.
-        if let Some(long_ago) = Instant::now().checked_sub(IN_TURN) {
-            self.partition.view().note_refused_at(long_ago);
+        self.term = BOOTSTRAP_TERM + 1 + epoch;
+        self.partition
+            .become_leader(self.term, &self.log[self.applied..]);
+        // Expire the retry window that a leader change opens.
+        if let Some(long_ago) = Instant::now().checked_sub(RETRY_WINDOW) {
+            self.partition
+                .view()
+                .record_retriable_rejection_at(long_ago);
         }
         self.push(Bytes::new(), Bytes::new());
     }
@@ -160,45 +164,45 @@ impl Replica {
         index
     }
 
-    fn ask(&mut self, command: Command) -> Result<Answer, Refusal> {
+    fn submit(&mut self, command: Command) -> Result<Outcome, PartitionRejection> {
         let mut command = command;
-        if let Some((header, parts)) = &mut self.making {
-            match self.partition.join(self.term, command) {
-                Joined::Part {
+        if let Some((header, parts)) = &mut self.open_entry {
+            match self.partition.merge(self.term, command) {
+                MergeResult::Merged {
                     context,
                     data,
                     output,
                 } => {
                     *header = context;
                     parts.push(data);
-                    return Ok(Answer::At(self.log.len() as u64 + 1, output));
+                    return Ok(Outcome::At(self.log.len() as u64 + 1, output));
                 }
-                Joined::Refused(refusal) => return Err(refusal),
-                Joined::Apart(apart) => command = apart,
+                MergeResult::Rejected(rejection) => return Err(rejection),
+                MergeResult::Separate(apart) => command = apart,
             }
         }
         self.propose();
         Ok(match self.partition.prepare(self.term, command)? {
-            Prepared::Entry {
+            PreparedCommand::Entry {
                 context,
                 data,
                 output,
             } => {
                 let index = self.log.len() as u64 + 1;
-                self.making = Some((context, vec![data]));
-                if !(self.joins && self.partition.may_grow()) {
+                self.open_entry = Some((context, vec![data]));
+                if !(self.coalesce && self.partition.can_merge()) {
                     self.propose();
                 }
-                Answer::At(index, output)
+                Outcome::At(index, output)
             }
-            Prepared::After { index, output } => Answer::After(index, output),
-            Prepared::Done(output) => Answer::Done(output),
+            PreparedCommand::After { index, output } => Outcome::After(index, output),
+            PreparedCommand::Done(output) => Outcome::Done(output),
         })
     }
 
-    /// Before anything but another command.
+    /// Proposes the open entry, if any. Must be called before any operation other than `submit`.
     fn propose(&mut self) {
-        if let Some((context, mut parts)) = self.making.take() {
+        if let Some((context, mut parts)) = self.open_entry.take() {
             let data = match parts.len() {
                 1 => parts.remove(0),
                 _ => parts.concat().into(),
@@ -222,10 +226,10 @@ impl Replica {
 
     fn follow(&mut self) {
         self.propose();
-        self.partition.follow(self.term, 2);
+        self.partition.become_follower(self.term, 2);
     }
 
-    /// Loses all entries that are not applied.
+    /// Drops all unapplied entries.
     fn truncate(&mut self) {
         self.log.truncate(self.applied);
         let positions = self.partition.view().positions();
@@ -258,10 +262,10 @@ fn restored(bytes: &[u8]) -> Partition {
     partition
 }
 
-fn offsets(answer: &Answer) -> (i64, i64) {
-    let (Answer::At(_, output) | Answer::After(_, output) | Answer::Done(output)) = answer;
+fn offsets(outcome: &Outcome) -> (i64, i64) {
+    let (Outcome::At(_, output) | Outcome::After(_, output) | Outcome::Done(output)) = outcome;
     let Output::Appended(appended) = output else {
-        panic!("not an append: {answer:?}");
+        panic!("not an append: {outcome:?}");
     };
     (appended.base_offset.0, appended.last_offset.0)
 }

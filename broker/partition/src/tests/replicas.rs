@@ -1,4 +1,4 @@
-//! What a replica shows of its history, and when it can no longer be trusted.
+//! Tests of a replica's epoch and abort history, and of the faults that take it offline.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
@@ -7,10 +7,14 @@ use millrace_common::entry::{EntryHeader, EntryKind};
 #[test]
 fn aborted_transactions_are_found_by_fetches_that_overlap_them() {
     let mut replica = Replica::leader();
-    replica.ask(append(transactional(1, 0, 0, 3))).unwrap();
-    replica.ask(append(transactional(2, 0, 0, 3))).unwrap();
-    replica.ask(end(marker(1, 0, ControlType::Abort))).unwrap();
-    replica.ask(end(marker(2, 0, ControlType::Commit))).unwrap();
+    replica.submit(append(transactional(1, 0, 0, 3))).unwrap();
+    replica.submit(append(transactional(2, 0, 0, 3))).unwrap();
+    replica
+        .submit(append_marker(marker(1, 0, ControlType::Abort)))
+        .unwrap();
+    replica
+        .submit(append_marker(marker(2, 0, ControlType::Commit)))
+        .unwrap();
     replica.apply_all();
     let view = replica.partition.view();
     let found = view.aborted_in(Offset(0), Offset(8));
@@ -20,7 +24,7 @@ fn aborted_transactions_are_found_by_fetches_that_overlap_them() {
     assert_eq!(found[0].last_offset, Offset(6));
     assert_eq!(found[0].last_stable, Offset(3));
     assert!(view.aborted_in(Offset(7), Offset(8)).is_empty());
-    replica.ask(delete_to(7)).unwrap();
+    replica.submit(delete_to(7)).unwrap();
     replica.apply_all();
     assert!(view.aborted_in(Offset(0), Offset(8)).is_empty());
 }
@@ -30,83 +34,83 @@ fn only_the_leader_of_the_term_accepts_commands() {
     let mut replica = Replica::leader();
     replica.follow();
     assert_eq!(
-        replica.ask(append(plain(1))),
-        Err(Refusal::NotLeader { term: replica.term })
+        replica.submit(append(plain(1))),
+        Err(PartitionRejection::NotLeader { term: replica.term })
     );
     let term = replica.term;
     replica.lead(2);
     assert!(matches!(
         replica.partition.prepare(term, append(plain(1))),
-        Err(Refusal::NotLeader { .. })
+        Err(PartitionRejection::NotLeader { .. })
     ));
     replica.lead(1 << 31);
     assert_eq!(
-        replica.ask(append(plain(1))),
-        Err(Refusal::TermTooLarge { term: replica.term })
+        replica.submit(append(plain(1))),
+        Err(PartitionRejection::TermTooLarge { term: replica.term })
     );
 }
 
 #[test]
 fn leader_epochs_end_where_the_next_leader_began() {
     let mut replica = Replica::leader();
-    replica.ask(append(plain(4))).unwrap();
+    replica.submit(append(plain(4))).unwrap();
     replica.lead(3);
-    replica.ask(append(plain(2))).unwrap();
+    replica.submit(append(plain(2))).unwrap();
     let view = replica.partition.view();
     assert_eq!(view.end_offset_for(1), Some((1, Offset(4))));
     assert_eq!(view.end_offset_for(3), Some((3, Offset(6))));
     replica.apply_all();
     assert_eq!(view.end_offset_for(2), Some((1, Offset(4))));
     assert_eq!(view.epoch_at(Offset(4)), Some(3));
-    replica.ask(delete_to(5)).unwrap();
+    replica.submit(delete_to(5)).unwrap();
     replica.apply_all();
     assert_eq!(view.end_offset_for(1), Some((1, Offset(5))));
     assert_eq!(view.epoch_at(Offset(5)), Some(3));
-    let led = (view.end_offset_for(3), view.end_offset_for(1));
+    let as_leader = (view.end_offset_for(3), view.end_offset_for(1));
     replica.follow();
-    assert_eq!((view.end_offset_for(3), view.end_offset_for(1)), led);
+    assert_eq!((view.end_offset_for(3), view.end_offset_for(1)), as_leader);
 }
 
 #[test]
-fn an_entry_that_does_not_fit_is_a_fault() {
+fn inconsistent_entry_is_a_fault() {
     let mut replica = Replica::leader();
-    replica.ask(append(plain(4))).unwrap();
+    replica.submit(append(plain(4))).unwrap();
     let header = EntryHeader {
         kind: EntryKind::Batches,
         base_offset: Offset(0),
-        offsets: 5,
+        offset_count: 5,
         max_timestamp_ms: 0,
     };
     let mut entry = replica.log[1].clone();
     entry.context = header.encode();
     assert!(matches!(
         replica.partition.apply(&entry),
-        Err(Fault::Length { .. })
+        Err(PartitionFault::LengthMismatch { .. })
     ));
     let mut entry = replica.log[1].clone();
     entry.context = Bytes::from_static(b"later");
     assert!(matches!(
         replica.partition.apply(&entry),
-        Err(Fault::UnknownEntry { index: 2, .. })
+        Err(PartitionFault::UnknownEntry { index: 2, .. })
     ));
     let mut entry = replica.log[1].clone();
     entry.data = entry.data.slice(..20);
     assert!(matches!(
         replica.partition.apply(&entry),
-        Err(Fault::Batch { .. })
+        Err(PartitionFault::Batch { .. })
     ));
     let entry = replica.log[1].clone();
     replica.partition.apply(&entry).unwrap();
     assert!(matches!(
         replica.partition.apply(&entry),
-        Err(Fault::Gap { .. })
+        Err(PartitionFault::OffsetGap { .. })
     ));
 }
 
 #[test]
-fn a_damaged_snapshot_is_refused() {
+fn corrupt_snapshot_is_rejected() {
     let mut replica = Replica::leader();
-    replica.ask(append(of_producer(1, 0, 0, 5))).unwrap();
+    replica.submit(append(idempotent(1, 0, 0, 5))).unwrap();
     replica.apply_all();
     let good = replica.snapshot();
     for at in 0..good.len() {
@@ -125,14 +129,14 @@ fn a_damaged_snapshot_is_refused() {
 }
 
 #[test]
-fn an_idle_producer_is_forgotten_and_may_then_begin_anywhere() {
+fn expired_producer_may_restart_at_any_sequence() {
     let day_ms = 24 * 60 * 60 * 1000;
     let mut replica = Replica::leader();
-    replica.ask(append(of_producer(1, 0, 0, 5))).unwrap();
+    replica.submit(append(idempotent(1, 0, 0, 5))).unwrap();
     replica.apply_all();
     assert_eq!(replica.partition.expire_producers(0), 0);
     assert_eq!(replica.partition.expire_producers(day_ms - 1), 0);
-    assert!(replica.ask(append(of_producer(1, 0, 40, 1))).is_err());
+    assert!(replica.submit(append(idempotent(1, 0, 40, 1))).is_err());
     assert_eq!(replica.partition.expire_producers(day_ms), 1);
-    replica.ask(append(of_producer(1, 0, 40, 1))).unwrap();
+    replica.submit(append(idempotent(1, 0, 40, 1))).unwrap();
 }

@@ -1,12 +1,13 @@
-//! Golden scripts: what a leader answers, and where the positions are.
+//! Golden tests: scripts of commands, with the leader's results and the resulting offsets.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
 use expect_test::{Expect, expect};
 use std::fmt::Write;
 
-/// One command a line: `append PID EPOCH SEQUENCE COUNT`, `txn ...`, `commit PID EPOCH`, `abort PID EPOCH`, `plain COUNT`,
-/// `delete OFFSET`, `apply`, `lead EPOCH`, `follow`, `drop PID EPOCH SEQUENCE COUNT` (raft drops the proposal).
+/// Runs a script with one command per line: `append PID EPOCH SEQUENCE COUNT`, `txn ...`, `commit
+/// PID EPOCH`, `abort PID EPOCH`, `plain COUNT`, `delete OFFSET`, `apply`, `lead EPOCH`, `follow`,
+/// or `drop PID EPOCH SEQUENCE COUNT` (raft drops the proposal).
 fn check(script: &str, expected: Expect) {
     let mut replica = Replica::leader();
     let mut trace = String::new();
@@ -15,10 +16,10 @@ fn check(script: &str, expected: Expect) {
         let verb = words.next().unwrap();
         let n: Vec<i64> = words.map(|w| w.parse().unwrap()).collect();
         let command = match verb {
-            "append" | "drop" => append(of_producer(n[0], n[1] as i16, n[2] as i32, n[3] as usize)),
+            "append" | "drop" => append(idempotent(n[0], n[1] as i16, n[2] as i32, n[3] as usize)),
             "txn" => append(transactional(n[0], n[1] as i16, n[2] as i32, n[3] as usize)),
-            "commit" => end(marker(n[0], n[1] as i16, ControlType::Commit)),
-            "abort" => end(marker(n[0], n[1] as i16, ControlType::Abort)),
+            "commit" => append_marker(marker(n[0], n[1] as i16, ControlType::Commit)),
+            "abort" => append_marker(marker(n[0], n[1] as i16, ControlType::Abort)),
             "plain" => append(plain(n[0] as usize)),
             "delete" => delete_to(n[0]),
             other => {
@@ -43,14 +44,14 @@ fn check(script: &str, expected: Expect) {
         let outcome = if verb == "drop" {
             match replica.partition.prepare(replica.term, command) {
                 Ok(_) => "dropped".to_owned(),
-                Err(refusal) => format!("refused: {refusal}"),
+                Err(rejection) => format!("rejected: {rejection}"),
             }
         } else {
-            match replica.ask(command) {
-                Ok(Answer::At(index, output)) => format!("entry {index}, {}", show(output)),
-                Ok(Answer::After(index, output)) => format!("after {index}, {}", show(output)),
-                Ok(Answer::Done(output)) => format!("done, {}", show(output)),
-                Err(refusal) => format!("refused: {refusal}"),
+            match replica.submit(command) {
+                Ok(Outcome::At(index, output)) => format!("entry {index}, {}", show(output)),
+                Ok(Outcome::After(index, output)) => format!("after {index}, {}", show(output)),
+                Ok(Outcome::Done(output)) => format!("done, {}", show(output)),
+                Err(rejection) => format!("rejected: {rejection}"),
             }
         };
         writeln!(trace, "{line}: {outcome}").unwrap();
@@ -66,7 +67,7 @@ fn show(output: Output) -> String {
 }
 
 #[test]
-fn a_duplicate_waits_for_its_original_and_is_done_once_that_is_committed() {
+fn duplicate_completes_when_its_original_is_committed() {
     check(
         "append 1 0 0 5
          append 1 0 5 5
@@ -88,7 +89,7 @@ fn a_duplicate_waits_for_its_original_and_is_done_once_that_is_committed() {
 }
 
 #[test]
-fn what_a_deposed_leader_proposed_is_forgotten_with_its_sequences() {
+fn deposed_leader_discards_proposals_and_their_sequences() {
     check(
         "append 1 0 0 5
          apply

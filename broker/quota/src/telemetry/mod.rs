@@ -1,38 +1,43 @@
-//! Clients' own metrics (KIP-714): who is asked to push what, whether a push is accepted, and what the pushes said.
+//! Client telemetry (KIP-714): matches clients to subscriptions, validates their pushes and stores
+//! the pushed metrics.
 //!
-//! Subscriptions are settings of the cluster (`client-metrics`); what is pushed here is shown here, and nowhere else. A [`State`] is told
-//! the time and decides as Kafka's manager does; [`Telemetry`] is the handle that requests and `/metrics` share.
+//! Subscriptions are cluster configs (`client-metrics`). Pushed metrics are exposed only by the
+//! broker that received them. [`TelemetryState`] takes the time as a parameter and follows the
+//! rules of Kafka's `ClientMetricsManager`. [`Telemetry`] is the handle shared by request handlers
+//! and `/metrics`.
 
 pub mod otlp;
 pub mod series;
 
-use millrace_config::{ClientMetricsSettings, Selector};
-use millrace_metadata::Image;
-use otlp::{Malformed, Sample};
+use millrace_config::{ClientMetricsSettings, ClientSelector};
+use millrace_metadata::MetadataImage;
+use otlp::{MalformedPayload, Sample};
 use regex::Regex;
-use series::{Series, Store};
+use series::{Series, SeriesStore};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// As in Kafka. When there are more, the one that was silent longest is forgotten.
+/// Maximum tracked client instances, as in Kafka. At the limit, the least recently seen instance is
+/// evicted.
 const MAX_INSTANCES: usize = 16_384;
 
-/// Who is silent for three intervals, and so long, is forgotten with all that it pushed.
+/// An instance and its metrics expire after three push intervals of inactivity, but no sooner than
+/// this.
 const MIN_EXPIRY: Duration = Duration::from_secs(60);
 
-/// How often it is looked who is to be forgotten.
-const SWEEP: Duration = Duration::from_secs(5);
+/// How often to check for expired instances.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// When nobody asks for anything, clients ask again after so long.
+/// The push interval for clients that match no subscription. They check again after this long.
 const DEFAULT_INTERVAL_MS: i32 = 5 * 60 * 1000;
 
-const ALL: &str = "*";
+const ALL_METRICS: &str = "*";
 
-/// What a client is known by.
+/// The attributes of a client that subscriptions match against.
 #[derive(Clone, Debug, Default)]
-pub struct Client {
+pub struct TelemetryClient {
     pub client_id: String,
     pub instance: Uuid,
     pub software_name: String,
@@ -41,54 +46,54 @@ pub struct Client {
     pub source_port: u16,
 }
 
-impl Client {
-    fn is_matched(&self, selectors: &BTreeMap<Selector, Regex>) -> bool {
+impl TelemetryClient {
+    fn matches(&self, selectors: &BTreeMap<ClientSelector, Regex>) -> bool {
         selectors.iter().all(|(selector, pattern)| match selector {
-            Selector::ClientId => pattern.is_match(&self.client_id),
-            Selector::ClientInstanceId => {
+            ClientSelector::ClientId => pattern.is_match(&self.client_id),
+            ClientSelector::ClientInstanceId => {
                 pattern.is_match(&millrace_wire::uuid::to_text(self.instance))
             }
-            Selector::SoftwareName => pattern.is_match(&self.software_name),
-            Selector::SoftwareVersion => pattern.is_match(&self.software_version),
-            Selector::SourceAddress => pattern.is_match(&self.source_address),
-            Selector::SourcePort => pattern.is_match(&self.source_port.to_string()),
+            ClientSelector::SoftwareName => pattern.is_match(&self.software_name),
+            ClientSelector::SoftwareVersion => pattern.is_match(&self.software_version),
+            ClientSelector::SourceAddress => pattern.is_match(&self.source_address),
+            ClientSelector::SourcePort => pattern.is_match(&self.source_port.to_string()),
         })
     }
 }
 
-/// What a client is asked for.
+/// The metrics that a client must push, merged from all subscriptions that match it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
     pub id: i32,
     pub interval_ms: i32,
-    /// The beginnings of names.
+    /// Metric name prefixes.
     pub metrics: Arc<[String]>,
 }
 
 impl Subscription {
-    fn asks_for(&self, metric: &str) -> bool {
+    fn includes(&self, metric: &str) -> bool {
         let mut prefixes = self.metrics.iter();
-        prefixes.any(|prefix| prefix == ALL || metric.starts_with(prefix.as_str()))
+        prefixes.any(|prefix| prefix == ALL_METRICS || metric.starts_with(prefix.as_str()))
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    #[error("the request comes before the push interval is over")]
+pub enum TelemetryError {
+    #[error("the request arrived before the push interval elapsed")]
     TooSoon,
-    #[error("the client has said that it ends")]
+    #[error("the client has already sent its terminating push")]
     Terminated,
     #[error("the subscription has changed")]
     UnknownSubscription,
-    #[error("no codec has this number")]
+    #[error("unknown compression type")]
     UnsupportedCompression,
-    #[error("more than telemetry.max.bytes")]
+    #[error("the payload exceeds telemetry.max.bytes")]
     TooLarge,
 }
 
-/// A push, before its metrics are looked at.
+/// The fields of a push that are validated before its metrics are decoded.
 #[derive(Clone, Copy, Debug)]
-pub struct Push {
+pub struct PushInfo {
     pub subscription_id: i32,
     pub is_terminating: bool,
     pub is_compression_known: bool,
@@ -97,60 +102,60 @@ pub struct Push {
 }
 
 #[derive(Debug)]
-struct Instance {
-    /// Of the subscriptions that it was given.
+struct ClientInstance {
+    /// The generation of the subscriptions that `subscription` was computed from.
     generation: u64,
     subscription: Subscription,
-    got_at: Option<Instant>,
+    subscribed_at: Option<Instant>,
     pushed_at: Option<Instant>,
-    heard_at: Instant,
-    last_error: Option<Refusal>,
+    last_seen: Instant,
+    last_error: Option<TelemetryError>,
     is_terminating: bool,
 }
 
-impl Instance {
+impl ClientInstance {
     fn interval(&self) -> Duration {
         Duration::from_millis(u64::try_from(self.subscription.interval_ms).unwrap_or(0))
     }
 
     fn is_expired(&self, now: Instant) -> bool {
         let expiry = (3 * self.interval()).max(MIN_EXPIRY);
-        now.saturating_duration_since(self.heard_at) > expiry
+        now.saturating_duration_since(self.last_seen) > expiry
     }
 }
 
 #[derive(Debug)]
-struct Compiled {
+struct CompiledSubscription {
     settings: ClientMetricsSettings,
-    selectors: BTreeMap<Selector, Regex>,
+    selectors: BTreeMap<ClientSelector, Regex>,
 }
 
 #[derive(Debug)]
-pub struct State {
-    /// Of the image that the subscriptions are from.
+pub struct TelemetryState {
+    /// The version of the metadata image that the subscriptions came from.
     version: Option<u64>,
     generation: u64,
-    subscriptions: BTreeMap<String, Compiled>,
-    instances: HashMap<Uuid, Instance>,
-    store: Store,
+    subscriptions: BTreeMap<String, CompiledSubscription>,
+    instances: HashMap<Uuid, ClientInstance>,
+    store: SeriesStore,
     next_sweep: Option<Instant>,
 }
 
-impl State {
-    fn new() -> State {
-        State {
+impl TelemetryState {
+    fn new() -> TelemetryState {
+        TelemetryState {
             version: None,
             generation: 0,
             subscriptions: BTreeMap::new(),
             instances: HashMap::new(),
-            store: Store::default(),
+            store: SeriesStore::default(),
             next_sweep: None,
         }
     }
 
-    /// Goes by what is set now.
-    fn follow(&mut self, image: &Image) {
-        // Who asked a moment earlier may come a moment later, with an older image.
+    /// Updates the subscriptions from the metadata image.
+    fn update(&mut self, image: &MetadataImage) {
+        // Concurrent requests can arrive here out of order, so ignore older images.
         if self.version >= Some(image.version) {
             return;
         }
@@ -160,8 +165,10 @@ impl State {
             (name.to_owned(), ClientMetricsSettings::from_stored(pairs))
         });
         let all: BTreeMap<String, ClientMetricsSettings> = all.collect();
-        let now = self.subscriptions.iter();
-        let is_same = now.map(|(name, one)| (name, &one.settings)).eq(all.iter());
+        let current = self.subscriptions.iter();
+        let is_same = current
+            .map(|(name, entry)| (name, &entry.settings))
+            .eq(all.iter());
         if is_same {
             return;
         }
@@ -170,7 +177,7 @@ impl State {
             let selectors = settings.selectors();
             (
                 name,
-                Compiled {
+                CompiledSubscription {
                     settings,
                     selectors,
                 },
@@ -179,59 +186,63 @@ impl State {
         self.subscriptions = all.into_iter().map(compile).collect();
     }
 
-    fn subscription(&self, client: &Client) -> Subscription {
+    fn subscription(&self, client: &TelemetryClient) -> Subscription {
         let mut interval_ms = DEFAULT_INTERVAL_MS;
         let mut metrics = BTreeSet::new();
-        for one in self.subscriptions.values() {
-            if client.is_matched(&one.selectors) {
-                interval_ms = interval_ms.min(one.settings.interval_ms());
-                metrics.extend(one.settings.metrics().map(str::to_owned));
+        for entry in self.subscriptions.values() {
+            if client.matches(&entry.selectors) {
+                interval_ms = interval_ms.min(entry.settings.interval_ms());
+                metrics.extend(entry.settings.metrics().map(str::to_owned));
             }
         }
-        if metrics.contains(ALL) {
-            metrics = BTreeSet::from([ALL.to_owned()]);
+        if metrics.contains(ALL_METRICS) {
+            metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
         }
         let metrics: Arc<[String]> = metrics.into_iter().collect();
-        let mut sum = crc32c::crc32c(metrics.join(",").as_bytes());
-        sum = crc32c::crc32c_append(sum, &interval_ms.to_be_bytes());
-        sum = crc32c::crc32c_append(sum, client.instance.as_bytes());
+        let mut checksum = crc32c::crc32c(metrics.join(",").as_bytes());
+        checksum = crc32c::crc32c_append(checksum, &interval_ms.to_be_bytes());
+        checksum = crc32c::crc32c_append(checksum, client.instance.as_bytes());
         Subscription {
-            id: sum.cast_signed(),
+            id: checksum.cast_signed(),
             interval_ms,
             metrics,
         }
     }
 
-    /// The client's own place, made when it is new and anew when what it is asked for may have changed.
-    fn instance(&mut self, now: Instant, client: &Client) -> &mut Instance {
+    /// Returns the client's instance, creating it if it is new and resetting it if the
+    /// subscriptions have changed.
+    fn instance(&mut self, now: Instant, client: &TelemetryClient) -> &mut ClientInstance {
         self.sweep(now);
         let known = self.instances.get(&client.instance);
         if known.is_none_or(|known| known.generation != self.generation) {
             if known.is_none() && self.instances.len() >= MAX_INSTANCES {
-                self.forget_one();
+                self.evict_oldest();
             }
-            let instance = Instance {
+            let instance = ClientInstance {
                 generation: self.generation,
                 subscription: self.subscription(client),
-                got_at: None,
+                subscribed_at: None,
                 pushed_at: None,
-                heard_at: now,
+                last_seen: now,
                 last_error: None,
                 is_terminating: false,
             };
             self.instances.insert(client.instance, instance);
         }
         let instance = self.instances.get_mut(&client.instance);
-        let instance = instance.expect("it was there, or was put there");
-        instance.heard_at = now;
+        let instance = instance.expect("the instance exists or was just inserted");
+        instance.last_seen = now;
         instance
     }
 
-    fn forget_one(&mut self) {
-        let silent = self.instances.iter().min_by_key(|(_, one)| one.heard_at);
-        if let Some(id) = silent.map(|(id, _)| *id) {
+    fn evict_oldest(&mut self) {
+        let oldest = self
+            .instances
+            .iter()
+            .min_by_key(|(_, entry)| entry.last_seen);
+        if let Some(id) = oldest.map(|(id, _)| *id) {
             self.instances.remove(&id);
-            self.store.forget(&id);
+            self.store.remove(&id);
         }
     }
 
@@ -239,29 +250,33 @@ impl State {
         if self.next_sweep.is_some_and(|next| now < next) {
             return;
         }
-        self.next_sweep = Some(now + SWEEP);
+        self.next_sweep = Some(now + SWEEP_INTERVAL);
         let store = &mut self.store;
         self.instances.retain(|id, instance| {
             let is_expired = instance.is_expired(now);
             if is_expired {
-                store.forget(id);
+                store.remove(id);
             }
             !is_expired
         });
     }
 
-    fn ask(&mut self, now: Instant, client: &Client) -> Result<Subscription, Refusal> {
+    fn get_subscription(
+        &mut self,
+        now: Instant,
+        client: &TelemetryClient,
+    ) -> Result<Subscription, TelemetryError> {
         let instance = self.instance(now, client);
-        let last = instance.got_at.max(instance.pushed_at);
+        let last = instance.subscribed_at.max(instance.pushed_at);
         let is_due =
             last.is_none_or(|last| now.saturating_duration_since(last) >= instance.interval());
         if is_due {
-            instance.got_at = Some(now);
+            instance.subscribed_at = Some(now);
         } else if !matches!(
             instance.last_error,
-            Some(Refusal::UnknownSubscription | Refusal::UnsupportedCompression)
+            Some(TelemetryError::UnknownSubscription | TelemetryError::UnsupportedCompression)
         ) {
-            return Err(Refusal::TooSoon);
+            return Err(TelemetryError::TooSoon);
         }
         instance.last_error = None;
         Ok(instance.subscription.clone())
@@ -270,9 +285,9 @@ impl State {
     fn push(
         &mut self,
         now: Instant,
-        client: &Client,
-        push: &Push,
-    ) -> Result<Subscription, Refusal> {
+        client: &TelemetryClient,
+        push: &PushInfo,
+    ) -> Result<Subscription, TelemetryError> {
         let instance = self.instance(now, client);
         let accepted = instance.accept(now, push);
         instance.last_error = accepted.err();
@@ -281,42 +296,43 @@ impl State {
     }
 }
 
-impl Instance {
-    fn accept(&mut self, now: Instant, push: &Push) -> Result<(), Refusal> {
+impl ClientInstance {
+    fn accept(&mut self, now: Instant, push: &PushInfo) -> Result<(), TelemetryError> {
         if self.is_terminating {
-            return Err(Refusal::Terminated);
+            return Err(TelemetryError::Terminated);
         }
-        // The first after the subscription was asked for may come at any time: clients spread themselves.
-        let is_first = self.got_at > self.pushed_at;
+        // The first push after fetching a subscription may come at any time, because clients add
+        // jitter.
+        let is_first = self.subscribed_at > self.pushed_at;
         let is_due = self
             .pushed_at
             .is_none_or(|last| now.saturating_duration_since(last) >= self.interval());
         if is_first || is_due {
             self.pushed_at = Some(now);
         } else if !push.is_terminating {
-            return Err(Refusal::TooSoon);
+            return Err(TelemetryError::TooSoon);
         }
         if push.subscription_id != self.subscription.id {
-            return Err(Refusal::UnknownSubscription);
+            return Err(TelemetryError::UnknownSubscription);
         }
         if !push.is_compression_known {
-            return Err(Refusal::UnsupportedCompression);
+            return Err(TelemetryError::UnsupportedCompression);
         }
         if push.bytes > push.max_bytes {
-            return Err(Refusal::TooLarge);
+            return Err(TelemetryError::TooLarge);
         }
         self.is_terminating = push.is_terminating;
         Ok(())
     }
 }
 
-/// What requests and `/metrics` share.
+/// The telemetry state shared by request handlers and `/metrics`.
 #[derive(Debug)]
-pub struct Telemetry(Mutex<State>);
+pub struct Telemetry(Mutex<TelemetryState>);
 
-/// For `/metrics`.
+/// The stored client metrics, as exposed at `/metrics`.
 #[derive(Debug)]
-pub struct Shown {
+pub struct TelemetrySnapshot {
     pub instances: usize,
     pub series: Vec<Series>,
     pub dropped: u64,
@@ -324,65 +340,67 @@ pub struct Shown {
 
 impl Default for Telemetry {
     fn default() -> Telemetry {
-        Telemetry(Mutex::new(State::new()))
+        Telemetry(Mutex::new(TelemetryState::new()))
     }
 }
 
 impl Telemetry {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, TelemetryState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What `client` is to push.
-    pub fn ask(
+    /// Returns the subscription that `client` must push for.
+    pub fn get_subscription(
         &self,
         now: Instant,
-        image: &Image,
-        client: &Client,
-    ) -> Result<Subscription, Refusal> {
+        image: &MetadataImage,
+        client: &TelemetryClient,
+    ) -> Result<Subscription, TelemetryError> {
         let mut state = self.state();
-        state.follow(image);
-        state.ask(now, client)
+        state.update(image);
+        state.get_subscription(now, client)
     }
 
-    /// Whether a push is accepted. Its metrics are looked at afterwards, and [`Telemetry::keep`] keeps them.
+    /// Checks whether a push is accepted. The caller then passes its metrics to
+    /// [`Telemetry::store`].
     pub fn push(
         &self,
         now: Instant,
-        image: &Image,
-        client: &Client,
-        push: &Push,
-    ) -> Result<Subscription, Refusal> {
+        image: &MetadataImage,
+        client: &TelemetryClient,
+        push: &PushInfo,
+    ) -> Result<Subscription, TelemetryError> {
         let mut state = self.state();
-        state.follow(image);
+        state.update(image);
         state.push(now, client, push)
     }
 
-    /// All of a payload or, when it is malformed, nothing. What was not asked for is left out.
-    pub fn keep(
+    /// Stores the subscribed metrics in `payload` and ignores the others. Stores nothing if the
+    /// payload is malformed.
+    pub fn store(
         &self,
-        client: &Client,
+        client: &TelemetryClient,
         subscription: &Subscription,
         payload: &[u8],
-    ) -> Result<(), Malformed> {
+    ) -> Result<(), MalformedPayload> {
         otlp::walk(payload, &mut |_| ())?;
         let mut state = self.state();
-        // Forgotten meanwhile, nobody would forget what it pushed.
+        // If the instance has been evicted in the meantime, its metrics would never expire.
         if !state.instances.contains_key(&client.instance) {
             return Ok(());
         }
         let store = &mut state.store;
         otlp::walk(payload, &mut |sample: Sample<'_>| {
-            if subscription.asks_for(&sample.metric) {
+            if subscription.includes(&sample.metric) {
                 store.put(client.instance, &client.client_id, sample);
             }
         })
     }
 
-    pub fn shown(&self, now: Instant) -> Shown {
+    pub fn snapshot(&self, now: Instant) -> TelemetrySnapshot {
         let mut state = self.state();
         state.sweep(now);
-        Shown {
+        TelemetrySnapshot {
             instances: state.instances.len(),
             series: state.store.all(),
             dropped: state.store.dropped,

@@ -1,22 +1,25 @@
-//! Metrics as clients push them: OpenTelemetry's protocol (OTLP 1), a `MetricsData` in protobuf.
+//! A decoder for pushed metrics, which are an OpenTelemetry (OTLP 1) `MetricsData` protobuf
+//! message.
 //!
-//! It is walked in place: whatever a payload claims, nothing is allocated for it but the attributes of one point at a time.
+//! The payload is traversed in place. Whatever lengths it claims, only the attributes of one data
+//! point are allocated at a time.
 
 use std::borrow::Cow;
 
-/// What the attributes of a point may take, written out; a point with more is [`Sample`]d without them.
+/// Maximum length of a data point's formatted attributes. Beyond it, the [`Sample`] has no
+/// attributes.
 const MAX_ATTRIBUTES_BYTES: usize = 300;
 
-const DELTA: u64 = 1;
+const TEMPORALITY_DELTA: u64 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
-#[error("not OTLP metrics")]
-pub struct Malformed;
+#[error("the payload is not valid OTLP metrics")]
+pub struct MalformedPayload;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample<'a> {
     pub metric: Cow<'a, str>,
-    /// `name=value` in the order of the client, with commas between them; `None` when they are too long.
+    /// Comma-separated `name=value` pairs in the client's order, or `None` if they are too long.
     pub attributes: Option<String>,
     pub value: Value,
 }
@@ -24,84 +27,91 @@ pub struct Sample<'a> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value {
     Gauge(f64),
-    /// Since the client began.
+    /// A cumulative sum since the client started.
     Total(f64),
-    /// Since its last push.
+    /// The increase since the client's last push.
     Delta(f64),
 }
 
-/// Tells every point of a payload. After an error some may have been told.
-pub fn walk<'a>(payload: &'a [u8], tell: &mut dyn FnMut(Sample<'a>)) -> Result<(), Malformed> {
-    each(payload, 1, &mut |resource| {
-        each(resource, 2, &mut |scope| {
-            each(scope, 2, &mut |metric| one(metric, tell))
+/// Calls `emit` for every data point in a payload. Some points may have been emitted before an
+/// error is returned.
+pub fn walk<'a>(
+    payload: &'a [u8],
+    emit: &mut dyn FnMut(Sample<'a>),
+) -> Result<(), MalformedPayload> {
+    for_each_message(payload, 1, &mut |resource| {
+        for_each_message(resource, 2, &mut |scope| {
+            for_each_message(scope, 2, &mut |metric| walk_metric(metric, emit))
         })
     })
 }
 
-fn one<'a>(metric: &'a [u8], tell: &mut dyn FnMut(Sample<'a>)) -> Result<(), Malformed> {
+fn walk_metric<'a>(
+    metric: &'a [u8],
+    emit: &mut dyn FnMut(Sample<'a>),
+) -> Result<(), MalformedPayload> {
     let mut name = "";
     for field in Fields(metric) {
         if let (1, Field::Bytes(bytes)) = field? {
-            name = std::str::from_utf8(bytes).map_err(|_| Malformed)?;
+            name = std::str::from_utf8(bytes).map_err(|_| MalformedPayload)?;
         }
     }
     for field in Fields(metric) {
         match field? {
-            (5, Field::Bytes(gauge)) => numbers(gauge, name, tell)?,
-            (7, Field::Bytes(sum)) => numbers_of_sum(sum, name, tell)?,
-            (9, Field::Bytes(histogram)) => counts(histogram, name, tell)?,
+            (5, Field::Bytes(gauge)) => walk_gauge(gauge, name, emit)?,
+            (7, Field::Bytes(sum)) => walk_sum(sum, name, emit)?,
+            (9, Field::Bytes(histogram)) => walk_histogram(histogram, name, emit)?,
             _ => {}
         }
     }
     Ok(())
 }
 
-fn numbers<'a>(
+fn walk_gauge<'a>(
     gauge: &'a [u8],
     name: &'a str,
-    tell: &mut dyn FnMut(Sample<'a>),
-) -> Result<(), Malformed> {
-    each(gauge, 1, &mut |point| {
+    emit: &mut dyn FnMut(Sample<'a>),
+) -> Result<(), MalformedPayload> {
+    for_each_message(gauge, 1, &mut |point| {
         if let Some(number) = number(point)? {
-            tell(sample(name.into(), point, 7, Value::Gauge(number))?);
+            emit(sample(name.into(), point, 7, Value::Gauge(number))?);
         }
         Ok(())
     })
 }
 
-fn numbers_of_sum<'a>(
+fn walk_sum<'a>(
     sum: &'a [u8],
     name: &'a str,
-    tell: &mut dyn FnMut(Sample<'a>),
-) -> Result<(), Malformed> {
-    let is_delta = varint_of(sum, 2)? == DELTA;
-    let is_monotonic = varint_of(sum, 3)? != 0;
-    each(sum, 1, &mut |point| {
+    emit: &mut dyn FnMut(Sample<'a>),
+) -> Result<(), MalformedPayload> {
+    let is_delta = varint_field(sum, 2)? == TEMPORALITY_DELTA;
+    let is_monotonic = varint_field(sum, 3)? != 0;
+    for_each_message(sum, 1, &mut |point| {
         if let Some(number) = number(point)? {
             let value = match (is_monotonic, is_delta) {
                 (false, _) => Value::Gauge(number),
                 (true, true) => Value::Delta(number),
                 (true, false) => Value::Total(number),
             };
-            tell(sample(name.into(), point, 7, value)?);
+            emit(sample(name.into(), point, 7, value)?);
         }
         Ok(())
     })
 }
 
-/// Of a histogram its count and its sum.
-fn counts<'a>(
+/// Emits a histogram's count and sum.
+fn walk_histogram<'a>(
     histogram: &'a [u8],
     name: &'a str,
-    tell: &mut dyn FnMut(Sample<'a>),
-) -> Result<(), Malformed> {
-    let is_delta = varint_of(histogram, 2)? == DELTA;
+    emit: &mut dyn FnMut(Sample<'a>),
+) -> Result<(), MalformedPayload> {
+    let is_delta = varint_field(histogram, 2)? == TEMPORALITY_DELTA;
     let value = |number| match is_delta {
         true => Value::Delta(number),
         false => Value::Total(number),
     };
-    each(histogram, 1, &mut |point| {
+    for_each_message(histogram, 1, &mut |point| {
         for field in Fields(point) {
             let (suffix, number) = match field? {
                 (4, Field::Fixed64(count)) => ("count", count as f64),
@@ -109,18 +119,18 @@ fn counts<'a>(
                 _ => continue,
             };
             let name = Cow::Owned(format!("{name}.{suffix}"));
-            tell(sample(name, point, 9, value(number))?);
+            emit(sample(name, point, 9, value(number))?);
         }
         Ok(())
     })
 }
 
-fn number(point: &[u8]) -> Result<Option<f64>, Malformed> {
+fn number(point: &[u8]) -> Result<Option<f64>, MalformedPayload> {
     let mut number = None;
     for field in Fields(point) {
         match field? {
             (4, Field::Fixed64(bits)) => number = Some(f64::from_bits(bits)),
-            (6, Field::Fixed64(whole)) => number = Some(whole.cast_signed() as f64),
+            (6, Field::Fixed64(integer)) => number = Some(integer.cast_signed() as f64),
             _ => {}
         }
     }
@@ -132,14 +142,14 @@ fn sample<'a>(
     point: &[u8],
     attributes: u64,
     value: Value,
-) -> Result<Sample<'a>, Malformed> {
+) -> Result<Sample<'a>, MalformedPayload> {
     let mut text = Some(String::new());
-    each(point, attributes, &mut |pair| {
+    for_each_message(point, attributes, &mut |pair| {
         let (key, value) = attribute(pair)?;
-        if let Some(so_far) = &mut text {
-            let separator = if so_far.is_empty() { "" } else { "," };
-            match so_far.len() + key.len() + value.len() + 2 <= MAX_ATTRIBUTES_BYTES {
-                true => so_far.extend([separator, key, "=", &value]),
+        if let Some(joined) = &mut text {
+            let separator = if joined.is_empty() { "" } else { "," };
+            match joined.len() + key.len() + value.len() + 2 <= MAX_ATTRIBUTES_BYTES {
+                true => joined.extend([separator, key, "=", &value]),
                 false => text = None,
             }
         }
@@ -152,35 +162,35 @@ fn sample<'a>(
     })
 }
 
-/// Values that are lists or bytes are left out.
-fn attribute(pair: &[u8]) -> Result<(&str, Cow<'_, str>), Malformed> {
-    let text = |bytes| std::str::from_utf8(bytes).map_err(|_| Malformed);
-    let (mut key, mut shown) = ("", Cow::Borrowed(""));
+/// Decodes an attribute. List and byte values are returned as empty strings.
+fn attribute(pair: &[u8]) -> Result<(&str, Cow<'_, str>), MalformedPayload> {
+    let text = |bytes| std::str::from_utf8(bytes).map_err(|_| MalformedPayload);
+    let (mut key, mut formatted) = ("", Cow::Borrowed(""));
     for field in Fields(pair) {
         match field? {
             (1, Field::Bytes(bytes)) => key = text(bytes)?,
             (2, Field::Bytes(any)) => {
                 for field in Fields(any) {
-                    shown = match field? {
+                    formatted = match field? {
                         (1, Field::Bytes(bytes)) => text(bytes)?.into(),
                         (2, Field::Varint(flag)) => (flag != 0).to_string().into(),
-                        (3, Field::Varint(whole)) => whole.cast_signed().to_string().into(),
+                        (3, Field::Varint(integer)) => integer.cast_signed().to_string().into(),
                         (4, Field::Fixed64(bits)) => f64::from_bits(bits).to_string().into(),
-                        _ => shown,
+                        _ => formatted,
                     };
                 }
             }
             _ => {}
         }
     }
-    Ok((key, shown))
+    Ok((key, formatted))
 }
 
-fn varint_of(message: &[u8], wanted: u64) -> Result<u64, Malformed> {
+fn varint_field(message: &[u8], field_number: u64) -> Result<u64, MalformedPayload> {
     let mut found = 0;
     for field in Fields(message) {
         if let (number, Field::Varint(value)) = field?
-            && number == wanted
+            && number == field_number
         {
             found = value;
         }
@@ -188,15 +198,15 @@ fn varint_of(message: &[u8], wanted: u64) -> Result<u64, Malformed> {
     Ok(found)
 }
 
-/// The messages that one field of `message` holds.
-fn each<'a>(
+/// Calls `visit` for each embedded message in the given field of `message`.
+fn for_each_message<'a>(
     message: &'a [u8],
-    wanted: u64,
-    visit: &mut dyn FnMut(&'a [u8]) -> Result<(), Malformed>,
-) -> Result<(), Malformed> {
+    field_number: u64,
+    visit: &mut dyn FnMut(&'a [u8]) -> Result<(), MalformedPayload>,
+) -> Result<(), MalformedPayload> {
     for field in Fields(message) {
         if let (number, Field::Bytes(bytes)) = field?
-            && number == wanted
+            && number == field_number
         {
             visit(bytes)?;
         }
@@ -211,42 +221,42 @@ enum Field<'a> {
     Fixed32,
 }
 
-/// The fields of a message in their order.
+/// Iterates over a protobuf message's fields in order.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    fn next_field(&mut self) -> Result<(u64, Field<'a>), Malformed> {
+    fn next_field(&mut self) -> Result<(u64, Field<'a>), MalformedPayload> {
         let key = self.varint()?;
         let number = key >> 3;
         if number == 0 {
-            return Err(Malformed);
+            return Err(MalformedPayload);
         }
         let field = match key & 7 {
             0 => Field::Varint(self.varint()?),
             1 => {
-                let bytes: [u8; 8] = self.take(8)?.try_into().map_err(|_| Malformed)?;
+                let bytes: [u8; 8] = self.take(8)?.try_into().map_err(|_| MalformedPayload)?;
                 Field::Fixed64(u64::from_le_bytes(bytes))
             }
             2 => {
-                let length = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
+                let length = usize::try_from(self.varint()?).map_err(|_| MalformedPayload)?;
                 Field::Bytes(self.take(length)?)
             }
             5 => {
                 self.take(4)?;
                 Field::Fixed32
             }
-            _ => return Err(Malformed),
+            _ => return Err(MalformedPayload),
         };
         Ok((number, field))
     }
 
-    fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
-        let (taken, rest) = self.0.split_at_checked(count).ok_or(Malformed)?;
+    fn take(&mut self, count: usize) -> Result<&'a [u8], MalformedPayload> {
+        let (taken, rest) = self.0.split_at_checked(count).ok_or(MalformedPayload)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn varint(&mut self) -> Result<u64, Malformed> {
+    fn varint(&mut self) -> Result<u64, MalformedPayload> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.take(1)?[0];
@@ -255,12 +265,12 @@ impl<'a> Fields<'a> {
                 return Ok(value);
             }
         }
-        Err(Malformed)
+        Err(MalformedPayload)
     }
 }
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u64, Field<'a>), Malformed>;
+    type Item = Result<(u64, Field<'a>), MalformedPayload>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
@@ -291,16 +301,16 @@ mod tests {
         field(1, &field(2, &field(2, &metric)))
     }
 
-    fn samples(payload: &[u8]) -> Result<Vec<String>, Malformed> {
-        let mut told = Vec::new();
+    fn samples(payload: &[u8]) -> Result<Vec<String>, MalformedPayload> {
+        let mut lines = Vec::new();
         walk(payload, &mut |sample: Sample<'_>| {
             let attributes = sample.attributes.unwrap_or_default();
-            told.push(format!(
+            lines.push(format!(
                 "{}{{{attributes}}} {:?}",
                 sample.metric, sample.value
             ));
         })?;
-        Ok(told)
+        Ok(lines)
     }
 
     fn point(value: f64, attributes: &[(&str, &str)]) -> Vec<u8> {
@@ -317,9 +327,9 @@ mod tests {
     }
 
     #[test]
-    fn gauges_sums_and_histograms_are_told() {
-        let of = [("a", "x"), ("b", "y")];
-        let gauge = payload("g", 5, &field(1, &point(1.5, &of)));
+    fn gauges_sums_and_histograms_are_decoded() {
+        let labels = [("a", "x"), ("b", "y")];
+        let gauge = payload("g", 5, &field(1, &point(1.5, &labels)));
         assert_eq!(samples(&gauge).unwrap(), ["g{a=x,b=y} Gauge(1.5)"]);
         let sum =
             |flags: &[u8]| payload("s", 7, &[&field(1, &point(2.0, &[]))[..], flags].concat());
@@ -328,9 +338,9 @@ mod tests {
         let total = sum(&[0x10, 2, 0x18, 1]);
         assert_eq!(samples(&total).unwrap(), ["s{} Total(2.0)"]);
         assert_eq!(samples(&sum(&[0x10, 2])).unwrap(), ["s{} Gauge(2.0)"]);
-        let mut whole = vec![6 << 3 | 1];
-        whole.extend((-3i64).to_le_bytes());
-        let gauge = payload("g", 5, &field(1, &whole));
+        let mut integer = vec![6 << 3 | 1];
+        integer.extend((-3i64).to_le_bytes());
+        let gauge = payload("g", 5, &field(1, &integer));
         assert_eq!(samples(&gauge).unwrap(), ["g{} Gauge(-3.0)"]);
         let mut counted = vec![4 << 3 | 1];
         counted.extend(7u64.to_le_bytes());
@@ -345,18 +355,18 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_early_is_malformed() {
+    fn truncated_payload_is_malformed() {
         let good = payload("g", 5, &field(1, &point(1.5, &[("a", "x")])));
         for length in 1..good.len() {
-            assert_eq!(samples(&good[..length]), Err(Malformed), "{length}");
+            assert_eq!(samples(&good[..length]), Err(MalformedPayload), "{length}");
         }
-        assert_eq!(samples(&[0xff; 4]), Err(Malformed));
-        assert_eq!(samples(&payload("g", 5, &[0x0b])), Err(Malformed));
+        assert_eq!(samples(&[0xff; 4]), Err(MalformedPayload));
+        assert_eq!(samples(&payload("g", 5, &[0x0b])), Err(MalformedPayload));
     }
 
     proptest! {
         #[test]
-        fn anything_is_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let _ = samples(&bytes);
             let _ = samples(&[&[0x0a, 100, 0x12, 98, 0x12, 96][..], &bytes].concat());
         }

@@ -1,16 +1,17 @@
-//! What clients have pushed, as it is shown on `/metrics`: bounded, whatever they push.
+//! A bounded store of the metrics that clients have pushed, for `/metrics`.
 
 use super::otlp::{Sample, Value};
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 
-/// Of all clients together. A series that comes when there are so many is dropped and counted; what is there goes on.
+/// Maximum series across all clients. At the limit, new series are dropped and counted, and
+/// existing ones are still updated.
 pub const MAX_SERIES: usize = 10_000;
-/// Of one client, so that one does not take the room of all.
-pub const MAX_SERIES_OF_CLIENT: usize = 1_000;
-/// A longer name is dropped and counted.
+/// Maximum series per client, so that one client cannot fill the store.
+pub const MAX_SERIES_PER_CLIENT: usize = 1_000;
+/// Samples with longer names are dropped and counted.
 const MAX_NAME_BYTES: usize = 200;
-/// As much of a client's id as is shown.
+/// Client IDs are truncated to this many characters.
 const MAX_CLIENT_ID_CHARACTERS: usize = 100;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -24,25 +25,28 @@ pub struct Series {
 }
 
 #[derive(Debug, Default)]
-pub struct Store {
-    clients: HashMap<Uuid, OfClient>,
+pub struct SeriesStore {
+    clients: HashMap<Uuid, ClientSeries>,
     count: usize,
     pub dropped: u64,
 }
 
 #[derive(Debug)]
-struct OfClient {
+struct ClientSeries {
     client_id: String,
-    /// By name and attributes.
+    /// `(is_counter, value)` by metric name and attributes.
     series: BTreeMap<(String, String), (bool, f64)>,
 }
 
-impl Store {
+impl SeriesStore {
     pub fn put(&mut self, instance: Uuid, client_id: &str, sample: Sample<'_>) {
-        let of_client = self.clients.entry(instance).or_insert_with(|| OfClient {
-            client_id: client_id.chars().take(MAX_CLIENT_ID_CHARACTERS).collect(),
-            series: BTreeMap::new(),
-        });
+        let entry = self
+            .clients
+            .entry(instance)
+            .or_insert_with(|| ClientSeries {
+                client_id: client_id.chars().take(MAX_CLIENT_ID_CHARACTERS).collect(),
+                series: BTreeMap::new(),
+            });
         let Some(attributes) = sample.attributes else {
             self.dropped += 1;
             return;
@@ -52,38 +56,38 @@ impl Store {
             return;
         }
         let key = (sample.metric.into_owned(), attributes);
-        let is_full = self.count >= MAX_SERIES || of_client.series.len() >= MAX_SERIES_OF_CLIENT;
-        let before = of_client.series.get(&key).copied();
-        if before.is_none() && is_full {
+        let is_full = self.count >= MAX_SERIES || entry.series.len() >= MAX_SERIES_PER_CLIENT;
+        let previous = entry.series.get(&key).copied();
+        if previous.is_none() && is_full {
             self.dropped += 1;
             return;
         }
-        let before_value = before.map_or(0.0, |(_, value)| value);
+        let previous_value = previous.map_or(0.0, |(_, value)| value);
         let (is_counter, value) = match sample.value {
             Value::Gauge(value) => (false, value),
             Value::Total(value) => (true, value),
-            Value::Delta(value) => (true, before_value + value),
+            Value::Delta(value) => (true, previous_value + value),
         };
-        // A counter neither falls nor is it anything but a number.
+        // A counter must be finite and non-negative.
         if is_counter && (!value.is_finite() || value < 0.0) {
             self.dropped += 1;
             return;
         }
-        if of_client.series.insert(key, (is_counter, value)).is_none() {
+        if entry.series.insert(key, (is_counter, value)).is_none() {
             self.count += 1;
         }
     }
 
-    pub fn forget(&mut self, instance: &Uuid) {
-        if let Some(of_client) = self.clients.remove(instance) {
-            self.count -= of_client.series.len();
+    pub fn remove(&mut self, instance: &Uuid) {
+        if let Some(entry) = self.clients.remove(instance) {
+            self.count -= entry.series.len();
         }
     }
 
     pub fn all(&self) -> Vec<Series> {
-        let of_one = |(instance, of_client): (&Uuid, &OfClient)| {
-            let (instance, client_id) = (*instance, of_client.client_id.clone());
-            let series = of_client.series.clone().into_iter();
+        let client_series = |(instance, entry): (&Uuid, &ClientSeries)| {
+            let (instance, client_id) = (*instance, entry.client_id.clone());
+            let series = entry.series.clone().into_iter();
             series
                 .map(move |((metric, attributes), (is_counter, value))| Series {
                     metric,
@@ -95,7 +99,7 @@ impl Store {
                 })
                 .collect::<Vec<_>>()
         };
-        self.clients.iter().flat_map(of_one).collect()
+        self.clients.iter().flat_map(client_series).collect()
     }
 }
 
@@ -113,7 +117,7 @@ mod tests {
 
     #[test]
     fn deltas_add_up_and_totals_and_gauges_replace() {
-        let mut store = Store::default();
+        let mut store = SeriesStore::default();
         let id = Uuid::from_u128(1);
         for value in [2.0, 3.0, -9.0, f64::NAN] {
             store.put(id, "c", sample("delta", Value::Delta(value)));
@@ -124,13 +128,13 @@ mod tests {
         let values: Vec<f64> = all.iter().map(|series| series.value).collect();
         assert_eq!(values, [5.0, 1.0, 3.0], "{all:?}");
         assert_eq!(store.dropped, 4);
-        store.forget(&id);
+        store.remove(&id);
         assert_eq!((store.all(), store.count), (Vec::new(), 0));
     }
 
     #[test]
-    fn there_are_no_more_series_than_there_is_room_for() {
-        let mut store = Store::default();
+    fn series_count_is_bounded() {
+        let mut store = SeriesStore::default();
         for client in 0..12 {
             for metric in 0..1_100 {
                 let name = format!("m{metric}");
@@ -144,8 +148,8 @@ mod tests {
         assert_eq!(store.all().len(), MAX_SERIES);
         assert_eq!(store.dropped, 12 * 1_100 - MAX_SERIES as u64);
         let long = "m".repeat(MAX_NAME_BYTES + 1);
-        store.forget(&Uuid::from_u128(0));
+        store.remove(&Uuid::from_u128(0));
         store.put(Uuid::from_u128(0), "c", sample(&long, Value::Gauge(1.0)));
-        assert_eq!(store.all().len(), MAX_SERIES - MAX_SERIES_OF_CLIENT);
+        assert_eq!(store.all().len(), MAX_SERIES - MAX_SERIES_PER_CLIENT);
     }
 }

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 
-const PUSH: Push = Push {
+const PUSH: PushInfo = PushInfo {
     subscription_id: 0,
     is_terminating: false,
     is_compression_known: true,
@@ -9,12 +9,12 @@ const PUSH: Push = Push {
     max_bytes: 100,
 };
 
-fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> State {
-    let mut state = State::new();
+fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> TelemetryState {
+    let mut state = TelemetryState::new();
     for (name, pairs) in subscriptions {
         let settings = ClientMetricsSettings::from_stored(pairs.iter().copied());
         let selectors = settings.selectors();
-        let compiled = Compiled {
+        let compiled = CompiledSubscription {
             settings,
             selectors,
         };
@@ -23,12 +23,12 @@ fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> State {
     state
 }
 
-fn client(id: u128) -> Client {
-    Client {
+fn client(id: u128) -> TelemetryClient {
+    TelemetryClient {
         client_id: format!("client-{id}"),
         instance: Uuid::from_u128(id),
         software_name: "apache-kafka-java".to_owned(),
-        ..Client::default()
+        ..TelemetryClient::default()
     }
 }
 
@@ -37,7 +37,7 @@ fn ms(ms: u64) -> Duration {
 }
 
 #[test]
-fn a_client_is_asked_for_what_all_that_match_it_want() {
+fn matching_subscriptions_are_merged() {
     let state = state(&[
         ("a", &[("metrics", "x,y"), ("interval.ms", "2000")]),
         (
@@ -59,9 +59,9 @@ fn a_client_is_asked_for_what_all_that_match_it_want() {
             ],
         ),
     ]);
-    let told = state.subscription(&client(1));
+    let merged = state.subscription(&client(1));
     assert_eq!(
-        (&*told.metrics, told.interval_ms),
+        (&*merged.metrics, merged.interval_ms),
         (&["x".to_owned(), "y".to_owned(), "z".to_owned()][..], 1_000)
     );
     let other = state.subscription(&client(2));
@@ -69,90 +69,97 @@ fn a_client_is_asked_for_what_all_that_match_it_want() {
         (&*other.metrics, other.interval_ms),
         (&["x".to_owned(), "y".to_owned()][..], 2_000)
     );
-    let librdkafka = Client {
+    let librdkafka = TelemetryClient {
         software_name: "librdkafka".to_owned(),
         ..client(1)
     };
     assert_eq!(&*state.subscription(&librdkafka).metrics, ["*"]);
-    assert_ne!(told.id, state.subscription(&client(2)).id);
-    assert_eq!(told.id, state.subscription(&client(1)).id);
+    assert_ne!(merged.id, state.subscription(&client(2)).id);
+    assert_eq!(merged.id, state.subscription(&client(1)).id);
 }
 
 #[test]
-fn who_comes_too_soon_is_put_off() {
+fn early_requests_are_rejected() {
     let mut state = state(&[("a", &[("metrics", "x"), ("interval.ms", "1000")])]);
-    let (start, who) = (Instant::now(), client(1));
-    let id = state.ask(start, &who).unwrap().id;
-    assert_eq!(state.ask(start + ms(999), &who), Err(Refusal::TooSoon));
-    let push = Push {
+    let (start, sender) = (Instant::now(), client(1));
+    let id = state.get_subscription(start, &sender).unwrap().id;
+    assert_eq!(
+        state.get_subscription(start + ms(999), &sender),
+        Err(TelemetryError::TooSoon)
+    );
+    let push = PushInfo {
         subscription_id: id,
         ..PUSH
     };
-    state.push(start + ms(1), &who, &push).unwrap();
+    state.push(start + ms(1), &sender, &push).unwrap();
     assert_eq!(
-        state.push(start + ms(1_000), &who, &push),
-        Err(Refusal::TooSoon)
+        state.push(start + ms(1_000), &sender, &push),
+        Err(TelemetryError::TooSoon)
     );
-    state.push(start + ms(1_001), &who, &push).unwrap();
-    let last = Push {
+    state.push(start + ms(1_001), &sender, &push).unwrap();
+    let last = PushInfo {
         is_terminating: true,
         ..push
     };
-    state.push(start + ms(1_002), &who, &last).unwrap();
+    state.push(start + ms(1_002), &sender, &last).unwrap();
     assert_eq!(
-        state.push(start + ms(9_000), &who, &push),
-        Err(Refusal::Terminated)
+        state.push(start + ms(9_000), &sender, &push),
+        Err(TelemetryError::Terminated)
     );
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_may_be_asked_for_again() {
+fn invalid_push_is_rejected_and_subscription_can_be_refetched() {
     let mut state = state(&[("a", &[("metrics", "x"), ("interval.ms", "1000")])]);
-    let (start, who) = (Instant::now(), client(1));
-    let id = state.ask(start, &who).unwrap().id;
-    let push = Push {
+    let (start, sender) = (Instant::now(), client(1));
+    let id = state.get_subscription(start, &sender).unwrap().id;
+    let push = PushInfo {
         subscription_id: id,
         ..PUSH
     };
-    let wrong = Push {
+    let wrong = PushInfo {
         subscription_id: id.wrapping_add(1),
         ..push
     };
     assert_eq!(
-        state.push(start, &who, &wrong),
-        Err(Refusal::UnknownSubscription)
+        state.push(start, &sender, &wrong),
+        Err(TelemetryError::UnknownSubscription)
     );
-    assert_eq!(state.ask(start, &who).unwrap().id, id, "at once");
-    let unknown = Push {
+    assert_eq!(
+        state.get_subscription(start, &sender).unwrap().id,
+        id,
+        "an immediate retry is allowed"
+    );
+    let unknown = PushInfo {
         is_compression_known: false,
         ..push
     };
     assert_eq!(
-        state.push(start + ms(1_000), &who, &unknown),
-        Err(Refusal::UnsupportedCompression)
+        state.push(start + ms(1_000), &sender, &unknown),
+        Err(TelemetryError::UnsupportedCompression)
     );
-    let large = Push { bytes: 101, ..push };
+    let large = PushInfo { bytes: 101, ..push };
     assert_eq!(
-        state.push(start + ms(2_000), &who, &large),
-        Err(Refusal::TooLarge)
+        state.push(start + ms(2_000), &sender, &large),
+        Err(TelemetryError::TooLarge)
     );
     assert_eq!(
         state.push(start, &client(2), &push),
-        Err(Refusal::UnknownSubscription),
-        "of nobody known"
+        Err(TelemetryError::UnknownSubscription),
+        "the client is unknown"
     );
 }
 
 #[test]
-fn who_is_silent_is_forgotten_with_what_it_pushed() {
+fn inactive_instance_expires_with_its_metrics() {
     let telemetry = Telemetry(Mutex::new(state(&[(
         "a",
         &[("metrics", "x"), ("interval.ms", "30000")],
     )])));
-    let (start, who, image) = (Instant::now(), client(1), Image::default());
+    let (start, sender, image) = (Instant::now(), client(1), MetadataImage::default());
     telemetry.state().version = Some(image.version);
-    let subscription = telemetry.ask(start, &image, &who).unwrap();
-    // gauges x and y of 1.0
+    let subscription = telemetry.get_subscription(start, &image, &sender).unwrap();
+    // Two gauges, x and y, each with the value 1.0.
     let point = [&[0x0a, 9, 0x21][..], &1f64.to_le_bytes()].concat();
     let metric = |name: &str| [&[0x0a, 1][..], name.as_bytes(), &[0x2a, 11], &point].concat();
     let mut payload = Vec::new();
@@ -161,30 +168,38 @@ fn who_is_silent_is_forgotten_with_what_it_pushed() {
         payload.extend([0x0a, 20, 0x12, 18, 0x12, metric.len() as u8]);
         payload.extend(metric);
     }
-    telemetry.keep(&who, &subscription, &payload).unwrap();
-    assert!(telemetry.keep(&who, &subscription, &payload[..9]).is_err());
-    let shown = telemetry.shown(start + ms(89_000));
-    assert_eq!((shown.instances, shown.series.len()), (1, 1), "{shown:?}");
+    telemetry.store(&sender, &subscription, &payload).unwrap();
+    assert!(
+        telemetry
+            .store(&sender, &subscription, &payload[..9])
+            .is_err()
+    );
+    let snapshot = telemetry.snapshot(start + ms(89_000));
     assert_eq!(
-        (&*shown.series[0].metric, shown.series[0].value),
+        (snapshot.instances, snapshot.series.len()),
+        (1, 1),
+        "{snapshot:?}"
+    );
+    assert_eq!(
+        (&*snapshot.series[0].metric, snapshot.series[0].value),
         ("x", 1.0)
     );
-    let shown = telemetry.shown(start + ms(96_000));
-    assert_eq!((shown.instances, shown.series.len()), (0, 0));
-    telemetry.keep(&who, &subscription, &payload).unwrap();
+    let snapshot = telemetry.snapshot(start + ms(96_000));
+    assert_eq!((snapshot.instances, snapshot.series.len()), (0, 0));
+    telemetry.store(&sender, &subscription, &payload).unwrap();
     assert!(
-        telemetry.shown(start + ms(200_000)).series.is_empty(),
-        "it is not there any more"
+        telemetry.snapshot(start + ms(200_000)).series.is_empty(),
+        "pushes from an expired instance are not stored"
     );
 }
 
 #[test]
-fn there_are_no_more_clients_than_there_is_room_for() {
+fn instance_count_is_bounded() {
     let mut state = state(&[]);
     let start = Instant::now();
     for id in 0..MAX_INSTANCES as u128 + 10 {
         state
-            .ask(start + ms(id as u64 / 1_000), &client(id))
+            .get_subscription(start + ms(id as u64 / 1_000), &client(id))
             .unwrap();
     }
     assert_eq!(state.instances.len(), MAX_INSTANCES);
@@ -193,11 +208,14 @@ fn there_are_no_more_clients_than_there_is_room_for() {
 }
 
 #[test]
-fn a_change_of_subscriptions_is_told_at_once() {
+fn subscription_change_bypasses_push_interval() {
     let mut state = state(&[]);
-    let (start, who) = (Instant::now(), client(1));
-    state.ask(start, &who).unwrap();
-    assert_eq!(state.ask(start + ms(5), &who), Err(Refusal::TooSoon));
+    let (start, sender) = (Instant::now(), client(1));
+    state.get_subscription(start, &sender).unwrap();
+    assert_eq!(
+        state.get_subscription(start + ms(5), &sender),
+        Err(TelemetryError::TooSoon)
+    );
     state.generation += 1;
-    assert!(state.ask(start + ms(6), &who).is_ok());
+    assert!(state.get_subscription(start + ms(6), &sender).is_ok());
 }

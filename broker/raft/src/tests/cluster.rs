@@ -1,15 +1,15 @@
-//! Several brokers, a network that behaves unless told otherwise.
+//! Tests of several replicas on a network that is reliable unless a test partitions it.
 
 use raft::eraftpb::{ConfChangeType, Entry, Message, MessageType};
 
 use super::network::{Cluster, GROUP, append, sync_all};
+use crate::{Delivery, MembershipChangeError, RaftError, RaftRole};
 use millrace_common::ports::Ack;
-use crate::{ChangeRefusal, Delivery, Failure, Role};
 
 use ConfChangeType::{AddLearnerNode as Learner, AddNode as Voter, RemoveNode as Remove};
 
 #[test]
-fn an_election_time_out_makes_one_leader() {
+fn election_timeout_elects_one_leader() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.tick(25);
     let leaders = cluster.leaders();
@@ -23,21 +23,24 @@ fn an_election_time_out_makes_one_leader() {
 fn an_acknowledged_command_is_applied_everywhere() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(2);
-    let answer = cluster.append(2, "a", 3);
-    assert_eq!(answer.get(), None);
+    let response = cluster.append(2, "a", 3);
+    assert_eq!(response.get(), None);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
     for peer in [1, 2, 3] {
         assert_eq!(cluster.ledger(peer).commands(), ["a"]);
     }
 }
 
 #[test]
-fn a_follower_refuses_commands_and_names_the_leader() {
+fn follower_rejects_commands_and_names_the_leader() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(2);
-    let answer = cluster.append(1, "a", 1);
-    assert_eq!(answer.get(), Some(Err(Failure::NotLeader { leader: 2 })));
+    let response = cluster.append(1, "a", 1);
+    assert_eq!(
+        response.get(),
+        Some(Err(RaftError::NotLeader { leader: 2 }))
+    );
     cluster.settle();
     assert!(
         cluster.ledger(2).applied.is_empty(),
@@ -46,17 +49,17 @@ fn a_follower_refuses_commands_and_names_the_leader() {
 }
 
 #[test]
-fn committed_is_not_enough_when_more_voters_are_asked_for() {
+fn ack_waits_for_required_voters_after_commit() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    cluster.cut_off.insert(3);
+    cluster.partitioned.insert(3);
     let two = cluster.append(1, "a", 2);
     let three = cluster.append(1, "b", 3);
     cluster.settle();
     assert_eq!(two.get(), Some(Ok("a".to_owned())));
     assert_eq!(three.get(), None);
     assert_eq!(cluster.ledger(1).commands(), ["a", "b"]);
-    cluster.cut_off.clear();
+    cluster.partitioned.clear();
     cluster.tick(5);
     assert_eq!(three.get(), Some(Ok("b".to_owned())));
 }
@@ -65,7 +68,7 @@ fn committed_is_not_enough_when_more_voters_are_asked_for() {
 fn a_follower_that_has_not_synced_does_not_count() {
     let mut cluster = Cluster::new(&[1, 2], &[]);
     cluster.elect(1);
-    let answer = cluster.append(1, "a", 1);
+    let response = cluster.append(1, "a", 1);
     let node = cluster.node(1);
     super::network::sync_all(&mut node.worker, &node.disk);
     let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
@@ -78,13 +81,13 @@ fn a_follower_that_has_not_synced_does_not_count() {
         cluster.wire.0.borrow().is_empty(),
         "no response before the sync"
     );
-    assert_eq!(answer.get(), None);
+    assert_eq!(response.get(), None);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
 }
 
 #[test]
-fn a_follower_whose_disk_hangs_keeps_one_answer_to_heartbeats() {
+fn follower_with_hung_disk_holds_one_heartbeat_response() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     cluster.append(1, "a", 1);
@@ -105,13 +108,13 @@ fn a_follower_whose_disk_hangs_keeps_one_answer_to_heartbeats() {
     cluster.wire.0.borrow_mut().clear();
     let node = cluster.node(2);
     super::network::sync_all(&mut node.worker, &node.disk);
-    let answers = std::mem::take(&mut *cluster.wire.0.borrow_mut());
-    let kinds = answers.iter().map(|(_, message)| message.get_msg_type());
-    let beats = kinds.filter(|kind| *kind == MessageType::MsgHeartbeatResponse);
-    assert_eq!(beats.count(), 1);
+    let responses = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+    let kinds = responses.iter().map(|(_, message)| message.get_msg_type());
+    let heartbeat_responses = kinds.filter(|kind| *kind == MessageType::MsgHeartbeatResponse);
+    assert_eq!(heartbeat_responses.count(), 1);
 }
 
-/// Time passes, and only the leader's disk takes something.
+/// Ticks all replicas, but only syncs the leader's disk.
 fn tick_with_slow_followers(cluster: &mut Cluster) {
     for peer in [1, 2, 3] {
         cluster.worker(peer).tick();
@@ -130,7 +133,7 @@ fn tick_with_slow_followers(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_leader_goes_on_while_the_disks_of_the_others_are_slow_but_not_when_they_hang() {
+fn leader_survives_slow_follower_disks_but_not_hung_ones() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     let slow = cluster.append(1, "a", 1);
@@ -138,10 +141,14 @@ fn a_leader_goes_on_while_the_disks_of_the_others_are_slow_but_not_when_they_han
         tick_with_slow_followers(&mut cluster);
     }
     assert_eq!(cluster.leaders(), [1]);
-    assert_eq!(slow.get(), None, "no disk but its own has it");
-    let asked = cluster.confirm_lead(1);
+    assert_eq!(slow.get(), None, "only the leader has persisted the entry");
+    let confirmation = cluster.confirm_leadership(1);
     tick_with_slow_followers(&mut cluster);
-    assert_eq!(asked.get(), Some(Ok(())), "that needs no disk");
+    assert_eq!(
+        confirmation.get(),
+        Some(Ok(())),
+        "confirming leadership needs no sync"
+    );
     cluster.settle();
     assert_eq!(slow.get(), Some(Ok("a".to_owned())));
 
@@ -150,17 +157,17 @@ fn a_leader_goes_on_while_the_disks_of_the_others_are_slow_but_not_when_they_han
     while cluster.leaders() == [1] {
         tick_with_slow_followers(&mut cluster);
         ticks += 1;
-        assert!(ticks < 130, "it leads nobody");
+        assert!(ticks < 130, "the leader did not step down");
     }
     assert!(ticks > 100, "{ticks}");
-    assert_eq!(hanging.get(), Some(Err(Failure::NotLeader { leader: 0 })));
+    assert_eq!(hanging.get(), Some(Err(RaftError::NotLeader { leader: 0 })));
 }
 
 #[test]
 fn a_leader_sends_before_its_own_sync_and_may_be_last_to_persist() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    let answer = cluster.append(1, "a", 2);
+    let response = cluster.append(1, "a", 2);
     while cluster.worker(1).run_ready() {}
     assert_eq!(cluster.node(1).disk.pending(), 1);
     for _ in 0..4 {
@@ -175,13 +182,13 @@ fn a_leader_sends_before_its_own_sync_and_may_be_last_to_persist() {
         while cluster.worker(1).run_ready() {}
     }
     assert_eq!(cluster.status(1).commit, 3, "committed by the followers");
-    assert_eq!(answer.get(), None, "but not applied by the leader");
+    assert_eq!(response.get(), None, "but not applied by the leader");
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
 }
 
 #[test]
-fn a_sole_voter_tells_its_learner_nothing_of_a_term_that_is_not_durable() {
+fn sole_voter_sends_nothing_until_its_term_is_durable() {
     let mut cluster = Cluster::new(&[1], &[2]);
     cluster.settle();
     cluster.change(1, &[(Learner, 2)]);
@@ -191,62 +198,62 @@ fn a_sole_voter_tells_its_learner_nothing_of_a_term_that_is_not_durable() {
     cluster.settle();
     cluster.crash(1);
     while cluster.worker(1).run_ready() {}
-    assert_eq!(cluster.status(1).role, Role::Leader);
+    assert_eq!(cluster.status(1).role, RaftRole::Leader);
     assert_eq!(cluster.status(1).membership.learners, [2]);
     assert!(cluster.wire.0.borrow().is_empty());
     cluster.settle();
-    let answer = cluster.append(1, "a", 1);
+    let response = cluster.append(1, "a", 1);
     cluster.tick(3);
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
     assert_eq!(cluster.ledger(2).commands(), ["first", "a"]);
 }
 
 #[test]
-fn leadership_is_transferred_and_commands_wait_elsewhere_meanwhile() {
+fn commands_are_rejected_during_leadership_transfer() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     cluster.worker(1).transfer_leader(GROUP, 3);
-    let refused = cluster.append(1, "a", 1);
-    assert_eq!(refused.get(), Some(Err(Failure::Transferring { to: 3 })));
+    let rejected = cluster.append(1, "a", 1);
+    assert_eq!(rejected.get(), Some(Err(RaftError::Transferring { to: 3 })));
     cluster.settle();
     assert_eq!(cluster.leaders(), [3]);
-    assert_eq!(cluster.ledger(3).leads, Some(cluster.status(3).term));
-    assert_eq!(cluster.ledger(1).leads, None);
-    let answer = cluster.append(3, "b", 3);
+    assert_eq!(cluster.ledger(3).leader_term, Some(cluster.status(3).term));
+    assert_eq!(cluster.ledger(1).leader_term, None);
+    let response = cluster.append(3, "b", 3);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("b".to_owned())));
+    assert_eq!(response.get(), Some(Ok("b".to_owned())));
 }
 
 #[test]
-fn a_leader_that_is_cut_off_steps_down_and_answers_its_waiters() {
+fn partitioned_leader_steps_down_and_fails_its_waiters() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    cluster.cut_off.insert(1);
+    cluster.partitioned.insert(1);
     let waiting = cluster.append(1, "lost", 2);
     cluster.tick(60);
-    assert_eq!(waiting.get(), Some(Err(Failure::NotLeader { leader: 0 })));
+    assert_eq!(waiting.get(), Some(Err(RaftError::NotLeader { leader: 0 })));
     let leaders = cluster.leaders();
     assert_eq!(leaders.len(), 1);
     assert_ne!(leaders[0], 1);
-    let answer = cluster.append(leaders[0], "kept", 2);
+    let response = cluster.append(leaders[0], "kept", 2);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("kept".to_owned())));
-    cluster.cut_off.clear();
+    assert_eq!(response.get(), Some(Ok("kept".to_owned())));
+    cluster.partitioned.clear();
     cluster.tick(10);
     assert_eq!(cluster.ledger(1).commands(), ["kept"]);
     assert_eq!(
         cluster.leaders(),
         leaders,
-        "the one that was cut off deposes nobody"
+        "the rejoining replica must not depose the leader"
     );
 }
 
 #[test]
-fn a_new_leader_is_told_all_it_has_not_applied() {
+fn new_leader_receives_its_unapplied_entries() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     cluster.append(1, "a", 1);
-    // 2 persists it, but hears of no commit and of no other replica's.
+    // Replicas 2 and 3 persist the entry, but never learn that it is committed.
     while cluster.worker(1).run_ready() {}
     let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
     for (_, message) in messages {
@@ -257,7 +264,7 @@ fn a_new_leader_is_told_all_it_has_not_applied() {
         super::network::sync_all(&mut node.worker, &node.disk);
     }
     cluster.wire.0.borrow_mut().clear();
-    cluster.cut_off.insert(1);
+    cluster.partitioned.insert(1);
     cluster.tick(60);
     let leader = cluster.leaders()[0];
     let ledger = cluster.ledger(leader);
@@ -287,32 +294,38 @@ fn a_replica_is_added_as_a_learner_promoted_and_replaces_another() {
 
     let added = cluster.change(1, &[(Learner, 4)]);
     cluster.tick(10);
-    let membership = added.get().expect("answered").expect("added");
+    let membership = added.get().expect("the change completed").expect("added");
     assert_eq!(membership.learners, [4]);
     assert_eq!(cluster.ledger(4).commands(), ["a"]);
     assert_eq!(
         cluster.ledger(4).restored,
         1,
-        "it needed a snapshot to know the voters"
+        "the learner needs a snapshot to learn the voters"
     );
 
     let replaced = cluster.change(1, &[(Voter, 4), (Remove, 2)]);
     let meanwhile = cluster.change(1, &[(Remove, 3)]);
     assert_eq!(
         meanwhile.get(),
-        Some(Err(Failure::Refused(ChangeRefusal::Pending)))
+        Some(Err(RaftError::Rejected(MembershipChangeError::Pending)))
     );
     cluster.tick(10);
-    let membership = replaced.get().expect("answered").expect("replaced");
+    let membership = replaced
+        .get()
+        .expect("the change completed")
+        .expect("replaced");
     let mut voters = membership.voters.clone();
     voters.sort_unstable();
     assert_eq!(voters, [1, 3, 4]);
-    assert!(membership.voters_outgoing.is_empty(), "joint is left again");
+    assert!(
+        membership.voters_outgoing.is_empty(),
+        "the joint configuration was left"
+    );
 
     cluster.worker(2).remove(GROUP);
-    let answer = cluster.append(1, "b", 3);
+    let response = cluster.append(1, "b", 3);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("b".to_owned())));
+    assert_eq!(response.get(), Some(Ok("b".to_owned())));
     assert_eq!(cluster.ledger(4).commands(), ["a", "b"]);
 }
 
@@ -321,25 +334,25 @@ fn a_leader_that_is_removed_hands_over_and_does_not_panic() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     let removed = cluster.change(1, &[(Remove, 1)]);
-    // More is in flight behind the change: raft alone would panic when that is persisted.
+    // Another entry is in flight after the change. Plain raft would panic when it is persisted.
     let behind = cluster.append(1, "behind", 1);
     cluster.settle();
     assert!(matches!(removed.get(), Some(Ok(_))));
     assert!(matches!(
         behind.get(),
-        Some(Ok(_) | Err(Failure::NotLeader { .. }))
+        Some(Ok(_) | Err(RaftError::NotLeader { .. }))
     ));
     cluster.tick(30);
     let leaders = cluster.leaders();
     assert_eq!(leaders.len(), 1);
     assert_ne!(leaders[0], 1);
-    let answer = cluster.append(leaders[0], "a", 2);
+    let response = cluster.append(leaders[0], "a", 2);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
 }
 
 #[test]
-fn changes_that_cannot_be_made_are_refused_before_they_are_proposed() {
+fn invalid_membership_changes_are_rejected_before_proposal() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     let last = cluster.status(1).last_index;
@@ -349,17 +362,20 @@ fn changes_that_cannot_be_made_are_refused_before_they_are_proposed() {
         vec![(Remove, 1), (Remove, 2), (Remove, 3)],
     ];
     for changes in invalid {
-        let answer = cluster.change(1, &changes);
+        let response = cluster.change(1, &changes);
         assert!(
             matches!(
-                answer.get(),
-                Some(Err(Failure::Refused(ChangeRefusal::Invalid(_))))
+                response.get(),
+                Some(Err(RaftError::Rejected(MembershipChangeError::Invalid(_))))
             ),
             "{changes:?}"
         );
     }
     let follower = cluster.change(2, &[(Voter, 4)]);
-    assert_eq!(follower.get(), Some(Err(Failure::NotLeader { leader: 1 })));
+    assert_eq!(
+        follower.get(),
+        Some(Err(RaftError::NotLeader { leader: 1 }))
+    );
     assert_eq!(cluster.status(1).last_index, last);
 }
 
@@ -372,9 +388,9 @@ fn a_restart_does_not_apply_membership_changes_twice() {
         vec![(Voter, 4), (Remove, 2)],
         vec![(Voter, 2), (Remove, 3)],
     ] {
-        let answer = cluster.change(1, &change);
+        let response = cluster.change(1, &change);
         cluster.tick(10);
-        assert!(matches!(answer.get(), Some(Ok(_))), "{change:?}");
+        assert!(matches!(response.get(), Some(Ok(_))), "{change:?}");
     }
     cluster.append(1, "a", 3);
     cluster.settle();
@@ -392,7 +408,7 @@ fn a_restart_does_not_apply_membership_changes_twice() {
 fn a_follower_behind_the_start_of_the_log_gets_a_snapshot() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    cluster.cut_off.insert(3);
+    cluster.partitioned.insert(3);
     for text in ["a", "b", "c", "d"] {
         cluster.append(1, text, 2);
         cluster.settle();
@@ -409,13 +425,13 @@ fn a_follower_behind_the_start_of_the_log_gets_a_snapshot() {
     cluster.node(1).disk.truncate(GROUP, applied, &state);
     assert_eq!(cluster.node(1).disk.live(GROUP).base, applied);
 
-    cluster.cut_off.clear();
+    cluster.partitioned.clear();
     cluster.tick(10);
     assert_eq!(cluster.ledger(3).commands(), ["a", "b", "c", "d"]);
     assert_eq!(cluster.ledger(3).restored, 1);
-    let answer = cluster.append(1, "e", 3);
+    let response = cluster.append(1, "e", 3);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("e".to_owned())));
+    assert_eq!(response.get(), Some(Ok("e".to_owned())));
 
     cluster.crash(3);
     cluster.tick(3);
@@ -432,7 +448,7 @@ fn message(kind: MessageType, from: u64, to: u64, term: u64) -> Message {
 }
 
 #[test]
-fn peers_can_neither_propose_nor_steer_nor_impersonate() {
+fn local_and_malformed_messages_from_peers_are_dropped() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
     let term = cluster.status(1).term;
@@ -479,7 +495,7 @@ fn peers_can_neither_propose_nor_steer_nor_impersonate() {
 }
 
 #[test]
-fn a_follower_whose_disk_is_behind_takes_entries_later() {
+fn overloaded_follower_drops_appends_and_catches_up_later() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.settings.max_unsynced_bytes = 100;
     cluster.crash(2);
@@ -491,7 +507,9 @@ fn a_follower_whose_disk_is_behind_takes_entries_later() {
         sync_all(&mut node.worker, &node.disk);
         let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
         let mut messages = messages.into_iter().map(|(_, message)| message);
-        messages.find(|message| message.to == 2).expect("one for 2")
+        messages
+            .find(|message| message.to == 2)
+            .expect("a message for replica 2")
     };
     let (first, second) = (sent(&mut cluster), sent(&mut cluster));
     let slow = cluster.worker(2);
@@ -503,18 +521,18 @@ fn a_follower_whose_disk_is_behind_takes_entries_later() {
 }
 
 #[test]
-fn a_message_for_an_unknown_group_comes_back() {
+fn message_for_unknown_group_is_returned() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    let beat = message(MessageType::MsgHeartbeat, 1, 2, 5);
+    let heartbeat = message(MessageType::MsgHeartbeat, 1, 2, 5);
     cluster.worker(2).remove(GROUP);
     assert_eq!(
-        cluster.worker(2).message(GROUP, beat.clone()),
-        Delivery::UnknownGroup(beat)
+        cluster.worker(2).message(GROUP, heartbeat.clone()),
+        Delivery::UnknownGroup(heartbeat)
     );
 }
 
 #[test]
-fn an_empty_replica_takes_no_entries_from_index_one() {
+fn empty_replica_drops_appends_from_index_one() {
     let mut cluster = Cluster::new(&[1], &[2]);
     cluster.settle();
     let mut entries = message(MessageType::MsgAppend, 1, 2, 2);
@@ -528,21 +546,21 @@ fn an_empty_replica_takes_no_entries_from_index_one() {
 }
 
 #[test]
-fn acknowledged_by_the_leader_alone_is_lost_with_it_and_that_is_told() {
+fn partitioned_leader_acks_persisted_entries_then_steps_down() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    cluster.cut_off.insert(1);
-    let answer = append(cluster.worker(1), GROUP, "a", Ack::Persisted);
+    cluster.partitioned.insert(1);
+    let response = append(cluster.worker(1), GROUP, "a", Ack::Persisted);
     cluster.settle();
-    assert_eq!(answer.get(), Some(Ok("a".to_owned())));
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
     cluster.tick(60);
-    assert_eq!(cluster.status(1).role, Role::Candidate);
+    assert_eq!(cluster.status(1).role, RaftRole::Candidate);
 }
 
 #[test]
-fn a_refusal_from_an_earlier_term_still_tells_what_is_committed() {
+fn pre_vote_rejection_from_older_term_advances_commit() {
     let mut cluster = Cluster::new(&[1, 2], &[]);
-    cluster.cut_off.insert(2);
+    cluster.partitioned.insert(2);
     let mut append = message(MessageType::MsgAppend, 2, 1, 4);
     (append.index, append.log_term, append.commit) = (1, 1, 2);
     let entries: Vec<Entry> = (2..=5)
@@ -555,7 +573,7 @@ fn a_refusal_from_an_earlier_term_still_tells_what_is_committed() {
     append.set_entries(entries.into());
     cluster.worker(1).message(GROUP, append);
     cluster.settle();
-    // It stands in term 5, gets no vote, and asks again before it stands in term 6.
+    // The replica campaigns in term 5, gets no vote, and starts a pre-vote for term 6.
     cluster.tick(20);
     let grant = message(MessageType::MsgRequestPreVoteResponse, 2, 1, 5);
     cluster.worker(1).message(GROUP, grant);
@@ -563,10 +581,10 @@ fn a_refusal_from_an_earlier_term_still_tells_what_is_committed() {
     let status = cluster.status(1);
     assert_eq!((status.term, status.commit), (5, 2));
 
-    let mut refusal = message(MessageType::MsgRequestPreVoteResponse, 2, 1, 4);
-    refusal.reject = true;
-    (refusal.commit, refusal.commit_term) = (4, 4);
-    cluster.worker(1).message(GROUP, refusal);
+    let mut rejection = message(MessageType::MsgRequestPreVoteResponse, 2, 1, 4);
+    rejection.reject = true;
+    (rejection.commit, rejection.commit_term) = (4, 4);
+    cluster.worker(1).message(GROUP, rejection);
     assert_eq!(cluster.status(1).commit, 4);
 }
 
@@ -574,7 +592,7 @@ fn a_refusal_from_an_earlier_term_still_tells_what_is_committed() {
 fn a_snapshot_from_before_a_replica_joined_is_not_sent_to_it() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[4]);
     cluster.elect(1);
-    cluster.cut_off.insert(3);
+    cluster.partitioned.insert(3);
     for text in ["a", "b"] {
         cluster.append(1, text, 2);
         cluster.settle();
@@ -584,8 +602,8 @@ fn a_snapshot_from_before_a_replica_joined_is_not_sent_to_it() {
         .node(1)
         .disk
         .truncate(GROUP, applied - 1, &Default::default());
-    // 3 is sent a snapshot, which stays where the log keeps it.
-    cluster.cut_off.clear();
+    // Replica 3 is sent a snapshot, which stays cached in the leader's log.
+    cluster.partitioned.clear();
     cluster.tick(5);
     assert_eq!(cluster.ledger(3).restored, 1);
     assert_eq!(cluster.ledger(3).state(), state);

@@ -1,20 +1,24 @@
-//! What breaks stops, and nothing else does.
+//! Fault isolation tests: a failure stops the affected replica or worker and nothing else.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use raft::eraftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 
-use super::memory::Disk;
-use super::network::{Cluster, GROUP, TestWorker, Wire, append, open, sync_all};
+use super::memory::FakeLogStore;
+use super::network::{Cluster, FakeTransport, GROUP, TestWorker, append, open, sync_all};
+use crate::{Delivery, GroupConfig, OpenError, RaftError, RaftRole, RaftSettings, Worker};
 use millrace_common::ports::{Ack, GroupId};
-use crate::{Delivery, Failure, GroupConfig, OpenError, Role, Settings, Worker};
 
 const ALL: Ack = Ack::Committed { voters: 1 };
 
-fn broker(groups: u64) -> (TestWorker, Disk) {
-    let disk = Disk::default();
-    let mut worker = Worker::new(Settings::default(), disk.clone(), Wire::default());
+fn broker(groups: u64) -> (TestWorker, FakeLogStore) {
+    let disk = FakeLogStore::default();
+    let mut worker = Worker::new(
+        RaftSettings::default(),
+        disk.clone(),
+        FakeTransport::default(),
+    );
     for group in 1..=groups {
         disk.bootstrap(GroupId(group), &[group], &[]);
         open(&mut worker, &disk, GroupId(group), group);
@@ -24,9 +28,9 @@ fn broker(groups: u64) -> (TestWorker, Disk) {
 }
 
 #[test]
-fn a_batch_that_failed_stops_everything() {
+fn failed_batch_takes_all_groups_offline() {
     let (mut worker, disk) = broker(3);
-    let answers: Vec<_> = (1..=3)
+    let responses: Vec<_> = (1..=3)
         .map(|group| append(&mut worker, GroupId(group), "a", ALL))
         .collect();
     while worker.run_ready() {}
@@ -35,51 +39,51 @@ fn a_batch_that_failed_stops_everything() {
     assert_eq!(disk.pending(), 2);
     let token = disk.sync_one().unwrap();
     worker.persisted(token, Err("input/output error"));
-    let text = "write to the log: input/output error";
-    for answer in answers.iter().chain([&later]) {
-        assert_eq!(answer.get(), Some(Err(Failure::Faulty(text.into()))));
+    let text = "log write failed: input/output error";
+    for response in responses.iter().chain([&later]) {
+        assert_eq!(response.get(), Some(Err(RaftError::Faulty(text.into()))));
     }
-    // The next batch is reported as written: it is not believed.
+    // A later batch that is reported as successful is ignored.
     let token = disk.sync_one().unwrap();
     worker.persisted(token, Ok::<(), String>(()));
     while worker.run_ready() {}
     assert_eq!(worker.machine(GroupId(1)).unwrap().persisted, 2);
     assert!(worker.machine(GroupId(1)).unwrap().applied.is_empty());
-    let refused = append(&mut worker, GroupId(2), "c", ALL);
-    assert_eq!(refused.get(), Some(Err(Failure::Faulty(text.into()))));
+    let rejected = append(&mut worker, GroupId(2), "c", ALL);
+    assert_eq!(rejected.get(), Some(Err(RaftError::Faulty(text.into()))));
     assert_eq!(
         worker.status(GroupId(3)).unwrap().role,
-        Role::Offline(text.into())
+        RaftRole::Offline(text.into())
     );
-    assert_eq!(worker.machine(GroupId(3)).unwrap().leads, None);
+    assert_eq!(worker.machine(GroupId(3)).unwrap().leader_term, None);
 }
 
 #[test]
-fn who_listens_hears_once_of_each_replica_that_goes_offline() {
+fn fault_callback_runs_once_per_offline_replica() {
     let (worker, disk) = broker(3);
-    let heard = Rc::new(RefCell::new(Vec::new()));
-    let hears = heard.clone();
+    let reported = Rc::new(RefCell::new(Vec::new()));
+    let sink = reported.clone();
     let mut worker =
-        worker.on_fault(move |group, why| hears.borrow_mut().push((group.0, why.to_owned())));
+        worker.on_fault(move |group, reason| sink.borrow_mut().push((group.0, reason.to_owned())));
     worker.take_offline(GroupId(2), "damaged");
     worker.take_offline(GroupId(2), "damaged again");
-    assert_eq!(*heard.borrow(), [(2, "damaged".to_owned())]);
+    assert_eq!(*reported.borrow(), [(2, "damaged".to_owned())]);
     append(&mut worker, GroupId(1), "a", ALL);
     while worker.run_ready() {}
     let token = disk.sync_one().unwrap();
     worker.persisted(token, Err("gone"));
-    let why = "write to the log: gone".to_owned();
-    assert_eq!(heard.borrow()[1..], [(1, why.clone()), (3, why)]);
+    let reason = "log write failed: gone".to_owned();
+    assert_eq!(reported.borrow()[1..], [(1, reason.clone()), (3, reason)]);
 }
 
 #[test]
-fn a_completion_out_of_order_is_not_believed() {
+fn out_of_order_completion_takes_worker_offline() {
     let (mut worker, disk) = broker(1);
-    let answer = append(&mut worker, GroupId(1), "a", ALL);
+    let response = append(&mut worker, GroupId(1), "a", ALL);
     while worker.run_ready() {}
     let token = disk.sync_one().unwrap();
     worker.persisted(token + 1, Ok::<(), String>(()));
-    assert!(matches!(answer.get(), Some(Err(Failure::Faulty(_)))));
+    assert!(matches!(response.get(), Some(Err(RaftError::Faulty(_)))));
     assert!(worker.fault().is_some());
 }
 
@@ -115,33 +119,36 @@ fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
     let poison = cluster.append(1, "poison", 2);
     cluster.settle();
     let text = "apply entry";
-    assert!(matches!(poison.get(), Some(Err(Failure::Faulty(fault))) if fault.contains(text)));
-    assert!(matches!(cluster.status(1).role, Role::Offline(_)));
-    let fine = append(cluster.worker(1), other, "a", ALL);
+    assert!(matches!(poison.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains(text)));
+    assert!(matches!(cluster.status(1).role, RaftRole::Offline(_)));
+    let unaffected = append(cluster.worker(1), other, "a", ALL);
     cluster.tick(60);
-    assert_eq!(fine.get(), Some(Ok("a".to_owned())));
+    assert_eq!(unaffected.get(), Some(Ok("a".to_owned())));
     let leader = cluster.leaders()[0];
     assert_ne!(leader, 1);
     assert_eq!(cluster.ledger(leader).commands(), ["poison"]);
-    let mut beat = Message::default();
-    beat.set_msg_type(MessageType::MsgHeartbeat);
-    (beat.from, beat.to, beat.term) = (2, 1, 99);
-    assert_eq!(cluster.worker(1).message(GROUP, beat), Delivery::Dropped);
+    let mut heartbeat = Message::default();
+    heartbeat.set_msg_type(MessageType::MsgHeartbeat);
+    (heartbeat.from, heartbeat.to, heartbeat.term) = (2, 1, 99);
+    assert_eq!(
+        cluster.worker(1).message(GROUP, heartbeat),
+        Delivery::Dropped
+    );
 }
 
 #[test]
 fn a_log_that_cannot_be_read_takes_its_replica_offline_instead_of_panicking() {
     let (mut worker, disk) = broker(2);
-    let answer = append(&mut worker, GroupId(1), "a", ALL);
+    let response = append(&mut worker, GroupId(1), "a", ALL);
     while worker.run_ready() {}
     disk.break_reads(GroupId(1));
     sync_all(&mut worker, &disk);
     assert!(
-        matches!(answer.get(), Some(Err(Failure::Faulty(fault))) if fault.contains("checksum mismatch"))
+        matches!(response.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains("checksum mismatch"))
     );
-    let fine = append(&mut worker, GroupId(2), "b", ALL);
+    let unaffected = append(&mut worker, GroupId(2), "b", ALL);
     sync_all(&mut worker, &disk);
-    assert_eq!(fine.get(), Some(Ok("b".to_owned())));
+    assert_eq!(unaffected.get(), Some(Ok("b".to_owned())));
 }
 
 #[test]
@@ -151,12 +158,13 @@ fn a_candidate_that_cannot_read_its_log_sends_nothing() {
     cluster.append(1, "a", 2);
     cluster.settle();
     cluster.append(1, "b", 2);
-    // Committed, and told to 2, but 2 has not applied it: standing for election reads it.
+    // Replica 2 learns that the entry is committed but has not applied it, so campaigning would
+    // read it.
     let node = cluster.node(1);
     sync_all(&mut node.worker, &node.disk);
     cluster.node(2).disk.break_reads(GROUP);
     cluster.settle();
-    assert!(matches!(cluster.status(2).role, Role::Offline(_)));
+    assert!(matches!(cluster.status(2).role, RaftRole::Offline(_)));
     cluster.worker(2).campaign(GROUP);
     assert!(cluster.wire.0.borrow().is_empty());
     assert_eq!(cluster.leaders(), [1]);
@@ -169,11 +177,16 @@ fn a_replica_that_lost_what_it_acknowledged_goes_offline_instead_of_panicking() 
     cluster.append(1, "a", 3);
     cluster.settle();
     let term = cluster.status(1).term;
-    let mut beat = Message::default();
-    beat.set_msg_type(MessageType::MsgHeartbeat);
-    (beat.from, beat.to, beat.term, beat.commit) = (1, 2, term, 40);
-    cluster.worker(2).message(GROUP, beat);
-    assert!(matches!(cluster.status(2).role, Role::Offline(_)));
+    let mut heartbeat = Message::default();
+    heartbeat.set_msg_type(MessageType::MsgHeartbeat);
+    (
+        heartbeat.from,
+        heartbeat.to,
+        heartbeat.term,
+        heartbeat.commit,
+    ) = (1, 2, term, 40);
+    cluster.worker(2).message(GROUP, heartbeat);
+    assert!(matches!(cluster.status(2).role, RaftRole::Offline(_)));
 }
 
 fn snapshot_message(index: u64, term: u64, to: u64) -> Message {
@@ -196,7 +209,7 @@ fn snapshot_message(index: u64, term: u64, to: u64) -> Message {
 #[test]
 fn a_second_snapshot_waits_until_the_first_is_restored() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.cut_off.extend([1, 3]);
+    cluster.partitioned.extend([1, 3]);
     let worker = cluster.worker(2);
     worker.message(GROUP, snapshot_message(10, 5, 2));
     while worker.run_ready() {}
@@ -206,7 +219,7 @@ fn a_second_snapshot_waits_until_the_first_is_restored() {
         "not durable yet"
     );
     worker.message(GROUP, snapshot_message(20, 5, 2));
-    // Nor does it campaign meanwhile: raft would look for entries that are gone.
+    // It must not campaign meanwhile either, because raft would read entries that no longer exist.
     for _ in 0..50 {
         worker.tick();
     }
@@ -225,9 +238,9 @@ fn a_second_snapshot_waits_until_the_first_is_restored() {
 }
 
 #[test]
-fn entries_behind_a_snapshot_are_applied_after_it_is_restored() {
+fn entries_after_snapshot_are_applied_once_it_is_restored() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.cut_off.extend([1, 3]);
+    cluster.partitioned.extend([1, 3]);
     let worker = cluster.worker(2);
     worker.message(GROUP, snapshot_message(10, 5, 2));
     let mut entry = Entry::default();
@@ -251,28 +264,32 @@ fn a_sole_voter_with_unsynced_entries_does_not_campaign() {
     let (mut worker, disk) = broker(1);
     let lost = append(&mut worker, GroupId(1), "a", ALL);
     while worker.run_ready() {}
-    // A replica that was removed long ago, with a later term, deposes it.
+    // A stray message with a later term, from a replica removed long ago, deposes the leader.
     let mut stray = Message::default();
     stray.set_msg_type(MessageType::MsgAppend);
     (stray.from, stray.to, stray.term) = (9, 1, 50);
     (stray.index, stray.log_term) = (40, 50);
     worker.message(GroupId(1), stray);
-    assert_eq!(lost.get(), Some(Err(Failure::NotLeader { leader: 9 })));
+    assert_eq!(lost.get(), Some(Err(RaftError::NotLeader { leader: 9 })));
     for _ in 0..50 {
         worker.tick();
         while worker.run_ready() {}
     }
-    assert_eq!(worker.status(GroupId(1)).unwrap().role, Role::Follower);
+    assert_eq!(worker.status(GroupId(1)).unwrap().role, RaftRole::Follower);
     sync_all(&mut worker, &disk);
-    assert_eq!(worker.status(GroupId(1)).unwrap().role, Role::Leader);
+    assert_eq!(worker.status(GroupId(1)).unwrap().role, RaftRole::Leader);
     assert_eq!(worker.status(GroupId(1)).unwrap().term, 51);
     assert_eq!(worker.machine(GroupId(1)).unwrap().commands(), ["a"]);
 }
 
 #[test]
-fn a_log_and_a_state_that_do_not_fit_are_not_opened() {
-    let disk = Disk::default();
-    let mut worker: TestWorker = Worker::new(Settings::default(), disk.clone(), Wire::default());
+fn inconsistent_log_and_state_are_not_opened() {
+    let disk = FakeLogStore::default();
+    let mut worker: TestWorker = Worker::new(
+        RaftSettings::default(),
+        disk.clone(),
+        FakeTransport::default(),
+    );
     disk.bootstrap(GROUP, &[1], &[]);
     let mut config = GroupConfig {
         group: GROUP,
@@ -286,7 +303,7 @@ fn a_log_and_a_state_that_do_not_fit_are_not_opened() {
         let opened = worker.add(&config, disk.open(GROUP), Default::default());
         assert!(matches!(
             opened,
-            Err(OpenError::Gap { .. } | OpenError::NoPeer)
+            Err(OpenError::Gap { .. } | OpenError::InvalidPeerId)
         ));
     }
     (config.peer, config.applied) = (1, 1);

@@ -3,35 +3,35 @@
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Snapshot};
 
-use millrace_common::ports::{Joined, PeerId, Prepared, StateMachine};
+use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, StateMachine};
 
 #[derive(Clone, Debug)]
 pub(super) enum Command {
     Append(String),
-    /// Answered once the entry at this index is.
+    /// Completes once the entry at this index is acknowledged.
     After(u64),
     Done,
-    Refuse,
+    Reject,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("refused")]
-pub(super) struct Refused;
+#[error("rejected")]
+pub(super) struct Rejected;
 
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) applied: Vec<(u64, String)>,
     pub(super) proposed: Vec<(u64, u64)>,
-    /// The term it leads in.
-    pub(super) leads: Option<u64>,
+    /// The current term, if this replica is the leader.
+    pub(super) leader_term: Option<u64>,
     pub(super) leader: PeerId,
-    /// As `lead` was given them, each with its length.
+    /// The index and data length of each entry passed to `become_leader`.
     pub(super) unapplied: Vec<(u64, usize)>,
     pub(super) persisted: u64,
     pub(super) fails_at: Option<String>,
     pub(super) restored: usize,
-    /// Whether commands that wait together become one entry, with commas between.
-    pub(super) joins: bool,
+    /// Whether queued commands are merged into one entry, separated by commas.
+    pub(super) merges: bool,
 }
 
 impl Ledger {
@@ -71,58 +71,70 @@ fn decode(state: &[u8]) -> Vec<(u64, String)> {
 impl StateMachine for Ledger {
     type Command = Command;
     type Output = String;
-    type Refusal = Refused;
+    type Rejection = Rejected;
     type Fault = String;
 
-    fn prepare(&mut self, term: u64, command: Command) -> Result<Prepared<String>, Refused> {
-        assert_eq!(self.leads, Some(term), "prepared without leading");
+    fn prepare(
+        &mut self,
+        term: u64,
+        command: Command,
+    ) -> Result<PreparedCommand<String>, Rejected> {
+        assert_eq!(
+            self.leader_term,
+            Some(term),
+            "prepare called on a replica that is not the leader"
+        );
         match command {
-            Command::Append(text) => Ok(Prepared::Entry {
+            Command::Append(text) => Ok(PreparedCommand::Entry {
                 context: Bytes::from_static(b"ledger"),
                 data: text.clone().into(),
                 output: text,
             }),
-            Command::After(index) => Ok(Prepared::After {
+            Command::After(index) => Ok(PreparedCommand::After {
                 index,
                 output: format!("after {index}"),
             }),
-            Command::Done => Ok(Prepared::Done("done".to_owned())),
-            Command::Refuse => Err(Refused),
+            Command::Done => Ok(PreparedCommand::Done("done".to_owned())),
+            Command::Reject => Err(Rejected),
         }
     }
 
-    fn may_grow(&self) -> bool {
-        self.joins
+    fn can_merge(&self) -> bool {
+        self.merges
     }
 
-    fn join(&mut self, term: u64, command: Command) -> Joined<Command, String, Refused> {
-        assert_eq!(self.leads, Some(term), "joined without leading");
+    fn merge(&mut self, term: u64, command: Command) -> MergeResult<Command, String, Rejected> {
+        assert_eq!(
+            self.leader_term,
+            Some(term),
+            "merge called on a replica that is not the leader"
+        );
         match command {
-            Command::Append(text) => Joined::Part {
+            Command::Append(text) => MergeResult::Merged {
                 context: Bytes::from_static(b"ledger"),
                 data: format!(",{text}").into(),
                 output: text,
             },
-            Command::Refuse => Joined::Refused(Refused),
-            command => Joined::Apart(command),
+            Command::Reject => MergeResult::Rejected(Rejected),
+            command => MergeResult::Separate(command),
         }
     }
 
     fn proposed(&mut self, term: u64, index: u64) {
-        assert_eq!(self.leads, Some(term));
+        assert_eq!(self.leader_term, Some(term));
         self.proposed.push((term, index));
     }
 
-    fn lead(&mut self, term: u64, unapplied: &[Entry]) {
-        self.leads = Some(term);
+    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+        self.leader_term = Some(term);
         self.unapplied = unapplied
             .iter()
             .map(|entry| (entry.index, entry.data.len()))
             .collect();
     }
 
-    fn follow(&mut self, _term: u64, leader: PeerId) {
-        self.leads = None;
+    fn become_follower(&mut self, _term: u64, leader: PeerId) {
+        self.leader_term = None;
         self.leader = leader;
     }
 

@@ -1,4 +1,5 @@
-//! A disk in memory: what is staged is visible, what `sync_one` reached survives a crash.
+//! An in-memory log store. Staged writes are visible immediately, and only batches completed by
+//! `sync_one` survive a crash.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -8,26 +9,26 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupId, GroupLog, LogStore, Write};
+use millrace_common::ports::{GroupId, GroupLog, GroupWrite, LogStore};
 
-/// A log, starting behind `base`.
+/// The contents of one group's log, which starts after index `base`.
 #[derive(Clone, Default)]
-pub(super) struct Image {
+pub(super) struct LogImage {
     pub(super) base: u64,
     pub(super) base_term: u64,
     pub(super) entries: Vec<Entry>,
     pub(super) hard_state: HardState,
     pub(super) membership: (u64, ConfState),
-    /// The state machine's, as of `base`.
+    /// The state machine's state as of `base`.
     pub(super) state: Bytes,
 }
 
-impl Image {
+impl LogImage {
     pub(super) fn last(&self) -> u64 {
         self.base + self.entries.len() as u64
     }
 
-    fn apply(&mut self, write: &Write) {
+    fn apply(&mut self, write: &GroupWrite) {
         if let Some(snapshot) = &write.snapshot {
             let metadata = snapshot.get_metadata();
             self.base = metadata.index;
@@ -60,36 +61,37 @@ impl Image {
 
 #[derive(Default)]
 struct Log {
-    durable: Image,
-    live: Image,
+    durable: LogImage,
+    live: LogImage,
     request: Cell<Option<u64>>,
     offered: Option<Snapshot>,
     breaks_on_read: Cell<bool>,
 }
 
-struct Submitted {
+struct SubmittedBatch {
     token: u64,
-    writes: Vec<(GroupId, Write, (u64, ConfState))>,
+    writes: Vec<(GroupId, GroupWrite, (u64, ConfState))>,
 }
 
 #[derive(Default)]
 struct State {
     logs: BTreeMap<GroupId, Log>,
-    submitted: VecDeque<Submitted>,
+    submitted: VecDeque<SubmittedBatch>,
     batches: usize,
-    last_batch: Vec<(GroupId, Write)>,
+    last_batch: Vec<(GroupId, GroupWrite)>,
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Disk(Rc<RefCell<State>>);
+pub(super) struct FakeLogStore(Rc<RefCell<State>>);
 
-pub(super) struct DiskLog {
-    disk: Disk,
+pub(super) struct FakeGroupLog {
+    disk: FakeLogStore,
     group: GroupId,
 }
 
-impl Disk {
-    /// A log as the metadata of a cluster would bootstrap it: behind index 1, with its voters.
+impl FakeLogStore {
+    /// Creates a log as the cluster metadata would: starting after index 1, with the given
+    /// membership.
     pub(super) fn bootstrap(&self, group: GroupId, voters: &[u64], learners: &[u64]) {
         let mut log = Log::default();
         log.live.base = 1;
@@ -99,15 +101,15 @@ impl Disk {
         self.0.borrow_mut().logs.insert(group, log);
     }
 
-    pub(super) fn open(&self, group: GroupId) -> DiskLog {
+    pub(super) fn open(&self, group: GroupId) -> FakeGroupLog {
         self.0.borrow_mut().logs.entry(group).or_default();
-        DiskLog {
+        FakeGroupLog {
             disk: self.clone(),
             group,
         }
     }
 
-    pub(super) fn durable(&self, group: GroupId) -> Image {
+    pub(super) fn durable(&self, group: GroupId) -> LogImage {
         self.0
             .borrow()
             .logs
@@ -116,11 +118,11 @@ impl Disk {
             .unwrap_or_default()
     }
 
-    pub(super) fn live(&self, group: GroupId) -> Image {
+    pub(super) fn live(&self, group: GroupId) -> LogImage {
         self.0.borrow().logs[&group].live.clone()
     }
 
-    /// The oldest batch becomes durable.
+    /// Makes the oldest submitted batch durable and returns its token.
     pub(super) fn sync_one(&self) -> Option<u64> {
         let mut state = self.0.borrow_mut();
         let batch = state.submitted.pop_front()?;
@@ -143,8 +145,8 @@ impl Disk {
         }
     }
 
-    /// The state machine's state as of `index` is durable, and the entries up to there are gone. As in the shared log, this
-    /// never goes beyond what is durable.
+    /// Durably stores the state as of `index` and drops the entries up to it. As in the shared log,
+    /// only durable entries can be truncated.
     pub(super) fn truncate(&self, group: GroupId, index: u64, state: &Bytes) {
         let mut disk = self.0.borrow_mut();
         let log = disk.logs.get_mut(&group).expect("open");
@@ -154,7 +156,7 @@ impl Disk {
         if index > log.live.hard_state.commit {
             return;
         }
-        // The row that truncates the log says so, too.
+        // In real storage, the metadata row that truncates the log also records the commit index.
         let commit = &mut log.durable.hard_state.commit;
         *commit = index.max(*commit);
         let term = log.durable.entries[(index - log.durable.base - 1) as usize].term;
@@ -170,7 +172,7 @@ impl Disk {
         self.0.borrow().batches
     }
 
-    pub(super) fn last_batch(&self) -> Vec<(GroupId, Write)> {
+    pub(super) fn last_batch(&self) -> Vec<(GroupId, GroupWrite)> {
         self.0.borrow().last_batch.clone()
     }
 
@@ -183,10 +185,10 @@ impl Disk {
     }
 }
 
-impl LogStore for Disk {
-    type Log = DiskLog;
+impl LogStore for FakeLogStore {
+    type Log = FakeGroupLog;
 
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, Write)>) {
+    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
         let mut state = self.0.borrow_mut();
         state.batches += 1;
         state.last_batch = writes.clone();
@@ -197,11 +199,11 @@ impl LogStore for Disk {
                 (group, write, membership)
             })
             .collect();
-        state.submitted.push_back(Submitted { token, writes });
+        state.submitted.push_back(SubmittedBatch { token, writes });
     }
 }
 
-impl DiskLog {
+impl FakeGroupLog {
     fn with<R>(&self, read: impl FnOnce(&Log) -> R) -> R {
         read(&self.disk.0.borrow().logs[&self.group])
     }
@@ -222,7 +224,7 @@ fn broken() -> raft::Error {
     raft::Error::Store(StorageError::Other("checksum mismatch".into()))
 }
 
-impl Storage for DiskLog {
+impl Storage for FakeGroupLog {
     fn initial_state(&self) -> raft::Result<RaftState> {
         self.with(|log| {
             Ok(RaftState {
@@ -296,8 +298,8 @@ impl Storage for DiskLog {
     }
 }
 
-impl GroupLog for DiskLog {
-    fn stage(&mut self, write: &Write) {
+impl GroupLog for FakeGroupLog {
+    fn stage(&mut self, write: &GroupWrite) {
         self.with_mut(|log| log.live.apply(write));
     }
 
@@ -308,7 +310,10 @@ impl GroupLog for DiskLog {
     fn set_conf_state(&mut self, index: u64, conf_state: &ConfState) {
         self.with_mut(|log| {
             let before = log.live.membership.0;
-            assert!(index >= before, "the membership goes back from {before}");
+            assert!(
+                index >= before,
+                "the membership index moved backward from {before}"
+            );
             log.live.membership = (index, conf_state.clone());
         });
     }

@@ -1,12 +1,12 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
-mod confirm;
 mod faults;
 mod ledger;
 mod memory;
 mod network;
-mod rest;
-mod shell;
+mod quiescence;
+mod read_index;
+mod runtime;
 mod simulation;
 mod single;

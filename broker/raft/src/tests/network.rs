@@ -1,4 +1,4 @@
-//! Brokers in one thread, and what is on its way between them.
+//! A single-threaded test cluster with an in-memory network.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,21 +10,24 @@ use raft::eraftpb::{
     ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Message, MessageType,
 };
 
-use super::ledger::{Command, Ledger, Refused};
-use super::memory::{Disk, DiskLog};
+use super::ledger::{Command, Ledger, Rejected};
+use super::memory::{FakeGroupLog, FakeLogStore};
+use crate::{
+    Delivery, GroupConfig, MembershipChangeError, RaftError, RaftRole, RaftSettings, RaftStatus,
+    Reply, Worker,
+};
 use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
-use crate::{ChangeRefusal, Delivery, Failure, GroupConfig, Reply, Role, Settings, Status, Worker};
 
 pub(super) const GROUP: GroupId = GroupId(7);
 
 #[derive(Clone, Default)]
-pub(super) struct Wire(
+pub(super) struct FakeTransport(
     pub Rc<RefCell<Vec<(GroupId, Message)>>>,
-    /// Whose broker is there, as all see it.
+    /// The peers whose brokers are reported as alive.
     pub Rc<RefCell<BTreeSet<PeerId>>>,
 );
 
-impl Transport for Wire {
+impl Transport for FakeTransport {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
         let mut wire = self.0.borrow_mut();
         wire.extend(messages.into_iter().map(|message| (group, message)));
@@ -35,33 +38,34 @@ impl Transport for Wire {
     }
 }
 
-/// An answer, once it is there.
-pub(super) struct Answer<T, R>(Arc<Mutex<Option<Outcome<T, R>>>>);
+/// Holds the result of a request once its reply has been sent.
+pub(super) struct ResponseSlot<T, R>(Arc<Mutex<Option<Outcome<T, R>>>>);
 
-type Outcome<T, R> = Result<T, Failure<R>>;
+type Outcome<T, R> = Result<T, RaftError<R>>;
 
-impl<T: Clone, R: Clone> Answer<T, R> {
-    pub(super) fn get(&self) -> Option<Result<T, Failure<R>>> {
+impl<T: Clone, R: Clone> ResponseSlot<T, R> {
+    pub(super) fn get(&self) -> Option<Result<T, RaftError<R>>> {
         self.0.lock().unwrap().clone()
     }
 }
 
-pub(super) fn promise<T: Send + 'static, R: Send + 'static>() -> (Reply<T, R>, Answer<T, R>) {
+pub(super) fn reply_pair<T: Send + 'static, R: Send + 'static>() -> (Reply<T, R>, ResponseSlot<T, R>)
+{
     let slot = Arc::new(Mutex::new(None));
-    let answer = Answer(slot.clone());
+    let response = ResponseSlot(slot.clone());
     let reply = Reply::new(move |result| {
         let before = slot.lock().unwrap().replace(result);
-        assert!(before.is_none(), "answered twice");
+        assert!(before.is_none(), "the reply was sent twice");
     });
-    (reply, answer)
+    (reply, response)
 }
 
-pub(super) type TestWorker = Worker<Disk, Ledger, Wire>;
+pub(super) type TestWorker = Worker<FakeLogStore, Ledger, FakeTransport>;
 
-/// The state machine's state is as of where the log starts, so that is what is applied.
-pub(super) fn open(worker: &mut TestWorker, disk: &Disk, group: GroupId, peer: u64) {
+/// Opens a replica whose state machine is as of the log's base index.
+pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: GroupId, peer: u64) {
     let image = disk.durable(group);
-    let log: DiskLog = disk.open(group);
+    let log: FakeGroupLog = disk.open(group);
     let config = GroupConfig {
         group,
         peer,
@@ -70,7 +74,7 @@ pub(super) fn open(worker: &mut TestWorker, disk: &Disk, group: GroupId, peer: u
         seed: peer,
     };
     let ledger = Ledger::from_state(&image.state);
-    worker.add(&config, log, ledger).expect("the log is sound");
+    worker.add(&config, log, ledger).expect("the log is valid");
 }
 
 pub(super) fn append(
@@ -78,23 +82,23 @@ pub(super) fn append(
     group: GroupId,
     text: &str,
     ack: Ack,
-) -> Answer<String, Refused> {
-    ask(worker, group, Command::Append(text.to_owned()), ack)
+) -> ResponseSlot<String, Rejected> {
+    submit(worker, group, Command::Append(text.to_owned()), ack)
 }
 
-pub(super) fn ask(
+pub(super) fn submit(
     worker: &mut TestWorker,
     group: GroupId,
     command: Command,
     ack: Ack,
-) -> Answer<String, Refused> {
-    let (reply, answer) = promise();
+) -> ResponseSlot<String, Rejected> {
+    let (reply, response) = reply_pair();
     worker.command(group, command, ack, reply);
-    answer
+    response
 }
 
-/// Everything the disk was given becomes durable, and what follows from it is done.
-pub(super) fn sync_all(worker: &mut TestWorker, disk: &Disk) {
+/// Syncs all submitted batches and processes the resulting readies.
+pub(super) fn sync_all(worker: &mut TestWorker, disk: &FakeLogStore) {
     while worker.run_ready() {}
     while let Some(token) = disk.sync_one() {
         worker.persisted(token, Ok::<(), String>(()));
@@ -103,28 +107,28 @@ pub(super) fn sync_all(worker: &mut TestWorker, disk: &Disk) {
 }
 
 pub(super) struct Node {
-    pub(super) disk: Disk,
+    pub(super) disk: FakeLogStore,
     pub(super) worker: TestWorker,
 }
 
-/// One group, a replica on each broker; the peer is named like its broker.
+/// One raft group with a replica on each broker. Peer IDs equal broker IDs.
 pub(super) struct Cluster {
     pub(super) nodes: BTreeMap<u64, Node>,
-    pub(super) wire: Wire,
-    pub(super) cut_off: BTreeSet<u64>,
-    pub(super) settings: Settings,
+    pub(super) wire: FakeTransport,
+    pub(super) partitioned: BTreeSet<u64>,
+    pub(super) settings: RaftSettings,
 }
 
 impl Cluster {
     pub(super) fn new(voters: &[u64], others: &[u64]) -> Self {
         let mut cluster = Cluster {
             nodes: BTreeMap::new(),
-            wire: Wire::default(),
-            cut_off: BTreeSet::new(),
-            settings: Settings::default(),
+            wire: FakeTransport::default(),
+            partitioned: BTreeSet::new(),
+            settings: RaftSettings::default(),
         };
         for peer in voters.iter().chain(others) {
-            let disk = Disk::default();
+            let disk = FakeLogStore::default();
             if voters.contains(peer) {
                 disk.bootstrap(GROUP, voters, &[]);
             }
@@ -133,7 +137,7 @@ impl Cluster {
         cluster
     }
 
-    fn start(&mut self, peer: u64, disk: Disk) {
+    fn start(&mut self, peer: u64, disk: FakeLogStore) {
         let mut worker = Worker::new(self.settings.clone(), disk.clone(), self.wire.clone());
         open(&mut worker, &disk, GROUP, peer);
         self.nodes.insert(peer, Node { disk, worker });
@@ -158,21 +162,22 @@ impl Cluster {
         self.nodes[&peer].worker.machine(GROUP).expect("open")
     }
 
-    pub(super) fn status(&self, peer: u64) -> Status {
+    pub(super) fn status(&self, peer: u64) -> RaftStatus {
         self.nodes[&peer].worker.status(GROUP).expect("open")
     }
 
     pub(super) fn leaders(&self) -> Vec<u64> {
         let mut leaders: Vec<u64> = self.nodes.keys().copied().collect();
-        leaders.retain(|peer| self.status(*peer).role == Role::Leader);
+        leaders.retain(|peer| self.status(*peer).role == RaftRole::Leader);
         leaders
     }
 
-    /// Delivers one message or loses it; the fate of a snapshot is reported.
+    /// Delivers a message, or drops it if either side is partitioned. Reports the outcome of
+    /// snapshots.
     pub(super) fn deliver(&mut self, message: Message) {
         let (from, to) = (message.from, message.to);
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-        let is_cut = self.cut_off.contains(&from) || self.cut_off.contains(&to);
+        let is_cut = self.partitioned.contains(&from) || self.partitioned.contains(&to);
         let mut arrived = false;
         if let (false, Some(node)) = (is_cut, self.nodes.get_mut(&to)) {
             arrived = node.worker.message(GROUP, message) == Delivery::Accepted;
@@ -186,10 +191,10 @@ impl Cluster {
         }
     }
 
-    /// All disks sync and all messages arrive, until nothing is left to do.
+    /// Syncs all disks and delivers all messages until the cluster is idle.
     pub(super) fn settle(&mut self) {
         for round in 0.. {
-            assert!(round < 1000, "never at rest");
+            assert!(round < 1000, "the cluster did not settle");
             for node in self.nodes.values_mut() {
                 sync_all(&mut node.worker, &node.disk);
             }
@@ -212,7 +217,7 @@ impl Cluster {
         }
     }
 
-    /// Makes `peer` the leader by asking it to stand.
+    /// Makes `peer` the leader by having it campaign.
     pub(super) fn elect(&mut self, peer: u64) {
         self.settle();
         self.worker(peer).campaign(GROUP);
@@ -225,26 +230,26 @@ impl Cluster {
         peer: u64,
         text: &str,
         voters: usize,
-    ) -> Answer<String, Refused> {
+    ) -> ResponseSlot<String, Rejected> {
         append(self.worker(peer), GROUP, text, Ack::Committed { voters })
     }
 
-    /// Asks `peer` whether it still leads.
-    pub(super) fn confirm_lead(&mut self, peer: u64) -> Answer<(), Refused> {
-        let (reply, answer) = promise();
-        self.worker(peer).confirm_lead(GROUP, reply);
-        answer
+    /// Requests leadership confirmation from `peer`.
+    pub(super) fn confirm_leadership(&mut self, peer: u64) -> ResponseSlot<(), Rejected> {
+        let (reply, response) = reply_pair();
+        self.worker(peer).confirm_leadership(GROUP, reply);
+        response
     }
 
     pub(super) fn change(
         &mut self,
         peer: u64,
         changes: &[(ConfChangeType, u64)],
-    ) -> Answer<ConfState, ChangeRefusal> {
-        let (reply, answer) = promise();
+    ) -> ResponseSlot<ConfState, MembershipChangeError> {
+        let (reply, response) = reply_pair();
         let change = membership_change(changes);
         self.worker(peer).change_membership(GROUP, &change, reply);
-        answer
+        response
     }
 }
 

@@ -1,6 +1,8 @@
-//! Seeded: messages are lost, delayed, doubled and reordered, brokers crash and lose what they had not synced, logs are
-//! truncated, the membership changes. Checked after each step: one leader a term, one history. Checked at the end: what was
-//! acknowledged is there, on every voter.
+//! Seeded simulation of one raft group. Messages are dropped, delayed, duplicated and reordered,
+//! brokers crash and lose unsynced writes, logs are truncated, and the membership changes.
+//!
+//! After every step it checks that each term has at most one leader and that all replicas apply the
+//! same history. At the end it checks that every acknowledged command is present on every voter.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +10,9 @@ use raft::eraftpb::{ConfChangeType, MessageType};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::ledger::{Ledger, Refused};
-use super::network::{Answer, Cluster, GROUP, append};
-use crate::Role;
+use super::ledger::{Ledger, Rejected};
+use super::network::{Cluster, GROUP, ResponseSlot, append};
+use crate::RaftRole;
 use millrace_common::ports::Ack;
 
 const SEEDS: u64 = 200;
@@ -23,11 +25,12 @@ struct Simulation {
     cluster: Cluster,
     leaders: BTreeMap<u64, u64>,
     history: BTreeMap<u64, String>,
-    asked: Vec<(String, usize, Answer<String, Refused>)>,
-    /// Brokers that were asked whether they still lead, and what was committed before by anybody.
-    questions: Vec<(u64, u64, Answer<(), Refused>)>,
+    submitted: Vec<(String, usize, ResponseSlot<String, Rejected>)>,
+    /// Pending leadership confirmations: the broker, the highest commit index of any replica at the
+    /// time of the request, and the response.
+    confirmations: Vec<(u64, u64, ResponseSlot<(), Rejected>)>,
     confirmed: usize,
-    /// A trace of what was done, so that two runs of a seed can be compared.
+    /// A digest of the run, used to check that a seed is deterministic.
     trace: u64,
 }
 
@@ -39,8 +42,8 @@ impl Simulation {
             cluster: Cluster::new(&[1, 2, 3], &[4]),
             leaders: BTreeMap::new(),
             history: BTreeMap::new(),
-            asked: Vec::new(),
-            questions: Vec::new(),
+            submitted: Vec::new(),
+            confirmations: Vec::new(),
             confirmed: 0,
             trace: 0,
         }
@@ -54,19 +57,19 @@ impl Simulation {
         let broker = self.broker();
         match self.rng.random_range(0..1000) {
             0..300 => self.deliver(),
-            300..320 => self.lose(),
-            320..330 => self.double(),
+            300..320 => self.drop_message(),
+            320..330 => self.duplicate(),
             330..600 => self.sync(broker),
             600..780 => self.cluster.worker(broker).tick(),
-            780..915 => self.ask(),
-            915..930 => self.question(),
+            780..915 => self.submit_command(),
+            915..930 => self.confirm_leadership(),
             930..950 => self.truncate(broker),
             950..965 => self.change(),
             965..975 => self.transfer(broker),
             975..980 => {
-                self.cluster.cut_off.clear();
+                self.cluster.partitioned.clear();
                 if self.rng.random_bool(0.5) {
-                    self.cluster.cut_off.insert(broker);
+                    self.cluster.partitioned.insert(broker);
                 }
             }
             980..988 => self.cluster.crash(broker),
@@ -84,7 +87,7 @@ impl Simulation {
         if wire.is_empty() {
             return None;
         }
-        // Mostly the oldest: a network that reorders everything elects nobody.
+        // Usually take the oldest message, because no leader is elected if everything is reordered.
         let at = match self.rng.random_bool(0.8) {
             true => 0,
             false => self.rng.random_range(0..wire.len()),
@@ -111,16 +114,16 @@ impl Simulation {
         }
     }
 
-    fn lose(&mut self) {
+    fn drop_message(&mut self) {
         if let Some(message) = self.take() {
-            let cut_off = self.cluster.cut_off.clone();
-            self.cluster.cut_off.insert(message.to);
+            let partitioned = self.cluster.partitioned.clone();
+            self.cluster.partitioned.insert(message.to);
             self.cluster.deliver(message);
-            self.cluster.cut_off = cut_off;
+            self.cluster.partitioned = partitioned;
         }
     }
 
-    fn double(&mut self) {
+    fn duplicate(&mut self) {
         if let Some(message) = self.take() {
             if message.get_msg_type() != MessageType::MsgSnapshot {
                 let copy = (GROUP, message.clone());
@@ -137,24 +140,24 @@ impl Simulation {
         }
     }
 
-    fn ask(&mut self) {
+    fn submit_command(&mut self) {
         let leaders = self.cluster.leaders();
         if leaders.is_empty() {
             return;
         }
         let leader = leaders[self.rng.random_range(0..leaders.len())];
-        let text = format!("c{}", self.asked.len());
+        let text = format!("c{}", self.submitted.len());
         let voters = self.rng.random_range(1..=3);
-        let answer = append(
+        let response = append(
             self.cluster.worker(leader),
             GROUP,
             &text,
             Ack::Committed { voters },
         );
-        self.asked.push((text, voters, answer));
+        self.submitted.push((text, voters, response));
     }
 
-    fn question(&mut self) {
+    fn confirm_leadership(&mut self) {
         let leaders = self.cluster.leaders();
         if leaders.is_empty() {
             return;
@@ -162,23 +165,23 @@ impl Simulation {
         let broker = leaders[self.rng.random_range(0..leaders.len())];
         let commits = (1..=BROKERS).map(|broker| self.cluster.status(broker).commit);
         let committed = commits.max().unwrap_or(0);
-        let answer = self.cluster.confirm_lead(broker);
-        self.questions.push((broker, committed, answer));
+        let response = self.cluster.confirm_leadership(broker);
+        self.confirmations.push((broker, committed, response));
     }
 
-    /// Who says that it led when it was asked knows all that was committed before.
-    fn check_answers(&mut self) {
+    /// Checks that a confirmed leader knows every entry that was committed before the request.
+    fn check_confirmations(&mut self) {
         let seed = self.seed;
-        let questions = std::mem::take(&mut self.questions);
-        for (broker, committed, answer) in questions {
-            match answer.get() {
-                None => self.questions.push((broker, committed, answer)),
+        let confirmations = std::mem::take(&mut self.confirmations);
+        for (broker, committed, response) in confirmations {
+            match response.get() {
+                None => self.confirmations.push((broker, committed, response)),
                 Some(Err(_)) => {}
                 Some(Ok(())) => {
-                    let knows = self.cluster.status(broker).commit;
+                    let known_commit = self.cluster.status(broker).commit;
                     assert!(
-                        knows >= committed,
-                        "seed {seed}: broker {broker} led, it says, but knows of {knows} of {committed}"
+                        known_commit >= committed,
+                        "seed {seed}: broker {broker} confirmed its leadership, but its commit index {known_commit} is below {committed}"
                     );
                     self.confirmed += 1;
                 }
@@ -189,7 +192,7 @@ impl Simulation {
     fn truncate(&mut self, broker: u64) {
         let status = self.cluster.status(broker);
         let ledger = self.cluster.ledger(broker);
-        // The state as of some applied index.
+        // Take the state as of a recent applied index.
         let index = status.applied - self.rng.random_range(0..3).min(status.applied);
         let applied = ledger.applied.iter().filter(|(at, _)| *at <= index);
         let state = Ledger {
@@ -212,7 +215,7 @@ impl Simulation {
         let mut changes: BTreeMap<u64, ConfChangeType> = BTreeMap::new();
         for _ in 0..self.rng.random_range(1..=3) {
             let broker = self.broker();
-            // Mostly towards more voters, or there are soon too few to learn anything from.
+            // Favor adding voters, or the group soon becomes too small to be interesting.
             let kind = kinds[[0, 0, 0, 1, 2][self.rng.random_range(0..5)]];
             changes.insert(broker, kind);
         }
@@ -229,23 +232,23 @@ impl Simulation {
     }
 
     fn check(&mut self) {
-        self.check_answers();
+        self.check_confirmations();
         let seed = self.seed;
         for broker in 1..=BROKERS {
             let status = self.cluster.status(broker);
             assert!(
-                !matches!(status.role, Role::Offline(_)),
+                !matches!(status.role, RaftRole::Offline(_)),
                 "seed {seed}: broker {broker}: {:?}",
                 status.role
             );
-            if status.role == Role::Leader {
+            if status.role == RaftRole::Leader {
                 let leader = *self.leaders.entry(status.term).or_insert(broker);
                 assert_eq!(
                     leader, broker,
                     "seed {seed}: two leaders in term {}",
                     status.term
                 );
-                assert_eq!(self.cluster.ledger(broker).leads, Some(status.term));
+                assert_eq!(self.cluster.ledger(broker).leader_term, Some(status.term));
             }
             let durable = self.cluster.nodes[&broker].disk.durable(GROUP);
             assert!(
@@ -267,22 +270,25 @@ impl Simulation {
 
     fn finish(&mut self) {
         let seed = self.seed;
-        self.cluster.cut_off.clear();
+        self.cluster.partitioned.clear();
         self.cluster.tick(100);
         let leaders = self.cluster.leaders();
         assert_eq!(leaders.len(), 1, "seed {seed}: no leader in the end");
-        let answer = self.cluster.append(leaders[0], "last", 1);
+        let response = self.cluster.append(leaders[0], "last", 1);
         self.cluster.tick(10);
-        assert_eq!(answer.get(), Some(Ok("last".to_owned())), "seed {seed}");
+        assert_eq!(response.get(), Some(Ok("last".to_owned())), "seed {seed}");
         self.check();
-        assert!(self.questions.is_empty(), "seed {seed}: nobody answered");
+        assert!(
+            self.confirmations.is_empty(),
+            "seed {seed}: a leadership confirmation never completed"
+        );
         let leader = self.cluster.ledger(leaders[0]);
         let mut acknowledged = 0;
         let voters = self.cluster.status(leaders[0]).membership.voters;
-        for (text, wanted, answer) in &self.asked {
+        for (text, required_voters, response) in &self.submitted {
             let copies = leader.applied.iter().filter(|(_, at)| at == text).count();
-            assert!(copies <= 1, "seed {seed}: {text} is there twice");
-            match answer.get() {
+            assert!(copies <= 1, "seed {seed}: {text} was applied twice");
+            match response.get() {
                 Some(Ok(_)) => {
                     acknowledged += 1;
                     assert_eq!(
@@ -291,10 +297,10 @@ impl Simulation {
                     );
                 }
                 Some(Err(_)) => {}
-                // It asked for more voters than there are left.
+                // The command required more voters than remain.
                 None => assert!(
-                    *wanted > voters.len(),
-                    "seed {seed}: {text} was never answered"
+                    *required_voters > voters.len(),
+                    "seed {seed}: {text} never completed"
                 ),
             }
         }
@@ -326,21 +332,21 @@ fn run(seed: u64) -> (u64, usize, usize) {
 }
 
 #[test]
-fn whatever_happens_there_is_one_history() {
+fn replicas_agree_on_one_history_under_faults() {
     let (mut entries, mut confirmed) = (0, 0);
-    // 1163: of two voters the leader is demoted while the other is cut off.
+    // Seed 1163 demotes the leader of two voters while the other voter is partitioned.
     for seed in (0..SEEDS).chain([1163]) {
-        let (_, committed, answers) = run(seed);
+        let (_, committed, confirmations) = run(seed);
         entries += committed;
-        confirmed += answers;
+        confirmed += confirmations;
     }
     println!("{entries} commands committed in {SEEDS} runs");
-    // Runs in which nothing gets through prove nothing.
+    // Guard against runs that pass only because nothing was committed.
     assert!(entries as u64 > SEEDS * 10);
     assert!(confirmed as u64 > SEEDS, "{confirmed} leaders confirmed");
 }
 
 #[test]
-fn a_seed_repeats_its_run() {
+fn simulation_is_deterministic() {
     assert_eq!(run(3), run(3));
 }

@@ -1,25 +1,26 @@
-//! A lean client: builds batches, keeps a bounded number in flight, takes the time.
+//! A minimal load generator: builds batches, keeps a bounded number in flight, and measures
+//! latency.
 
 use crate::report::{Latencies, cpu_seconds};
 use bytes::{Bytes, BytesMut};
-use millrace_replica::{Engine, EngineOptions, Handle};
-use millrace_partition::{Mark, Role, TopicConfig};
 use millrace_common::ports::{Ack, GroupId};
-use millrace_storage::stats::Stats;
+use millrace_partition::{FetchIsolation, Role, TopicConfig};
+use millrace_replica::{Engine, EngineOptions, PartitionHandle};
+use millrace_storage::stats::LogDirStats;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// What producers keep unacknowledged: several groups' worth, and at least a few appends.
+/// The limit on unacknowledged data: several commit groups, and at least `MIN_WINDOW` appends.
 pub const WINDOW_BYTES: usize = 8 << 20;
 const MIN_WINDOW: usize = 4;
 
-/// Answers taken at once when the window is full.
-const MAX_BUNCH: usize = 64;
+/// The most acknowledgments to wait for at once when the window is full.
+const MAX_ACK_BATCH: usize = 64;
 
 #[derive(Clone, Copy)]
-pub struct Shape {
+pub struct Workload {
     pub partitions: u64,
     pub batch_bytes: usize,
     pub budget_bytes: u64,
@@ -27,65 +28,67 @@ pub struct Shape {
 
 pub struct Bench {
     pub window_bytes: usize,
-    shape: Shape,
+    workload: Workload,
     dir: PathBuf,
     engine: Option<Engine>,
-    handles: Vec<Handle>,
+    handles: Vec<PartitionHandle>,
     batch: Bytes,
 }
 
-/// How long appends took, taken in bunches: to be woken for each would cost more than an append.
+/// Collects append latencies. They are consumed in batches, because a wakeup for each would cost
+/// more than the append.
 #[derive(Default)]
-struct Answers {
-    given: Mutex<Given>,
+struct AckCollector {
+    state: Mutex<AckState>,
     enough: Condvar,
 }
 
 #[derive(Default)]
-struct Given {
-    took: Vec<Duration>,
-    /// Who waits wants so many; 0 when nobody does.
-    wanted: usize,
+struct AckState {
+    elapsed: Vec<Duration>,
+    /// The number of latencies that the waiting thread needs, or 0 if no thread is waiting.
+    count: usize,
 }
 
-impl Answers {
-    fn give(&self, took: Duration) {
-        let mut given = self.given.lock().expect(LOCK);
-        given.took.push(took);
-        if given.took.len() == given.wanted {
+impl AckCollector {
+    fn record(&self, elapsed: Duration) {
+        let mut state = self.state.lock().expect(LOCK_POISONED);
+        state.elapsed.push(elapsed);
+        if state.elapsed.len() == state.count {
             self.enough.notify_one();
         }
     }
 
-    /// Waits for so many, and takes what there is then: how many.
-    fn take(&self, wanted: usize, into: &mut Vec<Duration>) -> usize {
-        let mut given = self.given.lock().expect(LOCK);
-        given.wanted = wanted;
-        while given.took.len() < wanted {
-            given = self.enough.wait(given).expect(LOCK);
+    /// Waits for at least `count` latencies, moves all available ones to `into`, and returns their
+    /// number.
+    fn take(&self, count: usize, into: &mut Vec<Duration>) -> usize {
+        let mut state = self.state.lock().expect(LOCK_POISONED);
+        state.count = count;
+        while state.elapsed.len() < count {
+            state = self.enough.wait(state).expect(LOCK_POISONED);
         }
-        given.wanted = 0;
-        let taken = given.took.len();
-        into.append(&mut given.took);
+        state.count = 0;
+        let taken = state.elapsed.len();
+        into.append(&mut state.elapsed);
         taken
     }
 }
 
-const LOCK: &str = "no holder of this lock panics";
+const LOCK_POISONED: &str = "lock poisoned";
 
-pub struct Run {
+pub struct RunResult {
     pub bytes: u64,
     pub seconds: f64,
     pub log_bytes: u64,
-    pub family_bytes: u64,
+    pub column_family_bytes: u64,
     pub expired_bytes: u64,
     pub syncs: u64,
-    /// Of the whole process, client included.
+    /// The CPU time of the whole process, including the load generator.
     pub cpu_seconds: f64,
     latencies: Latencies,
 }
 
-impl Run {
+impl RunResult {
     pub fn bytes_per_second(&self) -> f64 {
         self.bytes as f64 / self.seconds
     }
@@ -103,30 +106,30 @@ impl Run {
     }
 }
 
-fn options(dir: &Path, shape: Shape) -> EngineOptions {
+fn options(dir: &Path, workload: Workload) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
-    let budget = shape.budget_bytes;
-    options.shard.bound_log(budget, budget / 2 * 3);
+    let budget = workload.budget_bytes;
+    options.log_dir.set_log_bounds(budget, budget / 2 * 3);
     options
 }
 
 impl Bench {
-    pub fn new(dir: &Path, shape: Shape) -> Bench {
+    pub fn new(dir: &Path, workload: Workload) -> Bench {
         let dir = dir.join("engine");
         let _ = std::fs::remove_dir_all(&dir);
-        let engine = Engine::open(&options(&dir, shape), &|_| TopicConfig::default())
+        let engine = Engine::open(&options(&dir, workload), &|_| TopicConfig::default())
             .expect("the engine opens");
-        let new: Vec<_> = (1..=shape.partitions)
+        let new: Vec<_> = (1..=workload.partitions)
             .map(|id| (GroupId(id), TopicConfig::default()))
             .collect();
-        let handles = engine.create(&new).expect("partitions can be made");
+        let handles = engine.create(&new).expect("create partitions");
         let mut builder = BatchBuilder::new(BatchSettings::default());
-        let value = vec![b'v'; shape.batch_bytes - 61 - 20];
+        let value = vec![b'v'; workload.batch_bytes - 61 - 20];
         builder.push(now_ms(), None, Some(&value));
         let batch = builder.build().expect("a valid batch");
         let bench = Bench {
             window_bytes: WINDOW_BYTES,
-            shape,
+            workload,
             dir,
             engine: Some(engine),
             handles,
@@ -139,7 +142,7 @@ impl Bench {
     fn engine(&self) -> &Engine {
         self.engine
             .as_ref()
-            .expect("it is closed only to be opened again")
+            .expect("the engine is closed only during reopen")
     }
 
     fn wait_for_leaders(&self) {
@@ -150,25 +153,26 @@ impl Bench {
         }
     }
 
-    fn stats(&self) -> Stats {
+    fn stats(&self) -> LogDirStats {
         self.engine().stats()[0]
     }
 
-    pub fn run(&self, time: Duration, rate: Option<u32>) -> Run {
+    pub fn run(&self, time: Duration, rate: Option<u32>) -> RunResult {
         let start = Instant::now();
         self.run_while(rate, |_| start.elapsed() < time)
     }
 
-    pub fn run_until(&self, rate: u32, done: impl Fn() -> bool) -> Run {
+    pub fn run_until(&self, rate: u32, done: impl Fn() -> bool) -> RunResult {
         self.run_while(Some(rate), |_| !done())
     }
 
-    pub fn run_bytes(&self, bytes: u64) -> Run {
+    pub fn run_bytes(&self, bytes: u64) -> RunResult {
         self.run_while(None, |sent| sent < bytes)
     }
 
-    /// The same with a round of retention for each segment or so: its own interval is longer than the run.
-    pub fn run_retaining(&self, bytes: u64) -> Run {
+    /// Like `run_bytes`, but triggers retention about once per segment, because the regular
+    /// retention interval is longer than the benchmark.
+    pub fn run_with_retention(&self, bytes: u64) -> RunResult {
         std::thread::scope(|scope| {
             let run = scope.spawn(|| self.run_bytes(bytes));
             while !run.is_finished() {
@@ -179,20 +183,24 @@ impl Bench {
         })
     }
 
-    /// One append to each partition.
+    /// Appends once to each partition.
     pub fn append_once(&self) {
-        let bytes = self.shape.partitions * self.batch.len() as u64;
+        let bytes = self.workload.partitions * self.batch.len() as u64;
         self.run_bytes(bytes);
     }
 
-    fn run_while(&self, rate: Option<u32>, mut go_on: impl FnMut(u64) -> bool) -> Run {
+    fn run_while(
+        &self,
+        rate: Option<u32>,
+        mut should_continue: impl FnMut(u64) -> bool,
+    ) -> RunResult {
         let (before, cpu) = (self.stats(), cpu_seconds());
         let window = (self.window_bytes / self.batch.len()).max(MIN_WINDOW);
-        let answers = Arc::new(Answers::default());
+        let acks = Arc::new(AckCollector::default());
         let mut latencies = Latencies::default();
         let (mut sent, mut in_flight, mut n) = (0, 0usize, 0u32);
         let start = Instant::now();
-        while go_on(sent) {
+        while should_continue(sent) {
             let mut due = Instant::now();
             match rate {
                 Some(rate) => {
@@ -201,22 +209,22 @@ impl Bench {
                 }
                 None => {
                     if in_flight >= window {
-                        let bunch = (window / 8).clamp(1, MAX_BUNCH);
-                        in_flight -= answers.take(bunch, &mut latencies.0);
+                        let ack_batch = (window / 8).clamp(1, MAX_ACK_BATCH);
+                        in_flight -= acks.take(ack_batch, &mut latencies.0);
                     }
                 }
             }
             let handle = &self.handles[n as usize % self.handles.len()];
-            // As a socket would: fresh bytes for each request.
+            // Allocate a new buffer for each request, as reading from a socket would.
             let bytes = BytesMut::from(&self.batch[..]).freeze();
-            let answers = answers.clone();
-            handle.append_then(
+            let acks = acks.clone();
+            handle.append_with_callback(
                 bytes,
                 now_ms(),
                 Ack::Committed { voters: 1 },
                 move |result| {
                     result.expect("the append is acknowledged");
-                    answers.give(due.elapsed());
+                    acks.record(due.elapsed());
                 },
             );
             sent += self.batch.len() as u64;
@@ -224,14 +232,14 @@ impl Bench {
             n += 1;
         }
         while latencies.0.len() < n as usize {
-            answers.take(n as usize - latencies.0.len(), &mut latencies.0);
+            acks.take(n as usize - latencies.0.len(), &mut latencies.0);
         }
         let after = self.stats();
-        Run {
+        RunResult {
             bytes: sent,
             seconds: start.elapsed().as_secs_f64(),
             log_bytes: after.log_bytes - before.log_bytes,
-            family_bytes: after.family_bytes - before.family_bytes,
+            column_family_bytes: after.column_family_bytes - before.column_family_bytes,
             expired_bytes: after.expired_bytes - before.expired_bytes,
             syncs: after.log_syncs - before.log_syncs,
             cpu_seconds: cpu_seconds() - cpu,
@@ -239,8 +247,8 @@ impl Bench {
         }
     }
 
-    /// `retention.bytes` of each partition from now on.
-    pub fn keep_bytes(&self, bytes: u64) {
+    /// Sets `retention.bytes` on every partition.
+    pub fn set_retention_bytes(&self, bytes: u64) {
         for handle in &self.handles {
             let config = TopicConfig {
                 retention_bytes: Some(bytes),
@@ -250,8 +258,8 @@ impl Bench {
         }
     }
 
-    /// Until the disk has its space back.
-    pub fn retain(&self) {
+    /// Runs retention and waits until the disk space is reclaimed.
+    pub fn run_retention(&self) {
         self.engine().run_retention();
         while self.engine().directories()[0].trash_bytes > 0 {
             std::thread::sleep(Duration::from_millis(100));
@@ -266,7 +274,7 @@ impl Bench {
         self.engine().disk_bytes().expect("sizes can be read")
     }
 
-    /// Bytes a second of reading everything, partition by partition.
+    /// Reads all partitions one after another, and returns the throughput in bytes per second.
     pub fn read_all(&self) -> f64 {
         let start = Instant::now();
         let mut bytes = 0;
@@ -274,7 +282,9 @@ impl Bench {
             let mut at = handle.positions().log_start;
             let end = handle.positions().high_watermark;
             while at < end {
-                let read = handle.read(at, Mark::HighWatermark, 1 << 20).expect("read");
+                let read = handle
+                    .read(at, FetchIsolation::HighWatermark, 1 << 20)
+                    .expect("read");
                 bytes += read.len() as u64;
                 let batches = read.len() / self.batch.len();
                 // Each batch holds one record.
@@ -284,13 +294,15 @@ impl Bench {
         bytes as f64 / start.elapsed().as_secs_f64()
     }
 
-    /// Closes and opens again; seconds until every partition leads.
+    /// Closes and reopens the engine. Returns the seconds until every partition has a leader.
     pub fn reopen(&mut self) -> f64 {
         self.handles.clear();
         self.engine = None;
         let start = Instant::now();
-        let engine = Engine::open(&options(&self.dir, self.shape), &|_| TopicConfig::default())
-            .expect("the engine opens");
+        let engine = Engine::open(&options(&self.dir, self.workload), &|_| {
+            TopicConfig::default()
+        })
+        .expect("the engine opens");
         self.handles = engine.partitions();
         self.engine = Some(engine);
         self.wait_for_leaders();

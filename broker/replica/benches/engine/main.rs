@@ -1,33 +1,35 @@
-//! The engine beside the disk it stands on, in the same run: `make bench-engine`, or `cargo bench -p millrace-broker -- append 1024`.
+//! Benchmarks the replica engine against the raw disk. Run with `make bench-engine` or `cargo bench
+//! -p millrace-broker -- append 1024`.
 //!
-//! Every figure is a ratio to a plain file on the same disk in the same minute, alternating, median and range of the rounds.
-//! A closed loop keeps a bounded number of appends in flight; the plain file is appended to and fdatasynced in groups of the
-//! size that the engine's own groups had on average.
+//! Results are ratios to a plain file on the same disk, measured in alternating rounds, and
+//! reported as median and range. A closed loop keeps a bounded number of appends in flight. The
+//! plain file is appended to and fdatasynced in chunks of the engine's average commit group size.
 
 mod load;
 mod raw;
 mod report;
 
-use load::{Bench, Shape};
+use load::{Bench, Workload};
 use report::{Ratio, median};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// As in the broker: entries are allocated by one thread and freed by another, which glibc's allocator is slow at.
+/// Use the broker's allocator. Entries are allocated on one thread and freed on another, which is
+/// slow with glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const HELP: &str = "\
 engine benchmarks: [--dir DIR] [--seconds S] [--rounds N] [append|sustained|latency|retention|cold|open|idle]... 
   append     synced appends inside the log budget, batch sizes by partitions, against a plain file
-             [--sizes BYTES,...] [--partitions N,...] [--window BYTES]: in flight; the engine refuses more than its queues hold
-  sustained  three budgets with sealing and retention on, and bytes written per byte acknowledged
+             [--sizes BYTES,...] [--partitions N,...] [--window BYTES]: bytes in flight; the engine rejects more than its queues hold
+  sustained  writes of several log budgets with sealing and retention on, and bytes written per byte acknowledged
   latency    p99 of appends at a fixed rate against fdatasync at that size and rate
   retention  p99 of appends before, while and after 5 GB of old records are dropped
   cold       reading a partition that is not in memory, against a plain file
-  open       opening with 1,000 partitions and much data
+  open       opening with 1,000 partitions and 5 GB of data
   idle       10,000 idle partitions: memory and opening time
-without a name: all of them";
+with no name, all benchmarks run";
 
 struct Options {
     dir: PathBuf,
@@ -42,33 +44,33 @@ struct Options {
 fn main() {
     let options = options();
     let all = options.names.is_empty();
-    let wants = |name: &str| all || options.names.iter().any(|n| n == name);
-    std::fs::create_dir_all(&options.dir).expect("the folder for the benchmark can be made");
+    let is_selected = |name: &str| all || options.names.iter().any(|n| n == name);
+    std::fs::create_dir_all(&options.dir).expect("create the benchmark directory");
     println!(
         "load average {}",
         std::fs::read_to_string("/proc/loadavg")
             .unwrap_or_default()
             .trim()
     );
-    if wants("append") {
+    if is_selected("append") {
         append(&options);
     }
-    if wants("sustained") {
+    if is_selected("sustained") {
         sustained(&options);
     }
-    if wants("latency") {
+    if is_selected("latency") {
         latency(&options);
     }
-    if wants("retention") {
+    if is_selected("retention") {
         retention(&options);
     }
-    if wants("cold") {
+    if is_selected("cold") {
         cold(&options);
     }
-    if wants("open") {
+    if is_selected("open") {
         open(&options);
     }
-    if wants("idle") {
+    if is_selected("idle") {
         idle(&options);
     }
 }
@@ -96,7 +98,7 @@ fn options() -> Options {
             "--sizes" => options.sizes = list(&value()),
             "--partitions" => options.partitions = list(&value()),
             "--window" => options.window_bytes = value().parse().expect("a number of bytes"),
-            // What cargo passes along.
+            // Cargo passes this flag to every benchmark.
             "--bench" => {}
             "--help" | "-h" => {
                 println!("{HELP}");
@@ -113,7 +115,7 @@ where
     T::Err: std::fmt::Debug,
 {
     text.split(',')
-        .map(|n| n.parse().expect("numbers with commas between"))
+        .map(|n| n.parse().expect("a comma-separated list of numbers"))
         .collect()
 }
 
@@ -132,7 +134,7 @@ fn append(options: &Options) {
         for &partitions in &options.partitions {
             let mut bench = Bench::new(
                 &options.dir,
-                Shape {
+                Workload {
                     partitions,
                     batch_bytes,
                     budget_bytes: 32 << 30,
@@ -191,18 +193,18 @@ fn sustained(options: &Options) {
         for _ in 0..options.rounds.min(3) {
             let bench = Bench::new(
                 &options.dir,
-                Shape {
+                Workload {
                     partitions,
                     batch_bytes,
                     budget_bytes,
                 },
             );
-            bench.keep_bytes(2 * budget_bytes / partitions);
-            let run = bench.run_retaining(4 * budget_bytes);
+            bench.set_retention_bytes(2 * budget_bytes / partitions);
+            let run = bench.run_with_retention(4 * budget_bytes);
             expired.push(run.expired_bytes as f64 / 1e6);
             let raw = raw::append_bytes(&options.dir, run.group_bytes(), 4 * budget_bytes);
             ratio.push(run.bytes_per_second(), raw);
-            amplification.push((run.log_bytes + run.family_bytes) as f64 / run.bytes as f64);
+            amplification.push((run.log_bytes + run.column_family_bytes) as f64 / run.bytes as f64);
         }
         println!(
             "| {} | {partitions} | {} | {} | {:.3} | {:.0} |",
@@ -226,11 +228,11 @@ fn latency(options: &Options) {
         (1 << 20, 20),
     ] {
         let mut ratio = Ratio::default();
-        let (mut ours, mut theirs) = (vec![], vec![]);
+        let (mut engine_result, mut baseline) = (vec![], vec![]);
         for _ in 0..options.rounds {
             let bench = Bench::new(
                 &options.dir,
-                Shape {
+                Workload {
                     partitions: 10,
                     batch_bytes,
                     budget_bytes: 32 << 30,
@@ -244,8 +246,8 @@ fn latency(options: &Options) {
                 Duration::from_secs_f64(options.seconds),
             );
             ratio.push(run.percentile_ms(0.99), raw.percentile_ms(0.99));
-            ours.push((run.percentile_ms(0.5), run.percentile_ms(0.99)));
-            theirs.push((raw.percentile_ms(0.5), raw.percentile_ms(0.99)));
+            engine_result.push((run.percentile_ms(0.5), run.percentile_ms(0.99)));
+            baseline.push((raw.percentile_ms(0.5), raw.percentile_ms(0.99)));
         }
         let show = |runs: &[(f64, f64)]| {
             let (p50, p99): (Vec<_>, Vec<_>) = runs.iter().copied().unzip();
@@ -254,45 +256,46 @@ fn latency(options: &Options) {
         println!(
             "| {} | {rate} | {} | {} | {} |",
             size(batch_bytes),
-            show(&ours),
-            show(&theirs),
+            show(&engine_result),
+            show(&baseline),
             ratio.text()
         );
     }
 }
 
-/// Appends of 64 KiB a second while 5 GB are dropped.
+/// The rate of 64 KiB appends per second while 5 GB are dropped.
 const RETENTION_RATE: u32 = 200;
 
 fn retention(options: &Options) {
     let bench = Bench::new(
         &options.dir,
-        Shape {
+        Workload {
             partitions: 10,
             batch_bytes: 64 << 10,
-            // What is appended meanwhile fits: nothing is sealed before, during or after.
+            // The measured appends fit in this budget, so no sealing runs before, during or after
+            // retention.
             budget_bytes: 1 << 30,
         },
     );
     bench.run_bytes(5 << 30);
     bench.seal_all();
-    raw::settle();
+    raw::wait_for_idle_disk();
     let before = bench.run(Duration::from_secs(10), Some(RETENTION_RATE));
-    bench.keep_bytes(1 << 20);
+    bench.set_retention_bytes(1 << 20);
     let start = std::time::Instant::now();
     let (during, seconds) = std::thread::scope(|scope| {
         let retention = scope.spawn(|| {
-            bench.retain();
+            bench.run_retention();
             start.elapsed().as_secs_f64()
         });
         let during = bench.run_until(RETENTION_RATE, || retention.is_finished());
         (during, retention.join().expect("retention ends"))
     });
-    raw::settle();
+    raw::wait_for_idle_disk();
     let after = bench.run(Duration::from_secs(10), Some(RETENTION_RATE));
     let (log, families) = bench.disk_bytes();
     println!(
-        "\nretention of 5 GB in {seconds:.0} s: append p99 {:.2} ms before, {:.2} ms during, {:.2} ms after; {} MB of log and {} MB of families are left",
+        "\nretention of 5 GB in {seconds:.0} s: append p99 {:.2} ms before, {:.2} ms during, {:.2} ms after; {} MB of log and {} MB of column families remain",
         before.percentile_ms(0.99),
         during.percentile_ms(0.99),
         after.percentile_ms(0.99),
@@ -305,7 +308,7 @@ fn cold(options: &Options) {
     println!("\n## cold read of one sealed partition of 1 GiB");
     let bench = Bench::new(
         &options.dir,
-        Shape {
+        Workload {
             partitions: 1,
             batch_bytes: 64 << 10,
             budget_bytes: 256 << 20,
@@ -319,13 +322,13 @@ fn cold(options: &Options) {
             println!("not measured: the page cache can only be dropped by root");
             return;
         }
-        let ours = bench.read_all();
+        let engine_result = bench.read_all();
         raw::drop_caches();
-        let theirs = raw::read(&options.dir, 1 << 30);
-        ratio.push(ours, theirs);
+        let baseline = raw::read(&options.dir, 1 << 30);
+        ratio.push(engine_result, baseline);
     }
     println!(
-        "{} MB/s, {} of a plain file's",
+        "{} MB/s, {} times the throughput of a plain file",
         ratio.megabytes(),
         ratio.text()
     );
@@ -335,7 +338,7 @@ fn open(options: &Options) {
     println!("\n## opening with 1,000 partitions and 5 GB");
     let mut bench = Bench::new(
         &options.dir,
-        Shape {
+        Workload {
             partitions: 1000,
             batch_bytes: 64 << 10,
             budget_bytes: 1 << 30,
@@ -345,7 +348,7 @@ fn open(options: &Options) {
     let (log, families) = bench.disk_bytes();
     let seconds: Vec<f64> = (0..options.rounds).map(|_| bench.reopen()).collect();
     println!(
-        "{:.2} s until every partition leads ({} MB of log, {} MB of families)",
+        "{:.2} s until every partition has a leader ({} MB of log, {} MB of column families)",
         median(&seconds),
         log / 1_000_000,
         families / 1_000_000
@@ -357,7 +360,7 @@ fn idle(options: &Options) {
     let before = report::resident_mb();
     let mut bench = Bench::new(
         &options.dir,
-        Shape {
+        Workload {
             partitions: 10_000,
             batch_bytes: 1 << 10,
             budget_bytes: 1 << 30,

@@ -1,4 +1,4 @@
-//! The disk without the engine.
+//! Baseline measurements on a plain file, without the engine.
 
 use crate::report::Latencies;
 use std::fs::{self, File};
@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 fn file(dir: &Path) -> (std::path::PathBuf, File) {
     let path = dir.join("plain");
-    let file = File::create(&path).expect("a plain file can be made");
+    let file = File::create(&path).expect("create a plain file");
     (path, file)
 }
 
-/// Bytes a second of appending groups and syncing each.
+/// Appends chunks of `group_bytes` and syncs each. Returns bytes per second.
 pub fn append(dir: &Path, group_bytes: u64, time: Duration) -> f64 {
     let start = Instant::now();
     append_while(dir, group_bytes, |_| start.elapsed() < time)
@@ -22,12 +22,12 @@ pub fn append_bytes(dir: &Path, group_bytes: u64, bytes: u64) -> f64 {
     append_while(dir, group_bytes, |written| written < bytes)
 }
 
-fn append_while(dir: &Path, group_bytes: u64, mut go_on: impl FnMut(u64) -> bool) -> f64 {
+fn append_while(dir: &Path, group_bytes: u64, mut should_continue: impl FnMut(u64) -> bool) -> f64 {
     let group = vec![7u8; group_bytes.max(1) as usize];
     let (path, mut file) = file(dir);
     let start = Instant::now();
     let mut written = 0;
-    while go_on(written) {
+    while should_continue(written) {
         file.write_all(&group).expect("write");
         file.sync_data().expect("sync");
         written += group.len() as u64;
@@ -56,7 +56,7 @@ pub fn latency(dir: &Path, bytes: usize, rate: u32, time: Duration) -> Latencies
     latencies
 }
 
-/// Bytes a second of reading a file that is not in memory.
+/// Reads a file that is not in the page cache. Returns bytes per second.
 pub fn read(dir: &Path, bytes: u64) -> f64 {
     let (path, mut file) = file(dir);
     let block = vec![7u8; 1 << 20];
@@ -80,13 +80,13 @@ pub fn read(dir: &Path, bytes: u64) -> f64 {
     speed
 }
 
-/// Lets the disk finish what it was given before.
-pub fn settle() {
+/// Lets the disk finish its pending writes.
+pub fn wait_for_idle_disk() {
     rustix::fs::sync();
     std::thread::sleep(Duration::from_secs(5));
 }
 
-/// False where that is not permitted.
+/// Drops the page cache. Returns false if that is not permitted.
 pub fn drop_caches() -> bool {
     rustix::fs::sync();
     fs::write("/proc/sys/vm/drop_caches", "3").is_ok()

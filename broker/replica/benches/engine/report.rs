@@ -1,17 +1,17 @@
-//! Medians, ranges, and what the kernel says of this process.
+//! Summary statistics, and this process's resource usage from `/proc`.
 
 use std::time::{Duration, Instant};
 
 #[derive(Default)]
 pub struct Ratio {
-    ours: Vec<f64>,
+    measured: Vec<f64>,
     ratios: Vec<f64>,
 }
 
 impl Ratio {
-    pub fn push(&mut self, ours: f64, theirs: f64) {
-        self.ours.push(ours);
-        self.ratios.push(ours / theirs);
+    pub fn push(&mut self, measured: f64, baseline: f64) {
+        self.measured.push(measured);
+        self.ratios.push(measured / baseline);
     }
 
     pub fn text(&self) -> String {
@@ -20,10 +20,10 @@ impl Ratio {
     }
 
     pub fn megabytes(&self) -> String {
-        let (low, high) = range(&self.ours);
+        let (low, high) = range(&self.measured);
         format!(
             "{:.0} ({:.0} to {:.0})",
-            median(&self.ours) / 1e6,
+            median(&self.measured) / 1e6,
             low / 1e6,
             high / 1e6
         )
@@ -51,7 +51,8 @@ pub fn resident_mb() -> f64 {
     kilobytes.map_or(f64::NAN, |kb| kb / 1000.0)
 }
 
-/// Clock ticks are a hundredth of a second on every Linux that Rust runs on.
+/// Returns this process's CPU time. A clock tick is 1/100 s on every Linux platform that Rust
+/// supports.
 pub fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat
@@ -75,7 +76,7 @@ pub fn idle_cpu_percent(time: Duration) -> f64 {
     (cpu_seconds() - cpu) / start.elapsed().as_secs_f64() * 100.0
 }
 
-/// Durations of many single operations.
+/// The durations of individual operations.
 #[derive(Default)]
 pub struct Latencies(pub Vec<Duration>);
 

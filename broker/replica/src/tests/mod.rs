@@ -1,14 +1,16 @@
-//! The engine on real disks and real threads.
+//! Engine tests on real disks and real threads.
 
 mod moves;
-mod several;
+mod replication;
 
-use crate::test_util::{ALL, PATIENCE, append, batch, contents, leads, options, runtime, wait_until};
-use super::{AppendError, Engine, EngineOptions, Handle, SOLE_PEER, Spec};
-use millrace_partition::config::CleanupPolicy;
-use millrace_partition::{Mark, TopicConfig};
-use millrace_common::ports::GroupId;
+use super::{AppendError, Engine, EngineOptions, PartitionHandle, ReplicaSpec, SOLE_PEER};
+use crate::test_util::{
+    ALL, TIMEOUT, append, batch, contents, is_leader, options, runtime, wait_until,
+};
 use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_partition::config::CleanupPolicy;
+use millrace_partition::{FetchIsolation, TopicConfig};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,37 +20,41 @@ fn open(dirs: &[&Path]) -> Engine {
     Engine::open(&options(dirs), &|_| TopicConfig::default()).expect("the engine opens")
 }
 
-/// A new engine with one partition that leads.
-fn one(options: &EngineOptions, config: &TopicConfig) -> (Engine, Handle) {
+/// Opens a new engine with one partition and waits until its replica is the leader.
+fn open_with_leader(options: &EngineOptions, config: &TopicConfig) -> (Engine, PartitionHandle) {
     let engine = Engine::open(options, &|_| config.clone()).expect("open");
     let handle = engine
         .create(&[(GroupId(1), config.clone())])
         .expect("create")
         .remove(0);
-    wait_until("a leader", || leads(&handle));
+    wait_until("a leader", || is_leader(&handle));
     (engine, handle)
 }
 
 #[test]
-fn a_leader_is_told_of_again_once_it_can_be_found() {
+fn role_change_is_reported_again_after_registration() {
     let dir = tempfile::tempdir().expect("dir");
     let engine = open(&[dir.path()]);
     let group = GroupId(1);
-    engine.make(&[(group, vec![SOLE_PEER])]).expect("made");
-    let spec = Spec::alone(TopicConfig::default());
-    let started = engine.shards[0].hosted.start(vec![(group, spec)]);
+    engine
+        .create_replicas(&[(group, vec![SOLE_PEER])])
+        .expect("create");
+    let spec = ReplicaSpec::single_replica(TopicConfig::default());
+    let started = engine.log_dirs[0].host.start(vec![(group, spec)]);
     let handle = started[0].1.clone().expect("it starts");
-    wait_until("a leader that serves", || handle.positions().leads());
-    // Somebody was so quick.
-    assert!(engine.turnovers().take().contains(&group));
+    wait_until("a serving leader", || {
+        handle.positions().is_serving_leader()
+    });
+    // Consume the role change before the handle is registered.
+    assert!(engine.role_changes().take().contains(&group));
     assert!(engine.partition(group).is_none());
-    engine.host(&started);
-    assert!(engine.turnovers().take().contains(&group));
+    engine.register_handles(&started);
+    assert!(engine.role_changes().take().contains(&group));
     assert!(engine.partition(group).is_some());
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_a_restart() {
+fn acknowledged_records_survive_a_restart() {
     let dir = tempfile::tempdir().expect("a folder");
     let ids = [GroupId(1), GroupId(2)];
     {
@@ -57,7 +63,7 @@ fn what_was_acknowledged_is_there_after_a_restart() {
             .create(&ids.map(|id| (id, TopicConfig::default())))
             .expect("create");
         for handle in &handles {
-            wait_until("a leader", || leads(handle));
+            wait_until("a leader", || is_leader(handle));
             assert_eq!(
                 append(handle, batch("k", &["a", "b"])).expect("append"),
                 Offset(0)
@@ -72,7 +78,7 @@ fn what_was_acknowledged_is_there_after_a_restart() {
     for _ in 0..2 {
         let engine = open(&[dir.path()]);
         for id in ids {
-            let handle = engine.partition(id).expect("it is there");
+            let handle = engine.partition(id).expect("the partition exists");
             wait_until("the high watermark", || {
                 handle.positions().high_watermark == Offset(3)
             });
@@ -91,7 +97,7 @@ fn a_log_over_its_budget_is_sealed_and_everything_stays_readable() {
     let value = "x".repeat(10_000);
     for _ in 0..200 {
         for handle in &handles {
-            wait_until("a leader", || leads(handle));
+            wait_until("a leader", || is_leader(handle));
             append(handle, batch("k", &[&value])).expect("append");
         }
     }
@@ -100,7 +106,7 @@ fn a_log_over_its_budget_is_sealed_and_everything_stays_readable() {
     });
     assert!(
         engine.disk_bytes().expect("size").1 > 4 << 20,
-        "most of it is in the families"
+        "most of the data is in the column families"
     );
     for handle in &handles {
         assert_eq!(contents(handle).len(), 200);
@@ -116,11 +122,11 @@ fn a_log_over_its_budget_is_sealed_and_everything_stays_readable() {
 }
 
 #[test]
-fn all_is_sealed_also_where_a_run_frees_no_segment() {
+fn seal_all_completes_when_runs_free_no_segment() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(&[dir.path()]);
-    options.shard.run_bytes = 30_000;
-    let (engine, handle) = one(&options, &TopicConfig::default());
+    options.log_dir.max_run_bytes = 30_000;
+    let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
     let value = "x".repeat(10_000);
     for _ in 0..10 {
         append(&handle, batch("k", &[&value])).expect("append");
@@ -132,12 +138,12 @@ fn all_is_sealed_also_where_a_run_frees_no_segment() {
     assert_eq!(
         handle.size_bytes().expect("size"),
         0,
-        "none is left in the log"
+        "no records remain in the shared log"
     );
 }
 
-/// What keeps 100 kB.
-fn small() -> TopicConfig {
+/// Returns a configuration that retains 100 kB.
+fn small_retention() -> TopicConfig {
     TopicConfig {
         retention_bytes: Some(100_000),
         retention_ms: None,
@@ -145,9 +151,10 @@ fn small() -> TopicConfig {
     }
 }
 
-/// A partition of [`small`] that has far more: 50 records in a sealed run, and 20 behind it.
-fn overfull(options: &EngineOptions) -> (Engine, Handle) {
-    let (engine, handle) = one(options, &small());
+/// Creates a partition far above the [`small_retention`] limit: 50 records in a sealed run and 20
+/// unsealed.
+fn over_retention(options: &EngineOptions) -> (Engine, PartitionHandle) {
+    let (engine, handle) = open_with_leader(options, &small_retention());
     let value = "x".repeat(10_000);
     for _ in 0..50 {
         append(&handle, batch("k", &[&value])).expect("append");
@@ -160,13 +167,13 @@ fn overfull(options: &EngineOptions) -> (Engine, Handle) {
 }
 
 #[test]
-fn a_broker_that_restarts_often_deletes_old_records_all_the_same() {
+fn retention_first_runs_after_the_initial_delay() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(&[dir.path()]);
-    options.housekeeping.initial_delay = Duration::from_millis(500);
-    options.housekeeping.retention_check_interval = Duration::from_secs(3600);
-    drop(overfull(&options));
-    let engine = Engine::open(&options, &|_| small()).expect("open");
+    options.maintenance.initial_delay = Duration::from_millis(500);
+    options.maintenance.retention_check_interval = Duration::from_secs(3600);
+    drop(over_retention(&options));
+    let engine = Engine::open(&options, &|_| small_retention()).expect("open");
     let handle = engine.partitions().remove(0);
     wait_until("the first round of retention", || {
         handle.positions().log_start > Offset(0)
@@ -174,19 +181,23 @@ fn a_broker_that_restarts_often_deletes_old_records_all_the_same() {
 }
 
 #[test]
-fn retention_and_delete_records_move_the_log_start_for_good() {
+fn retention_and_delete_records_advance_the_log_start_durably() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (engine, handle) = overfull(&options(&[dir.path()]));
+    let (engine, handle) = over_retention(&options(&[dir.path()]));
     engine.run_retention();
     let start = handle.positions().log_start;
     assert!(
         start >= Offset(50),
-        "the sealed run went as a whole: {start}"
+        "the whole sealed run was deleted: {start}"
     );
-    assert!(handle.read(Offset(0), Mark::HighWatermark, 1).is_err());
+    assert!(
+        handle
+            .read(Offset(0), FetchIsolation::HighWatermark, 1)
+            .is_err()
+    );
     assert!(
         handle.size_bytes().expect("size") < 250_000,
-        "one round gives the space back"
+        "one round releases the space"
     );
     let moved = runtime()
         .block_on(handle.delete_records(Some(Offset(69))))
@@ -194,8 +205,8 @@ fn retention_and_delete_records_move_the_log_start_for_good() {
     assert_eq!(moved, Offset(69));
     assert_eq!(contents(&handle).len(), 1);
     drop((engine, handle));
-    let engine = Engine::open(&options(&[dir.path()]), &|_| small()).expect("open");
-    let handle = engine.partition(GroupId(1)).expect("it is there");
+    let engine = Engine::open(&options(&[dir.path()]), &|_| small_retention()).expect("open");
+    let handle = engine.partition(GroupId(1)).expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(70)
     });
@@ -205,22 +216,22 @@ fn retention_and_delete_records_move_the_log_start_for_good() {
 }
 
 #[test]
-fn retention_has_its_turn_while_producers_keep_the_log_over_its_budget() {
+fn retention_runs_while_producers_keep_the_log_over_budget() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(&[dir.path()]);
-    // A batch takes one sync to be appended, and several to be sealed.
-    options.shard.run_bytes = 1;
-    let (engine, handle) = one(&options, &small());
+    // Appending a batch takes one sync and sealing it takes several, so sealing cannot keep up.
+    options.log_dir.max_run_bytes = 1;
+    let (engine, handle) = open_with_leader(&options, &small_retention());
     let batch = batch("k", &[&"v".repeat(32 << 10)]);
     let write = || append(&handle, batch.clone()).expect("append");
-    while engine.stats()[0].sealed_bytes < options.shard.log_budget_bytes {
+    while engine.stats()[0].sealed_bytes < options.log_dir.log_budget_bytes {
         write();
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     std::thread::scope(|scope| {
         let retention = scope.spawn(|| engine.run_retention());
         while !retention.is_finished() {
-            assert!(Instant::now() < deadline, "retention waits for a pause");
+            assert!(Instant::now() < deadline, "retention is starved by sealing");
             write();
         }
     });
@@ -234,7 +245,7 @@ fn compaction_keeps_the_last_of_each_key_and_every_offset() {
         cleanup_policy: CleanupPolicy::Compact,
         ..TopicConfig::default()
     };
-    let (engine, handle) = one(&options(&[dir.path()]), &config);
+    let (engine, handle) = open_with_leader(&options(&[dir.path()]), &config);
     for round in 0..10 {
         for key in ["a", "b", "c"] {
             append(&handle, batch(key, &[&format!("{key}{round}")])).expect("append");
@@ -249,19 +260,19 @@ fn compaction_keeps_the_last_of_each_key_and_every_offset() {
     engine.run_compaction();
     drop((engine, handle));
     let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
-    let handle = engine.partition(GroupId(1)).expect("it is there");
+    let handle = engine.partition(GroupId(1)).expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(31)
     });
     assert_eq!(
         contents(&handle),
         ["27:a9", "28:b9", "29:c9", "30:b10"],
-        "a quarter new is not worth a round"
+        "a dirty ratio of one quarter does not trigger compaction"
     );
 }
 
 #[test]
-fn what_is_not_sealed_is_compacted_once_a_segment_would_have_ended() {
+fn unsealed_tail_is_compacted_after_segment_ms_or_bytes() {
     let dir = tempfile::tempdir().expect("a folder");
     let config = |segment_ms, segment_bytes| TopicConfig {
         cleanup_policy: CleanupPolicy::Compact,
@@ -269,7 +280,7 @@ fn what_is_not_sealed_is_compacted_once_a_segment_would_have_ended() {
         segment_bytes,
         ..TopicConfig::default()
     };
-    let (engine, handle) = one(&options(&[dir.path()]), &config(i64::MAX, 1 << 30));
+    let (engine, handle) = open_with_leader(&options(&[dir.path()]), &config(i64::MAX, 1 << 30));
     let write = |value: &str| {
         for _ in 0..3 {
             append(&handle, batch("a", &[value])).expect("append");
@@ -277,7 +288,11 @@ fn what_is_not_sealed_is_compacted_once_a_segment_would_have_ended() {
     };
     write("first");
     engine.run_compaction();
-    assert_eq!(contents(&handle).len(), 3, "it is neither old nor much");
+    assert_eq!(
+        contents(&handle).len(),
+        3,
+        "the tail has reached neither segment.ms nor segment.bytes"
+    );
     engine.set_config(GroupId(1), config(1, 1 << 30));
     engine.run_compaction();
     assert_eq!(contents(&handle), ["2:first"]);
@@ -288,7 +303,7 @@ fn what_is_not_sealed_is_compacted_once_a_segment_would_have_ended() {
 }
 
 #[test]
-fn a_partition_is_compacted_to_its_end_however_little_is_rewritten_at_once() {
+fn compaction_reaches_the_log_end_with_minimal_steps() {
     let dir = tempfile::tempdir().expect("a folder");
     let config = TopicConfig {
         cleanup_policy: CleanupPolicy::Compact,
@@ -296,12 +311,12 @@ fn a_partition_is_compacted_to_its_end_however_little_is_rewritten_at_once() {
         ..TopicConfig::default()
     };
     let mut options = options(&[dir.path()]);
-    options.housekeeping.cleaner_step_bytes = 1;
-    let (engine, handle) = one(&options, &config);
+    options.maintenance.cleaner_step_bytes = 1;
+    let (engine, handle) = open_with_leader(&options, &config);
     let mut write = |round: usize| {
         for key in ["a", "b", "c"] {
             append(&handle, batch(key, &[&format!("{key}{round}")])).expect("append");
-            // A run each.
+            // Seal each record into its own run.
             engine.seal_all();
         }
     };
@@ -317,14 +332,14 @@ fn a_partition_is_compacted_to_its_end_however_little_is_rewritten_at_once() {
 }
 
 #[test]
-fn offsets_are_found_by_time_wherever_they_are() {
+fn timestamp_lookup_finds_sealed_and_unsealed_records() {
     let dir = tempfile::tempdir().expect("a folder");
     let engine = open(&[dir.path()]);
     let handle = engine
         .create(&[(GroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
-    wait_until("a leader", || leads(&handle));
+    wait_until("a leader", || is_leader(&handle));
     for base in [10, 20, 30] {
         let mut builder = BatchBuilder::new(BatchSettings::default());
         for i in 0..3 {
@@ -361,29 +376,33 @@ fn one_failed_directory_leaves_the_other_online() {
             .create(&[1, 2].map(|id| (GroupId(id), TopicConfig::default())))
             .expect("create");
         for handle in &handles {
-            wait_until("a leader", || leads(handle));
+            wait_until("a leader", || is_leader(handle));
             append(handle, batch("k", &["a"])).expect("append");
             append(handle, batch("k", &["b"])).expect("append");
             append(handle, batch("k", &["c"])).expect("append");
         }
     }
-    // A flipped bit in the middle of the log's synced part.
+    // Flip a bit in the middle of the synced part of the log.
     let log = bad.path().join("log/00000000000000000001.log");
     let mut bytes = std::fs::read(&log).expect("read");
     bytes[4096 + 100] ^= 1;
     std::fs::write(&log, bytes).expect("write");
     let engine = open(&[good.path(), bad.path()]);
-    let online: Vec<GroupId> = engine.partitions().iter().map(Handle::group).collect();
+    let online: Vec<GroupId> = engine
+        .partitions()
+        .iter()
+        .map(PartitionHandle::group)
+        .collect();
     assert_eq!(online.len(), 1, "one partition each: {online:?}");
-    let handle = engine.partition(online[0]).expect("it is there");
+    let handle = engine.partition(online[0]).expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(3)
     });
-    append(&handle, batch("k", &["d"])).expect("the other directory takes appends");
-    let damaged = Engine::open(&options(&[bad.path()]), &|_| TopicConfig::default())
+    append(&handle, batch("k", &["d"])).expect("the other directory accepts appends");
+    let error = Engine::open(&options(&[bad.path()]), &|_| TopicConfig::default())
         .err()
         .expect("it stays offline");
-    let text = damaged.to_string();
+    let text = error.to_string();
     assert!(
         text.contains("00000000000000000001.log") && text.contains("damaged at"),
         "{text}"
@@ -391,14 +410,14 @@ fn one_failed_directory_leaves_the_other_online() {
 }
 
 #[test]
-fn a_deleted_partition_answers_nobody_and_its_name_is_free() {
+fn deleted_partition_rejects_appends_and_stays_deleted() {
     let dir = tempfile::tempdir().expect("a folder");
     let engine = open(&[dir.path()]);
     let handle = engine
         .create(&[(GroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
-    wait_until("a leader", || leads(&handle));
+    wait_until("a leader", || is_leader(&handle));
     append(&handle, batch("k", &["a"])).expect("append");
     engine.delete(GroupId(1)).expect("delete");
     assert!(append(&handle, batch("k", &["b"])).is_err());
@@ -416,40 +435,43 @@ fn partitions_of_several_directories_are_deleted_together() {
     let config = |id| (GroupId(id), TopicConfig::default());
     let handles = engine.create(&[1, 2, 3, 4, 5].map(config)).expect("create");
     for handle in &handles {
-        wait_until("a leader", || leads(handle));
+        wait_until("a leader", || is_leader(handle));
         append(handle, batch("k", &["a"])).expect("append");
     }
-    let gone = BTreeSet::from([1, 2, 3, 4, 9].map(GroupId));
-    let deleted = engine.delete_together(&gone);
+    let to_delete = BTreeSet::from([1, 2, 3, 4, 9].map(GroupId));
+    let deleted = engine.delete_many(&to_delete);
     assert_eq!(deleted, BTreeSet::from([1, 2, 3, 4].map(GroupId)));
     for handle in &handles {
-        let is_gone = gone.contains(&handle.group());
-        assert_eq!(append(handle, batch("k", &["b"])).is_err(), is_gone);
+        let is_deleted = to_delete.contains(&handle.group());
+        assert_eq!(append(handle, batch("k", &["b"])).is_err(), is_deleted);
     }
     drop((engine, handles));
     let left = open(&paths).partitions();
-    let left: Vec<GroupId> = left.iter().map(Handle::group).collect();
+    let left: Vec<GroupId> = left.iter().map(PartitionHandle::group).collect();
     assert_eq!(left, [GroupId(5)]);
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_takes_them_again_when_there_is_room() {
+fn full_disk_rejects_appends() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut tight = options(&[dir.path()]);
-    tight.shard.min_free_bytes = u64::MAX;
+    tight.log_dir.min_free_bytes = u64::MAX;
     let engine = Engine::open(&tight, &|_| TopicConfig::default()).expect("open");
     let handle = engine
         .create(&[(GroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
-    wait_until("a leader", || leads(&handle));
-    let refused = append(&handle, batch("k", &["a"])).expect_err("no room");
-    assert!(matches!(refused, AppendError::DiskFull { .. }), "{refused}");
+    wait_until("a leader", || is_leader(&handle));
+    let rejected = append(&handle, batch("k", &["a"])).expect_err("the disk is full");
+    assert!(
+        matches!(rejected, AppendError::DiskFull { .. }),
+        "{rejected}"
+    );
     assert_eq!(handle.positions().high_watermark, Offset(0));
 }
 
 #[test]
-fn a_closed_engine_lets_go_of_its_directory_at_once() {
+fn closed_engine_releases_its_directory_immediately() {
     let dir = tempfile::tempdir().expect("a folder");
     let ids: Vec<_> = (1..=20).map(GroupId).collect();
     let new: Vec<_> = ids.iter().map(|id| (*id, TopicConfig::default())).collect();
@@ -457,13 +479,13 @@ fn a_closed_engine_lets_go_of_its_directory_at_once() {
     for _ in 0..10 {
         let engine = open(&[dir.path()]);
         for handle in engine.partitions() {
-            handle.append_then(batch("k", &["a"]), 1000, ALL, |_| ());
+            handle.append_with_callback(batch("k", &["a"]), 1000, ALL, |_| ());
         }
     }
 }
 
 #[test]
-fn metadata_that_is_gone_is_not_begun_anew_beside_partitions() {
+fn missing_metadata_is_not_recreated_while_partitions_exist() {
     let (first, second) = (tempfile::tempdir(), tempfile::tempdir());
     let (data, metadata) = (first.expect("a directory"), second.expect("a directory"));
     let mut options = options(&[data.path(), metadata.path()]);
@@ -473,7 +495,7 @@ fn metadata_that_is_gone_is_not_begun_anew_beside_partitions() {
     assert!(engine.metadata().is_some());
     engine
         .create(&[(GroupId(1), TopicConfig::default())])
-        .expect("a partition is made");
+        .expect("create");
     drop(engine);
     assert!(open().metadata().is_some(), "it is found again");
     for entry in std::fs::read_dir(metadata.path()).expect("it can be listed") {

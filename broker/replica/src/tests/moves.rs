@@ -1,7 +1,7 @@
-//! Partitions that change directories while they are used.
+//! Tests of moving partitions between log directories while they are in use.
 
 use super::*;
-use crate::Move;
+use crate::ReplicaMove;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const MOVED: GroupId = GroupId(1);
@@ -10,43 +10,43 @@ fn name(dir: &Path) -> String {
     dir.display().to_string()
 }
 
-/// The first partition of a new engine lies in the first directory, the second in the second.
-fn two(dirs: &[&Path]) -> (Engine, Handle) {
+/// Opens an engine with one partition in each of two directories, and returns the first partition.
+fn open_with_two_partitions(dirs: &[&Path]) -> (Engine, PartitionHandle) {
     let engine = open(dirs);
     let new = [MOVED, GroupId(2)].map(|id| (id, TopicConfig::default()));
     engine.create(&new).expect("create");
-    let handle = engine.partition(MOVED).expect("it is there");
-    wait_until("a leader", || leads(&handle));
+    let handle = engine.partition(MOVED).expect("the partition exists");
+    wait_until("a leader", || is_leader(&handle));
     (engine, handle)
 }
 
 fn wait_for_moves(engine: &Engine) {
-    wait_until("the end of all moves", || engine.moves().is_empty());
+    wait_until("all moves to finish", || engine.moves().is_empty());
 }
 
-/// Appends until it is taken: a partition that changes directories has no leader for a moment.
-fn insist(handle: &Handle, value: &str) -> Offset {
+/// Retries an append until it succeeds, because a moving partition briefly has no leader.
+fn append_with_retry(handle: &PartitionHandle, value: &str) -> Offset {
     let mut offset = None;
-    wait_until("an append to be taken", || {
+    wait_until("an append to succeed", || {
         offset = append(handle, batch("k", &[value])).ok();
         offset.is_some()
     });
-    offset.expect("it was waited for")
+    offset.expect("the append succeeded")
 }
 
-fn other_of<'a>(dirs: &[&'a Path; 2], handle: &Handle) -> &'a Path {
+fn other_directory<'a>(dirs: &[&'a Path; 2], handle: &PartitionHandle) -> &'a Path {
     let is_first = handle.directory() == Some(name(dirs[0]));
     dirs[usize::from(is_first)]
 }
 
 #[test]
-fn a_partition_that_moves_under_load_loses_nothing_and_is_read_throughout() {
+fn move_under_load_loses_nothing_and_stays_readable() {
     let (a, b) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
     );
     let dirs = [a.path(), b.path()];
-    let (engine, handle) = two(&dirs);
+    let (engine, handle) = open_with_two_partitions(&dirs);
     let value = "x".repeat(5_000);
     let done = AtomicBool::new(false);
     let acknowledged = std::thread::scope(|scope| {
@@ -57,7 +57,8 @@ fn a_partition_that_moves_under_load_loses_nothing_and_is_read_throughout() {
                     break;
                 }
                 let value = format!("{n} {value}");
-                // What is refused was not appended, or nobody knows; it is another one's turn then.
+                // A failed append was rejected or has an unknown outcome. Continue with the next
+                // value.
                 if let Ok(offset) = append(&handle, batch("k", &[&value])) {
                     acknowledged.push((offset, n));
                 }
@@ -79,13 +80,13 @@ fn a_partition_that_moves_under_load_loses_nothing_and_is_read_throughout() {
         for _ in 0..4 {
             let before = handle.positions().log_end;
             wait_until("more to move", || handle.positions().log_end > before + 300);
-            let to = other_of(&dirs, &handle);
+            let to = other_directory(&dirs, &handle);
             engine.move_to(MOVED, &name(to)).expect("it may be moved");
             wait_for_moves(&engine);
             assert_eq!(handle.directory(), Some(name(to)));
         }
         done.store(true, Ordering::Relaxed);
-        reader.join().expect("what is read is dense");
+        reader.join().expect("the reader sees consecutive offsets");
         writer.join().expect("the writer")
     });
     assert!(engine.moved_bytes() > 0);
@@ -101,19 +102,19 @@ fn a_partition_that_moves_under_load_loses_nothing_and_is_read_throughout() {
     let directory = handle.directory();
     drop((handle, engine));
     let engine = open(&dirs);
-    let handle = engine.partition(MOVED).expect("it is there");
-    wait_until("a leader", || leads(&handle));
+    let handle = engine.partition(MOVED).expect("the partition exists");
+    wait_until("a leader", || is_leader(&handle));
     assert_eq!(handle.directory(), directory);
     assert!(contents(&handle) == found);
 }
 
 #[test]
-fn a_producer_that_is_remembered_is_remembered_in_the_other_directory() {
+fn producer_state_survives_a_move() {
     let (a, b) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
     );
-    let (engine, handle) = two(&[a.path(), b.path()]);
+    let (engine, handle) = open_with_two_partitions(&[a.path(), b.path()]);
     let mut settings = BatchSettings::default();
     (settings.producer_id, settings.producer_epoch) = (7, 0);
     settings.base_sequence = 0;
@@ -125,37 +126,38 @@ fn a_producer_that_is_remembered_is_remembered_in_the_other_directory() {
         .move_to(MOVED, &name(b.path()))
         .expect("it may be moved");
     wait_for_moves(&engine);
-    wait_until("a leader", || leads(&handle));
+    wait_until("a leader", || is_leader(&handle));
     assert_eq!(append(&handle, once).expect("the duplicate"), Offset(0));
     assert_eq!(contents(&handle), ["0:once"]);
 }
 
 #[test]
-fn a_move_to_where_it_is_ends_the_one_under_way_and_deletion_does_too() {
+fn move_is_cancelled_by_moving_back_or_by_deletion() {
     let (a, b) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
     );
     let dirs = [a.path(), b.path()];
-    let (engine, handle) = two(&dirs);
+    let (engine, handle) = open_with_two_partitions(&dirs);
     let value = "x".repeat(200_000);
     for _ in 0..100 {
-        insist(&handle, &value);
+        append_with_retry(&handle, &value);
     }
-    let here = handle.directory().expect("a directory");
-    let there = name(other_of(&dirs, &handle));
-    // It has to be copied, and that takes a while at 64 MiB a second; should it be over sooner all the same it has to move back.
-    engine.move_to(MOVED, &there).expect("it may be moved");
-    let under_way = engine.moves();
-    engine.move_to(MOVED, &here).expect("it may stay");
+    let source = handle.directory().expect("a directory");
+    let target = name(other_directory(&dirs, &handle));
+    // Copying takes a while at 64 MiB/s. If it finishes early anyway, the second request moves the
+    // partition back.
+    engine.move_to(MOVED, &target).expect("it may be moved");
+    let in_progress = engine.moves();
+    engine.move_to(MOVED, &source).expect("it may stay");
     wait_for_moves(&engine);
-    assert_eq!(handle.directory(), Some(here));
-    let names_it = |moves: &Move| moves.group == MOVED && moves.to == there;
-    assert!(under_way.iter().all(names_it), "{under_way:?}");
-    engine.move_to(MOVED, &there).expect("it may be moved");
+    assert_eq!(handle.directory(), Some(source));
+    let is_expected = |moves: &ReplicaMove| moves.group == MOVED && moves.to == target;
+    assert!(in_progress.iter().all(is_expected), "{in_progress:?}");
+    engine.move_to(MOVED, &target).expect("it may be moved");
     engine.delete(MOVED).expect("it can be deleted");
     assert_eq!(engine.moves(), []);
-    assert!(engine.move_to(MOVED, &there).is_err());
+    assert!(engine.move_to(MOVED, &target).is_err());
     drop((handle, engine));
     let engine = open(&dirs);
     assert!(engine.partition(MOVED).is_none());
@@ -163,13 +165,13 @@ fn a_move_to_where_it_is_ends_the_one_under_way_and_deletion_does_too() {
 }
 
 #[test]
-fn a_directory_that_is_not_there_is_refused() {
+fn unknown_directory_or_partition_is_rejected() {
     let (a, b) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
     );
-    let (engine, handle) = two(&[a.path(), b.path()]);
+    let (engine, handle) = open_with_two_partitions(&[a.path(), b.path()]);
     assert!(engine.move_to(MOVED, "elsewhere").is_err());
     assert!(engine.move_to(GroupId(9), &name(b.path())).is_err());
-    insist(&handle, "a");
+    append_with_retry(&handle, "a");
 }

@@ -1,4 +1,4 @@
-//! Some brokers, and what their handlers heard.
+//! Test brokers with handlers that record their callbacks.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,71 +11,74 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::{Address, Answer, BrokerId, Handler, Peers, Secrets, Settings};
+use crate::{BrokerId, PeerAddress, PeerHandler, PeerSettings, Peers, RpcResponder, Secrets};
 use millrace_common::ports::{GroupId, PeerId};
 
-/// How long a test waits for what must happen, on a machine that is busy.
-pub const PATIENCE: Duration = Duration::from_secs(40);
+/// How long a test waits for an expected event. Generous, for busy machines.
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(40);
 
 pub const CLUSTER: &str = "mill";
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Heard {
-    Met(BrokerId, Vec<Address>),
+pub enum Event {
+    Discovered(BrokerId, Vec<PeerAddress>),
     Up(BrokerId, Bytes),
     Down(BrokerId),
-    Pulsed(BrokerId, Bytes),
+    Keepalive(BrokerId, Bytes),
     Raft(BrokerId, Vec<(GroupId, Message)>),
-    Note(BrokerId, u16, Bytes),
+    Notification(BrokerId, u16, Bytes),
     Unreachable(BrokerId),
     Snapshot(GroupId, PeerId, bool),
 }
 
-/// Answers questions of kind `ECHO` at once, and keeps the others.
+/// The recorder echoes requests of this kind immediately, and holds all others unanswered.
 pub const ECHO: u16 = 1;
 
 #[derive(Default)]
 pub struct Recorder {
-    pub about: Bytes,
-    heard: Mutex<Vec<Heard>>,
-    pub asked: Mutex<Vec<(BrokerId, Answer)>>,
+    pub broker_info: Bytes,
+    events: Mutex<Vec<Event>>,
+    pub requests: Mutex<Vec<(BrokerId, RpcResponder)>>,
 }
 
 impl Recorder {
-    fn add(&self, heard: Heard) {
-        self.heard
+    fn add(&self, event: Event) {
+        self.events
             .lock()
-            .expect("no test panics with it")
-            .push(heard);
+            .expect("the lock is not poisoned")
+            .push(event);
     }
 
-    pub fn heard(&self) -> Vec<Heard> {
-        self.heard.lock().expect("no test panics with it").clone()
+    pub fn events(&self) -> Vec<Event> {
+        self.events
+            .lock()
+            .expect("the lock is not poisoned")
+            .clone()
     }
 
-    pub fn ups_and_downs(&self) -> Vec<Heard> {
-        let mut heard = self.heard();
-        heard.retain(|heard| matches!(heard, Heard::Up(..) | Heard::Down(_)));
-        heard
+    pub fn ups_and_downs(&self) -> Vec<Event> {
+        let mut events = self.events();
+        events.retain(|event| matches!(event, Event::Up(..) | Event::Down(_)));
+        events
     }
 
-    pub fn notes(&self) -> Vec<Bytes> {
-        let heard = self.heard();
-        heard
+    pub fn notifications(&self) -> Vec<Bytes> {
+        let events = self.events();
+        events
             .into_iter()
-            .filter_map(|heard| match heard {
-                Heard::Note(_, _, body) => Some(body),
+            .filter_map(|event| match event {
+                Event::Notification(_, _, body) => Some(body),
                 _ => None,
             })
             .collect()
     }
 
     pub fn raft_messages(&self) -> Vec<(GroupId, Message)> {
-        let heard = self.heard();
-        heard
+        let events = self.events();
+        events
             .into_iter()
-            .filter_map(|heard| match heard {
-                Heard::Raft(_, messages) => Some(messages),
+            .filter_map(|event| match event {
+                Event::Raft(_, messages) => Some(messages),
                 _ => None,
             })
             .flatten()
@@ -83,61 +86,61 @@ impl Recorder {
     }
 }
 
-impl Handler for Recorder {
-    fn about(&self) -> Bytes {
-        self.about.clone()
+impl PeerHandler for Recorder {
+    fn broker_info(&self) -> Bytes {
+        self.broker_info.clone()
     }
-    fn pulse(&self) -> Bytes {
+    fn keepalive_payload(&self) -> Bytes {
         Bytes::from_static(b"beat")
     }
-    fn admits(&self, _: BrokerId, about: &Bytes) -> Result<(), String> {
-        match &about[..] {
+    fn check_admission(&self, _: BrokerId, broker_info: &Bytes) -> Result<(), String> {
+        match &broker_info[..] {
             b"unwanted" => Err("it is unwanted".to_owned()),
             _ => Ok(()),
         }
     }
-    fn met(&self, broker: BrokerId, at: Vec<Address>) {
-        self.add(Heard::Met(broker, at));
+    fn on_discovered(&self, broker: BrokerId, at: Vec<PeerAddress>) {
+        self.add(Event::Discovered(broker, at));
     }
-    fn up(&self, broker: BrokerId, about: Bytes) {
-        self.add(Heard::Up(broker, about));
+    fn on_up(&self, broker: BrokerId, broker_info: Bytes) {
+        self.add(Event::Up(broker, broker_info));
     }
-    fn down(&self, broker: BrokerId) {
-        self.add(Heard::Down(broker));
+    fn on_down(&self, broker: BrokerId) {
+        self.add(Event::Down(broker));
     }
-    fn reached_again(&self, _: BrokerId) {}
-    fn pulsed(&self, from: BrokerId, body: Bytes) {
-        self.add(Heard::Pulsed(from, body));
+    fn on_reconnected(&self, _: BrokerId) {}
+    fn on_keepalive(&self, from: BrokerId, body: Bytes) {
+        self.add(Event::Keepalive(from, body));
     }
-    fn raft(&self, from: BrokerId, messages: Vec<(GroupId, Message)>) {
-        self.add(Heard::Raft(from, messages));
+    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(GroupId, Message)>) {
+        self.add(Event::Raft(from, messages));
     }
-    fn note(&self, from: BrokerId, kind: u16, body: Bytes) {
-        self.add(Heard::Note(from, kind, body));
+    fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
+        self.add(Event::Notification(from, kind, body));
     }
-    fn asked(&self, from: BrokerId, kind: u16, body: Bytes, answer: Answer) {
+    fn on_request(&self, from: BrokerId, kind: u16, body: Bytes, responder: RpcResponder) {
         match kind {
-            ECHO => answer.send(body),
+            ECHO => responder.send(body),
             _ => {
-                let mut asked = self.asked.lock().expect("no test panics with it");
-                asked.push((from, answer));
+                let mut requests = self.requests.lock().expect("the lock is not poisoned");
+                requests.push((from, responder));
             }
         }
     }
-    fn unreachable(&self, to: BrokerId) {
-        self.add(Heard::Unreachable(to));
+    fn on_unreachable(&self, to: BrokerId) {
+        self.add(Event::Unreachable(to));
     }
-    fn snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
-        self.add(Heard::Snapshot(group, peer, delivered));
+    fn on_snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
+        self.add(Event::Snapshot(group, peer, delivered));
     }
 }
 
-/// Ends like a process: its connections break.
+/// A test broker. Dropping it breaks its connections, like a process exit.
 pub struct Broker {
     pub id: BrokerId,
     pub peers: Peers,
     pub recorder: Arc<Recorder>,
-    pub at: SocketAddr,
+    pub addr: SocketAddr,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -150,25 +153,25 @@ pub fn secrets(bytes: &[u8]) -> Secrets {
     Secrets::new(bytes.iter().map(|byte| secret(*byte)).collect()).expect("long enough")
 }
 
-/// Time-outs that a busy machine does not trip over.
-pub fn settings(id: BrokerId) -> Settings {
-    Settings {
-        silence: Duration::from_secs(20),
-        ..Settings::new(id, CLUSTER, secrets(&[1]))
+/// Returns settings with timeouts long enough for a busy machine.
+pub fn settings(id: BrokerId) -> PeerSettings {
+    PeerSettings {
+        idle_timeout: Duration::from_secs(20),
+        ..PeerSettings::new(id, CLUSTER, secrets(&[1]))
     }
 }
 
 impl Broker {
-    pub async fn start(settings: Settings) -> Broker {
+    pub async fn start(settings: PeerSettings) -> Broker {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         Broker::start_at(settings, listener)
     }
 
-    pub fn start_at(settings: Settings, listener: TcpListener) -> Broker {
+    pub fn start_at(settings: PeerSettings, listener: TcpListener) -> Broker {
         let at = listener.local_addr().expect("it is bound");
         let id = settings.broker;
         let recorder = Arc::new(Recorder {
-            about: Bytes::from(format!("about {id}")),
+            broker_info: Bytes::from(format!("about {id}")),
             ..Recorder::default()
         });
         let stop = CancellationToken::new();
@@ -184,13 +187,13 @@ impl Broker {
             id,
             peers,
             recorder,
-            at,
+            addr: at,
             stop,
             tasks,
         }
     }
 
-    pub fn know(&self, others: &[(BrokerId, SocketAddr)]) {
+    pub fn set_peers(&self, others: &[(BrokerId, SocketAddr)]) {
         let mut addresses: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, at) in others {
             addresses.entry(*id).or_default().push(address(*at));
@@ -201,7 +204,7 @@ impl Broker {
     pub async fn kill(self) {
         self.stop.cancel();
         self.tasks.close();
-        within("its tasks end", self.tasks.wait()).await;
+        within("the broker's tasks stop", self.tasks.wait()).await;
     }
 
     pub async fn until_up(&self, other: BrokerId) {
@@ -211,8 +214,8 @@ impl Broker {
         .await;
     }
 
-    pub async fn until_heard(&self, what: &str, is_so: impl Fn(&Recorder) -> bool) {
-        until(what, || is_so(&self.recorder)).await;
+    pub async fn until_recorded(&self, what: &str, condition: impl Fn(&Recorder) -> bool) {
+        until(what, || condition(&self.recorder)).await;
     }
 }
 
@@ -222,37 +225,37 @@ impl Drop for Broker {
     }
 }
 
-pub fn address(at: SocketAddr) -> Address {
-    Address {
+pub fn address(at: SocketAddr) -> PeerAddress {
+    PeerAddress {
         host: at.ip().to_string(),
         port: at.port(),
     }
 }
 
-pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
+pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
 pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(PATIENCE, future).await {
+    match tokio::time::timeout(TEST_TIMEOUT, future).await {
         Ok(value) => value,
-        Err(_) => panic!("waited in vain until {what}"),
+        Err(_) => panic!("timed out waiting until {what}"),
     }
 }
 
-/// Two brokers, 1 and 2, that know each other and are up.
+/// Starts brokers 1 and 2 and waits until each sees the other as up.
 pub async fn pair() -> (Broker, Broker) {
     pair_of(settings(1), settings(2)).await
 }
 
-pub async fn pair_of(one: Settings, two: Settings) -> (Broker, Broker) {
+pub async fn pair_of(one: PeerSettings, two: PeerSettings) -> (Broker, Broker) {
     let (one, two) = (Broker::start(one).await, Broker::start(two).await);
-    one.know(&[(two.id, two.at)]);
-    two.know(&[(one.id, one.at)]);
+    one.set_peers(&[(two.id, two.addr)]);
+    two.set_peers(&[(one.id, one.addr)]);
     one.until_up(two.id).await;
     two.until_up(one.id).await;
     (one, two)

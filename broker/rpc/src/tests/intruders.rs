@@ -1,4 +1,4 @@
-//! What others may try on the port.
+//! Tests of hostile and misdirected clients on the inter-broker port.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,17 +8,21 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::cluster::*;
-use crate::Settings;
+use crate::PeerSettings;
 
-/// It may be reset: what it says is not of interest.
+/// Reads until the connection closes. Errors are ignored, because it may be reset.
 async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
-    let mut said = Vec::new();
-    let _ = within("it hangs up", stream.read_to_end(&mut said)).await;
-    said
+    let mut received = Vec::new();
+    let _ = within(
+        "the broker closes the connection",
+        stream.read_to_end(&mut received),
+    )
+    .await;
+    received
 }
 
 #[tokio::test]
-async fn what_is_no_broker_is_hung_up_on_without_a_word() {
+async fn non_broker_client_is_disconnected_without_a_response() {
     let one = Broker::start(settings(1)).await;
     let api_versions = b"\0\0\0\x0f\0\x12\0\x03\0\0\0\x01\0\x05kafka";
     let endless_part = b"MLRC\0\x01\0\x01\xff\xff\xff\xff";
@@ -28,32 +32,32 @@ async fn what_is_no_broker_is_hung_up_on_without_a_word() {
         &[0xff; 1000],
         endless_part,
     ] {
-        let mut stream = TcpStream::connect(one.at).await.expect("it listens");
+        let mut stream = TcpStream::connect(one.addr).await.expect("it listens");
         stream.write_all(bytes).await.expect("it listens");
         assert_eq!(until_closed(&mut stream).await, b"");
     }
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_hung_up_on() {
-    let one = Broker::start(Settings {
-        silence: Duration::from_millis(300),
+async fn silent_client_is_disconnected() {
+    let one = Broker::start(PeerSettings {
+        idle_timeout: Duration::from_millis(300),
         ..settings(1)
     })
     .await;
-    let mut mute = TcpStream::connect(one.at).await.expect("it listens");
-    assert_eq!(until_closed(&mut mute).await, b"");
-    let mut shy = TcpStream::connect(one.at).await.expect("it listens");
-    shy.write_all(b"MLRC\0\x01").await.expect("it listens");
-    assert_eq!(until_closed(&mut shy).await, b"");
+    let mut silent = TcpStream::connect(one.addr).await.expect("it listens");
+    assert_eq!(until_closed(&mut silent).await, b"");
+    let mut partial = TcpStream::connect(one.addr).await.expect("it listens");
+    partial.write_all(b"MLRC\0\x01").await.expect("it listens");
+    assert_eq!(until_closed(&mut partial).await, b"");
 }
 
-/// Between two brokers: hands on what one says, and remembers it.
+/// A proxy between two brokers that records what the dialer sends.
 struct Tap {
     at: std::net::SocketAddr,
     recorded: Arc<Mutex<Vec<Arc<Mutex<Vec<u8>>>>>>,
-    /// The next byte is changed.
-    meddle: Arc<std::sync::atomic::AtomicBool>,
+    /// When set, the next chunk from the dialer is corrupted.
+    corrupt_next: Arc<std::sync::atomic::AtomicBool>,
 }
 
 impl Tap {
@@ -61,22 +65,24 @@ impl Tap {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let at = listener.local_addr().expect("it is bound");
         let recorded: Arc<Mutex<Vec<Arc<Mutex<Vec<u8>>>>>> = Arc::default();
-        let meddle = Arc::new(std::sync::atomic::AtomicBool::new(false));
-        let (all, meddles) = (recorded.clone(), meddle.clone());
+        let corrupt_next = Arc::new(std::sync::atomic::AtomicBool::new(false));
+        let (all, corrupt_flag) = (recorded.clone(), corrupt_next.clone());
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let Ok(to) = TcpStream::connect(target).await else {
                     continue;
                 };
                 let record = Arc::new(Mutex::new(Vec::new()));
-                all.lock().expect("sound").push(record.clone());
-                tokio::spawn(pass(stream, to, record, meddles.clone()));
+                all.lock()
+                    .expect("the lock is not poisoned")
+                    .push(record.clone());
+                tokio::spawn(pass(stream, to, record, corrupt_flag.clone()));
             }
         });
         Tap {
             at,
             recorded,
-            meddle,
+            corrupt_next,
         }
     }
 }
@@ -85,18 +91,18 @@ async fn pass(
     mut left: TcpStream,
     mut right: TcpStream,
     record: Arc<Mutex<Vec<u8>>>,
-    meddle: Arc<std::sync::atomic::AtomicBool>,
+    corrupt_next: Arc<std::sync::atomic::AtomicBool>,
 ) {
-    let (mut there, mut back) = ([0; 4096], [0; 4096]);
+    let (mut forward, mut back) = ([0; 4096], [0; 4096]);
     loop {
         tokio::select! {
-            read = left.read(&mut there) => {
+            read = left.read(&mut forward) => {
                 let Ok(count @ 1..) = read else { return };
-                if meddle.swap(false, std::sync::atomic::Ordering::SeqCst) {
-                    there[count - 1] ^= 0x10;
+                if corrupt_next.swap(false, std::sync::atomic::Ordering::SeqCst) {
+                    forward[count - 1] ^= 0x10;
                 }
-                record.lock().expect("sound").extend(&there[..count]);
-                if right.write_all(&there[..count]).await.is_err() {
+                record.lock().expect("the lock is not poisoned").extend(&forward[..count]);
+                if right.write_all(&forward[..count]).await.is_err() {
                     return;
                 }
             }
@@ -111,49 +117,56 @@ async fn pass(
 }
 
 #[tokio::test]
-async fn a_recorded_connection_played_again_says_nothing() {
+async fn replayed_connection_delivers_nothing() {
     let (one, two) = (
         Broker::start(settings(1)).await,
         Broker::start(settings(2)).await,
     );
-    let tap = Tap::on(two.at).await;
-    one.know(&[(2, tap.at)]);
-    two.know(&[(1, one.at)]);
+    let tap = Tap::on(two.addr).await;
+    one.set_peers(&[(2, tap.at)]);
+    two.set_peers(&[(1, one.addr)]);
     one.until_up(2).await;
-    assert!(one.peers.post_note(2, 1, Bytes::from_static(b"pay")));
-    two.until_heard("the note comes", |it| it.notes().len() == 1)
-        .await;
+    assert!(one.peers.notify(2, 1, Bytes::from_static(b"pay")));
+    two.until_recorded("the notification arrives", |it| {
+        it.notifications().len() == 1
+    })
+    .await;
     drop(one);
-    until("the first broker is gone", || !two.peers.is_up(1)).await;
+    until("broker 1 is down", || !two.peers.is_up(1)).await;
 
-    let records = tap.recorded.lock().expect("sound").clone();
+    let records = tap
+        .recorded
+        .lock()
+        .expect("the lock is not poisoned")
+        .clone();
     assert!(records.len() >= 2, "both lanes were recorded");
     for record in records {
-        let bytes = record.lock().expect("sound").clone();
-        let mut stream = TcpStream::connect(two.at).await.expect("it listens");
+        let bytes = record.lock().expect("the lock is not poisoned").clone();
+        let mut stream = TcpStream::connect(two.addr).await.expect("it listens");
         let _ = stream.write_all(&bytes).await;
-        // A version and a nonce, which tell nothing.
+        // The broker only responds with a version and a nonce, which reveal nothing.
         assert!(until_closed(&mut stream).await.len() <= 4 + 5 + 4 + 32);
     }
-    assert_eq!(two.recorder.notes().len(), 1);
+    assert_eq!(two.recorder.notifications().len(), 1);
     assert_eq!(two.recorder.ups_and_downs().len(), 2);
 }
 
 #[tokio::test]
-async fn a_frame_changed_on_its_way_ends_the_connection_and_a_new_one_begins() {
+async fn corrupted_frame_causes_a_reconnect() {
     let (one, two) = (
         Broker::start(settings(1)).await,
         Broker::start(settings(2)).await,
     );
-    let tap = Tap::on(two.at).await;
-    one.know(&[(2, tap.at)]);
-    two.know(&[(1, one.at)]);
+    let tap = Tap::on(two.addr).await;
+    one.set_peers(&[(2, tap.at)]);
+    two.set_peers(&[(1, one.addr)]);
     two.until_up(1).await;
     one.until_up(2).await;
-    let connections = || tap.recorded.lock().expect("sound").len();
+    let connections = || tap.recorded.lock().expect("the lock is not poisoned").len();
     let before = connections();
-    tap.meddle.store(true, std::sync::atomic::Ordering::SeqCst);
-    until("it dials anew", || connections() > before).await;
+    tap.corrupt_next
+        .store(true, std::sync::atomic::Ordering::SeqCst);
+    until("the broker reconnects", || connections() > before).await;
     two.until_up(1).await;
     one.until_up(2).await;
 }

@@ -1,4 +1,4 @@
-//! Raft messages on the wire.
+//! Tests of the raft message encoding.
 
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -107,12 +107,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn messages_are_read_as_they_were_written(messages in vec(message(), 0..6)) {
+    fn messages_round_trip(messages in vec(message(), 0..6)) {
         prop_assert_eq!(decode(&encode(&messages)), Ok(messages));
     }
 
     #[test]
-    fn a_frame_that_is_cut_is_refused_or_has_fewer_messages(
+    fn truncated_frame_is_rejected_or_has_fewer_messages(
         messages in vec(message(), 1..3),
         end in any::<proptest::sample::Index>(),
     ) {
@@ -124,7 +124,7 @@ proptest! {
     }
 
     #[test]
-    fn a_frame_with_a_changed_byte_does_no_harm(
+    fn modified_frame_does_not_panic(
         messages in vec(message(), 1..3),
         at in any::<proptest::sample::Index>(),
         byte in any::<u8>(),
@@ -136,28 +136,28 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_do_not_panic(bytes in vec(any::<u8>(), 0..300)) {
         let _ = decode(&bytes.into());
     }
 }
 
 #[test]
-fn a_count_that_no_bytes_stand_behind_is_refused() {
+fn count_exceeding_the_input_is_rejected() {
     let empty = encode(&[(GroupId(1), Message::default())]).to_vec();
-    // The last byte counts the entries.
+    // The last byte is the entry count.
     let [head @ .., 0] = empty.as_slice() else {
         panic!("there are no entries");
     };
     let many = [head, &[0xff, 0xff, 0xff, 0xff, 0x0f], &[0; 1_000]].concat();
-    let error = decode(&many.into()).expect_err("four thousand million entries");
+    let error = decode(&many.into()).expect_err("four billion entries");
     assert_eq!(
         error.to_string(),
-        "entries of a raft message: are more than there are bytes for"
+        "entries of a raft message: count exceeds the remaining bytes"
     );
 }
 
 #[test]
-fn more_messages_than_a_frame_may_have_are_refused() {
+fn too_many_messages_in_a_frame_are_rejected() {
     let heartbeat = (GroupId(1), Message::default());
     let full = vec![heartbeat.clone(); MAX_MESSAGES];
     assert_eq!(
@@ -168,7 +168,7 @@ fn more_messages_than_a_frame_may_have_are_refused() {
 }
 
 #[test]
-fn an_entry_keeps_no_more_memory_than_twice_its_own() {
+fn entry_pins_at_most_twice_its_size() {
     let mut small = Entry::default();
     small.data = Bytes::from_static(b"few");
     let mut large = Entry::default();
@@ -176,9 +176,12 @@ fn an_entry_keeps_no_more_memory_than_twice_its_own() {
     let mut message = Message::default();
     message.entries = vec![small, large].into();
     let frame = encode(&[(GroupId(1), message)]);
-    let read = decode(&frame).expect("it is sound");
+    let read = decode(&frame).expect("the frame is valid");
     let within = |data: &Bytes| frame.as_ptr_range().contains(&data.as_ptr());
     let entries = &read[0].1.entries;
-    assert!(!within(&entries[0].data), "it would keep 100 KB");
-    assert!(within(&entries[1].data), "it would be copied");
+    assert!(
+        !within(&entries[0].data),
+        "a small entry must not pin the frame"
+    );
+    assert!(within(&entries[1].data), "a large entry must not be copied");
 }

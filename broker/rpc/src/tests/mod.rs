@@ -1,11 +1,11 @@
-//! Brokers that talk over real connections on the loopback, and what others may try on their port.
+//! Tests of inter-broker connections over real loopback sockets, including hostile clients.
 
 mod cluster;
+mod connections;
 mod delivery;
 mod frames;
 mod handshake;
 mod intruders;
-mod links;
 mod messages;
-mod seek;
+mod probe;
 mod tls;

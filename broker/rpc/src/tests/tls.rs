@@ -1,4 +1,4 @@
-//! Who is let in by certificates, and what either side says of who is not.
+//! Tests of certificate authentication, and of the errors that each side reports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,79 +10,88 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::cluster::*;
-use millrace_config::{Pem, TlsSettings};
 use crate::handshake::{self, HandshakeError};
-use crate::secure::{self, Stream};
-use crate::{Settings, Tls};
+use crate::secure::{self, PeerStream};
+use crate::{PeerSettings, PeerTls};
+use millrace_config::{Pem, TlsSettings};
 use millrace_tls::Certificates;
-use millrace_tls::test_util::authority::{Authority, Flaw};
+use millrace_tls::test_util::authority::{CertificateAuthority, CertificateFlaw};
 
-/// What one with this keystore has, who believes the authority.
-fn tls(authority: &Authority, keystore: String) -> Tls {
+/// Returns TLS settings with the given keystore that trust `authority`.
+fn tls(authority: &CertificateAuthority, keystore: String) -> PeerTls {
     let settings = millrace_tls::test_util::settings(keystore, authority.pem.clone());
-    Tls {
-        certificates: Arc::new(Certificates::load(settings).expect("they are fine")),
+    PeerTls {
+        certificates: Arc::new(Certificates::load(settings).expect("the certificates are valid")),
         allows_plaintext: false,
     }
 }
 
-fn with(id: i32, tls: Tls) -> Settings {
-    Settings {
+fn with(id: i32, tls: PeerTls) -> PeerSettings {
+    PeerSettings {
         tls: Some(tls),
         ..settings(id)
     }
 }
 
-async fn accepts(tls: Option<&Tls>, listener: &TcpListener) -> Result<Stream, HandshakeError> {
+async fn accepts(
+    tls: Option<&PeerTls>,
+    listener: &TcpListener,
+) -> Result<PeerStream, HandshakeError> {
     let (stream, _) = listener.accept().await?;
     let mut stream = match tls {
         Some(tls) => secure::accept(tls, stream).await?,
-        None => Stream::Plain(stream),
+        None => PeerStream::Plain(stream),
     };
     let (binding, secrets) = (stream.binding()?, secrets(&[1]));
-    let claim = handshake::accept(&mut stream, binding, &secrets).await?;
-    let hello = claim.hello.clone();
-    claim.welcome(&mut stream, &hello).await?;
+    let dialer = handshake::accept(&mut stream, binding, &secrets).await?;
+    let hello = dialer.hello.clone();
+    dialer.accept(&mut stream, &hello).await?;
     Ok(stream)
 }
 
-async fn dials(tls: Option<&Tls>, to: std::net::SocketAddr) -> Result<Stream, HandshakeError> {
+async fn dials(
+    tls: Option<&PeerTls>,
+    to: std::net::SocketAddr,
+) -> Result<PeerStream, HandshakeError> {
     let stream = TcpStream::connect(to).await?;
     let mut stream = match tls {
         Some(tls) => secure::dial(tls, stream, "127.0.0.1").await?,
-        None => Stream::Plain(stream),
+        None => PeerStream::Plain(stream),
     };
     let hello = crate::hello::Hello {
         cluster_id: CLUSTER.to_owned(),
         broker: 1,
         instance: 1,
-        about: Bytes::new(),
-        errand: None,
-        reached_at: None,
+        broker_info: Bytes::new(),
+        target: None,
+        advertised_address: None,
     };
     let binding = stream.binding()?;
     handshake::dial(&mut stream, binding, secrets(&[1]).at(0), &hello).await?;
     Ok(stream)
 }
 
-/// What each side says.
-async fn check(dialer: Option<&Tls>, acceptor: Option<&Tls>, expected: Expect) {
+/// Runs a handshake and compares the result on each side.
+async fn check(dialer: Option<&PeerTls>, acceptor: Option<&PeerTls>, expected: Expect) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let at = listener.local_addr().expect("it is bound");
     let both = async { tokio::join!(dials(dialer, at), accepts(acceptor, &listener)) };
     let (dialed, accepted) = within("both are done", both).await;
-    let said = |result: Result<Stream, HandshakeError>| match result {
-        Ok(_) => "is content".to_owned(),
+    let describe = |result: Result<PeerStream, HandshakeError>| match result {
+        Ok(_) => "ok".to_owned(),
         Err(error) => error.to_string(),
     };
-    let (dialed, accepted) = (said(dialed), said(accepted));
+    let (dialed, accepted) = (describe(dialed), describe(accepted));
     expected.assert_eq(&format!("dialer: {dialed}\nacceptor: {accepted}\n"));
 }
 
 #[tokio::test]
-async fn both_sides_show_a_certificate_that_the_other_accepts_and_say_what_is_wrong_with_it() {
-    let (mill, other) = (Authority::new("mill"), Authority::new("other"));
-    let good = tls(&mill, mill.sign("127.0.0.1", Flaw::None));
+async fn both_sides_verify_certificates_and_explain_failures() {
+    let (mill, other) = (
+        CertificateAuthority::new("mill"),
+        CertificateAuthority::new("other"),
+    );
+    let good = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None));
     check(
         Some(&good),
         Some(&good),
@@ -93,7 +102,7 @@ async fn both_sides_show_a_certificate_that_the_other_accepts_and_say_what_is_wr
     )
     .await;
 
-    let foreign = tls(&mill, other.sign("127.0.0.1", Flaw::None));
+    let foreign = tls(&mill, other.sign("127.0.0.1", CertificateFlaw::None));
     check(Some(&foreign), Some(&good), expect![[r#"
         dialer: it refuses this broker's certificate, whose authority is not in its ssl.truststore: add it there, or have it signed by one that is
         acceptor: its certificate is not signed by an authority of ssl.truststore here: add that authority here, or have it signed by one that is
@@ -103,7 +112,7 @@ async fn both_sides_show_a_certificate_that_the_other_accepts_and_say_what_is_wr
         acceptor: it refuses this broker's certificate, whose authority is not in its ssl.truststore: add it there, or have it signed by one that is
     "#]]).await;
 
-    let expired = tls(&mill, mill.sign("127.0.0.1", Flaw::Expired));
+    let expired = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::Expired));
     check(Some(&expired), Some(&good), expect![[r#"
         dialer: it refuses this broker's certificate, which has expired there, or is not valid yet: renew it here, or look at the clocks
         acceptor: its certificate has expired, at 2020-02-02T00:00:00Z: renew it there
@@ -113,7 +122,7 @@ async fn both_sides_show_a_certificate_that_the_other_accepts_and_say_what_is_wr
         acceptor: it refuses this broker's certificate, which has expired there, or is not valid yet: renew it here, or look at the clocks
     "#]]).await;
 
-    let elsewhere = tls(&mill, mill.sign("elsewhere.example", Flaw::None));
+    let elsewhere = tls(&mill, mill.sign("elsewhere.example", CertificateFlaw::None));
     check(Some(&good), Some(&elsewhere), expect![[r#"
         dialer: its certificate is for DnsName("elsewhere.example"), and it is found at 127.0.0.1: have one made with that in subjectAltName there
         acceptor: it refuses this broker's certificate, which is not for the host at which this one is found: have one made with that in subjectAltName here
@@ -130,70 +139,86 @@ async fn both_sides_show_a_certificate_that_the_other_accepts_and_say_what_is_wr
 }
 
 #[tokio::test]
-async fn who_shows_no_certificate_is_refused() {
-    let mill = Authority::new("mill");
-    let one = Broker::start(with(1, tls(&mill, mill.sign("127.0.0.1", Flaw::None)))).await;
+async fn client_without_certificate_is_rejected() {
+    let mill = CertificateAuthority::new("mill");
+    let one = Broker::start(with(
+        1,
+        tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None)),
+    ))
+    .await;
     let mut roots = rustls::RootCertStore::empty();
     let pem = millrace_tls::test_util::certificate(&mill.pem);
     roots.add(pem).expect("an authority");
     let provider = Arc::new(millrace_tls::test_util::provider());
     let client = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("it is there")
+        .expect("TLS 1.3 is supported")
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let stream = TcpStream::connect(one.at).await.expect("it listens");
+    let stream = TcpStream::connect(one.addr).await.expect("it listens");
     let name = ServerName::try_from("127.0.0.1").expect("a host");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(client));
     let mut stream = connector
         .connect(name, stream)
         .await
-        .expect("it is let see");
-    let heard = within("it is refused", stream.read_u8()).await;
-    let error = heard.expect_err("it is refused");
+        .expect("the client side of the handshake completes");
+    let read = within("the connection is rejected", stream.read_u8()).await;
+    let error = read.expect_err("the connection is rejected");
     assert!(error.to_string().contains("CertificateRequired"), "{error}");
-    until("the reason is told", || {
-        let told = one.peers.hub.told.all();
-        told.iter()
-            .any(|line| line.contains("it shows no certificate"))
+    until("the reason is logged", || {
+        let logged = one.peers.context.logged_errors.all();
+        logged
+            .iter()
+            .any(|line| line.contains("the peer presented no certificate"))
     })
     .await;
 }
 
 #[tokio::test]
-async fn brokers_talk_by_tls() {
-    let mill = Authority::new("mill");
-    let sign = || tls(&mill, mill.sign("127.0.0.1", Flaw::None));
+async fn brokers_communicate_over_tls() {
+    let mill = CertificateAuthority::new("mill");
+    let sign = || tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None));
     let (one, two) = pair_of(with(1, sign()), with(2, sign())).await;
     let long = Bytes::from(vec![7; 5 << 20]);
-    let patience = Duration::from_secs(30);
-    let answer = one.peers.ask_in_bulk(2, ECHO, long.clone(), patience).await;
-    assert_eq!(answer.expect("an answer"), long);
-    assert!(one.peers.post_note(2, 1, Bytes::from_static(b"grain")));
-    two.until_heard("the note comes", |it| it.notes() == [&b"grain"[..]])
+    let time_limit = Duration::from_secs(30);
+    let response = one
+        .peers
+        .bulk_request(2, ECHO, long.clone(), time_limit)
         .await;
+    assert_eq!(response.expect("a response"), long);
+    assert!(one.peers.notify(2, 1, Bytes::from_static(b"grain")));
+    two.until_recorded("the notification arrives", |it| {
+        it.notifications() == [&b"grain"[..]]
+    })
+    .await;
 }
 
-/// An authority's signature alone does not make a broker, and the certificate of one none of the others.
+/// A CA signature alone does not identify a broker, and one broker's certificate is not valid for
+/// another.
 #[tokio::test]
-async fn a_certificate_is_for_the_hosts_of_its_broker() {
-    let mill = Authority::new("mill");
-    for (host, flaw, why) in [
+async fn certificate_must_match_the_brokers_hosts() {
+    let mill = CertificateAuthority::new("mill");
+    for (host, flaw, reason) in [
         (
             "elsewhere.example",
-            Flaw::None,
-            "and it is found at 127.0.0.1",
+            CertificateFlaw::None,
+            "but it is reached at 127.0.0.1",
         ),
-        ("127.0.0.1", Flaw::OnlyForClients, "serverAuth"),
+        ("127.0.0.1", CertificateFlaw::ClientAuthOnly, "serverAuth"),
     ] {
-        let one = Broker::start(with(1, tls(&mill, mill.sign("127.0.0.1", Flaw::None)))).await;
+        let one = Broker::start(with(
+            1,
+            tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None)),
+        ))
+        .await;
         let two = Broker::start(with(2, tls(&mill, mill.sign(host, flaw)))).await;
-        one.know(&[(2, two.at)]);
-        two.know(&[(1, one.at)]);
-        until("the reason is told", || {
-            let told = one.peers.hub.told.all();
-            told.iter()
-                .any(|line| line.contains("as broker 2") && line.contains(why))
+        one.set_peers(&[(2, two.addr)]);
+        two.set_peers(&[(1, one.addr)]);
+        until("the reason is logged", || {
+            let logged = one.peers.context.logged_errors.all();
+            logged
+                .iter()
+                .any(|line| line.contains("as broker 2") && line.contains(reason))
         })
         .await;
         assert_eq!(one.peers.stats()[0].received_frames, 0);
@@ -204,78 +229,81 @@ async fn a_certificate_is_for_the_hosts_of_its_broker() {
 #[tokio::test]
 async fn new_certificates_are_used_from_the_next_connection_on() {
     let folder = tempfile::tempdir().expect("a folder");
-    let write = |authority: &Authority| {
-        let keystore = authority.sign("127.0.0.1", Flaw::None);
+    let write = |authority: &CertificateAuthority| {
+        let keystore = authority.sign("127.0.0.1", CertificateFlaw::None);
         authority.settings(folder.path(), &keystore);
     };
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let (old, new) = (
+        CertificateAuthority::new("old"),
+        CertificateAuthority::new("new"),
+    );
     write(&old);
-    let load = || Tls {
+    let load = || PeerTls {
         certificates: Arc::new(
             Certificates::load(TlsSettings {
                 keystore: Pem::File(folder.path().join("keystore.pem")),
                 truststore: Pem::File(folder.path().join("truststore.pem")),
                 ..millrace_tls::test_util::settings(String::new(), String::new())
             })
-            .expect("they are fine"),
+            .expect("the certificates are valid"),
         ),
         allows_plaintext: false,
     };
     let (one, two) = pair_of(with(1, load()), with(2, load())).await;
     write(&new);
-    let certificates = one.peers.certificates().expect("it speaks TLS");
-    assert!(certificates.refresh().expect("they are fine"));
-    assert!(one.peers.is_up(2), "links go on");
+    let certificates = one.peers.certificates().expect("TLS is enabled");
+    assert!(certificates.refresh().expect("the certificates are valid"));
+    assert!(one.peers.is_up(2), "existing connections stay open");
 
-    let at = two.at;
+    let at = two.addr;
     two.kill().await;
-    until("two is gone", || !one.peers.is_up(2)).await;
+    until("broker 2 is down", || !one.peers.is_up(2)).await;
     let listener = TcpListener::bind(at).await.expect("its port is free again");
     let again = Broker::start_at(with(2, load()), listener);
-    again.know(&[(1, one.at)]);
+    again.set_peers(&[(1, one.addr)]);
     again.until_up(1).await;
     one.until_up(2).await;
 }
 
 #[tokio::test]
-async fn a_cluster_goes_over_to_tls_one_broker_after_the_other() {
-    let mill = Authority::new("mill");
+async fn cluster_migrates_to_tls_one_broker_at_a_time() {
+    let mill = CertificateAuthority::new("mill");
     let both = |id| {
-        let tls = tls(&mill, mill.sign("127.0.0.1", Flaw::None));
+        let tls = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None));
         let allows_plaintext = true;
         with(
             id,
-            Tls {
+            PeerTls {
                 allows_plaintext,
                 ..tls
             },
         )
     };
     let (one, two) = pair_of(both(1), settings(2)).await;
-    let at = two.at;
+    let at = two.addr;
     two.kill().await;
-    until("two is gone", || !one.peers.is_up(2)).await;
-    // An address at which nobody is does not make it forget how it is reached at the other.
-    let nobody = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let nowhere = nobody.local_addr().expect("its address");
-    drop(nobody);
+    until("broker 2 is down", || !one.peers.is_up(2)).await;
+    // A second, dead address must not reset the plaintext fallback for the first one.
+    let closed_listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let dead_address = closed_listener.local_addr().expect("its address");
+    drop(closed_listener);
     let listener = TcpListener::bind(at).await.expect("its port is free again");
     let two = Broker::start_at(settings(2), listener);
-    one.know(&[(2, at), (2, nowhere)]);
-    two.know(&[(1, one.at)]);
+    one.set_peers(&[(2, at), (2, dead_address)]);
+    two.set_peers(&[(1, one.addr)]);
     one.until_up(2).await;
     two.kill().await;
-    until("two is gone", || !one.peers.is_up(2)).await;
+    until("broker 2 is down", || !one.peers.is_up(2)).await;
     let listener = TcpListener::bind(at).await.expect("its port is free again");
     let two = Broker::start_at(both(2), listener);
-    two.know(&[(1, one.at)]);
+    two.set_peers(&[(1, one.addr)]);
     one.until_up(2).await;
     two.until_up(1).await;
-    // The last one is strict at once, and both speak TLS to it.
-    let strict = tls(&mill, mill.sign("127.0.0.1", Flaw::None));
+    // The last broker requires TLS from the start, and the others use TLS with it.
+    let strict = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None));
     let three = Broker::start(with(3, strict)).await;
-    three.know(&[(1, one.at), (2, two.at)]);
-    one.know(&[(2, two.at), (3, three.at)]);
+    three.set_peers(&[(1, one.addr), (2, two.addr)]);
+    one.set_peers(&[(2, two.addr), (3, three.addr)]);
     one.until_up(3).await;
     three.until_up(1).await;
 }

@@ -1,15 +1,15 @@
-//! What clients have pushed of their own metrics (KIP-714).
+//! Exposes the metrics that clients have pushed (KIP-714).
 
-use super::gather::{Family, Value};
+use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
 use millrace_common::metrics::table;
 use millrace_quota::telemetry::series::Series;
 use millrace_wire::uuid;
 use std::time::Instant;
 
-pub fn clients(families: &mut Vec<Family>, broker: &Broker) {
-    let shown = broker.telemetry.shown(Instant::now());
-    let (counters, gauges): (Vec<Series>, Vec<Series>) = shown
+pub fn clients(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let snapshot = broker.telemetry.snapshot(Instant::now());
+    let (counters, gauges): (Vec<Series>, Vec<Series>) = snapshot
         .series
         .into_iter()
         .partition(|series| series.is_counter);
@@ -20,16 +20,16 @@ pub fn clients(families: &mut Vec<Family>, broker: &Broker) {
             uuid::to_text(series.instance),
             series.attributes,
         ];
-        (labels, Value::Real(series.value))
+        (labels, MetricValue::Float(series.value))
     };
-    let instances = Value::Whole(shown.instances as u64);
+    let instances = MetricValue::Integer(snapshot.instances as u64);
     families.extend([
-        Family::new(&table::CLIENT_INSTANCES, [(Vec::new(), instances)]),
-        Family::new(&table::CLIENT_GAUGES, gauges.into_iter().map(series)),
-        Family::new(&table::CLIENT_COUNTERS, counters.into_iter().map(series)),
-        Family::new(
+        MetricFamily::new(&table::CLIENT_INSTANCES, [(Vec::new(), instances)]),
+        MetricFamily::new(&table::CLIENT_GAUGES, gauges.into_iter().map(series)),
+        MetricFamily::new(&table::CLIENT_COUNTERS, counters.into_iter().map(series)),
+        MetricFamily::new(
             &table::CLIENT_SERIES_DROPPED,
-            [(Vec::new(), Value::Whole(shown.dropped))],
+            [(Vec::new(), MetricValue::Integer(snapshot.dropped))],
         ),
     ]);
 }

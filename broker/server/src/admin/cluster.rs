@@ -1,78 +1,88 @@
-//! The cluster in numbers, as this broker sees it.
+//! Cluster metrics, from this broker's point of view.
 
-use super::gather::{Family, Value};
+use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
-use millrace_cluster::{Lead, Quorum};
-use millrace_metadata::{BrokerId, Partition};
+use millrace_cluster::{LeaderAndIsr, LocalQuorumStatus};
 use millrace_common::metrics::table::{self, Metric};
+use millrace_metadata::{BrokerId, Partition};
 use millrace_rpc::PeerStats;
 use std::collections::BTreeSet;
 
-/// All partitions of the cluster, looked at one after the other: a look at two maps for each.
+/// Counts over all partitions in the cluster. Each partition costs two map lookups.
 #[derive(Debug, Default, PartialEq)]
-struct Census {
+struct PartitionCounts {
     under_replicated: u64,
     under_min_isr: u64,
     offline: u64,
     imbalanced: u64,
     led: u64,
-    /// How many would be led here if each replica led as often as the others of its partition.
+    /// The number of partitions that this broker would lead if leadership were spread evenly over
+    /// each partition's replicas.
     fair_share: f64,
 }
 
-/// Where a partition is looked at from.
-struct Viewpoint<'a> {
+/// This broker's ID, and the brokers that it sees as up.
+struct LocalView<'a> {
     me: BrokerId,
     up: &'a BTreeSet<BrokerId>,
 }
 
-impl Census {
-    /// `lead` is what was told of its leader, `is_led_here` what is so.
+impl PartitionCounts {
+    /// Counts one partition. `lead` is the announced leader, and `is_local_leader` is the local
+    /// replica's actual state.
     fn add(
         &mut self,
-        from: &Viewpoint<'_>,
+        view: &LocalView<'_>,
         partition: &Partition,
         min_in_sync: usize,
-        lead: Option<&Lead>,
-        is_led_here: bool,
+        lead: Option<&LeaderAndIsr>,
+        is_local_leader: bool,
     ) {
         let replicas = partition.replicas.len();
-        if partition.replicas.contains(&from.me) {
+        if partition.replicas.contains(&view.me) {
             self.fair_share += 1.0 / replicas as f64;
         }
-        if !is_led_here {
-            let is_led = |lead: &Lead| lead.broker != from.me && from.up.contains(&lead.broker);
+        if !is_local_leader {
+            let is_led =
+                |lead: &LeaderAndIsr| lead.broker != view.me && view.up.contains(&lead.broker);
             self.offline += u64::from(!lead.is_some_and(is_led));
             return;
         }
         self.led += 1;
-        let told = lead.filter(|lead| lead.broker == from.me);
-        let in_sync = told.map_or(1, |lead| lead.in_sync.len());
-        // Those that are being added are not missed yet, as in Kafka.
-        let wanted = replicas - partition.adding.len().min(replicas);
-        self.under_replicated += u64::from(in_sync < wanted);
+        let announced = lead.filter(|lead| lead.broker == view.me);
+        let in_sync = announced.map_or(1, |lead| lead.in_sync.len());
+        // As in Kafka, replicas that are being added do not count as missing.
+        let assigned = replicas - partition.adding.len().min(replicas);
+        self.under_replicated += u64::from(in_sync < assigned);
         self.under_min_isr += u64::from(in_sync < min_in_sync.min(replicas));
         let preferred = partition.replicas.first();
-        let is_imbalanced = preferred.is_some_and(|id| *id != from.me && from.up.contains(id));
+        let is_imbalanced = preferred.is_some_and(|id| *id != view.me && view.up.contains(id));
         self.imbalanced += u64::from(is_imbalanced);
     }
 
-    fn of(broker: &Broker, up: &BTreeSet<BrokerId>) -> Census {
+    fn collect(broker: &Broker, up: &BTreeSet<BrokerId>) -> PartitionCounts {
         let cluster = broker.replicas.cluster();
         let me = broker.id();
-        let from = Viewpoint { me, up };
-        let mut census = Census::default();
-        for topic in broker.replicas.hosting().topics.values() {
+        let view = LocalView { me, up };
+        let mut counts = PartitionCounts::default();
+        for topic in broker.replicas.hosted().topics.values() {
             let min_in_sync = topic.config.min_insync_replicas as usize;
             for (index, partition) in (0..).zip(&topic.topic.partitions) {
-                let lead = cluster.leaders().of(partition.group);
+                let lead = cluster.leaders().get(partition.group);
                 let handle = topic.partition(index);
-                let is_led_here = handle
-                    .is_some_and(|handle| handle.positions().leads() && handle.fault().is_none());
-                census.add(&from, partition, min_in_sync, lead.as_ref(), is_led_here);
+                let is_local_leader = handle.is_some_and(|handle| {
+                    handle.positions().is_serving_leader() && handle.fault().is_none()
+                });
+                counts.add(
+                    &view,
+                    partition,
+                    min_in_sync,
+                    lead.as_ref(),
+                    is_local_leader,
+                );
             }
         }
-        census
+        counts
     }
 
     fn skew(&self) -> Option<f64> {
@@ -80,40 +90,48 @@ impl Census {
     }
 }
 
-pub fn cluster(families: &mut Vec<Family>, broker: &Broker, quorum: Option<&Quorum>) {
+pub fn cluster(
+    families: &mut Vec<MetricFamily>,
+    broker: &Broker,
+    quorum: Option<&LocalQuorumStatus>,
+) {
     let cluster = broker.replicas.cluster();
     let up = cluster.up();
     let image = broker.metadata.image();
-    let there = image.brokers.keys().filter(|id| up.contains(id)).count();
-    let census = Census::of(broker, &up);
+    let up_count = image.brokers.keys().filter(|id| up.contains(id)).count();
+    let counts = PartitionCounts::collect(broker, &up);
     families.extend([
-        by_state(&table::BROKERS, Some((there, image.brokers.len()))),
-        Family::one(&table::UNDER_REPLICATED, census.under_replicated),
-        Family::one(&table::UNDER_MIN_ISR, census.under_min_isr),
-        Family::one(&table::OFFLINE_PARTITIONS, census.offline),
-        Family::one(&table::IMBALANCED, census.imbalanced),
-        Family::maybe(&table::LEADER_SKEW, census.skew().map(Value::Real)),
-        Family::one(&table::LEADER_ELECTIONS, cluster.elections_won()),
+        by_state(&table::BROKERS, Some((up_count, image.brokers.len()))),
+        MetricFamily::single(&table::UNDER_REPLICATED, counts.under_replicated),
+        MetricFamily::single(&table::UNDER_MIN_ISR, counts.under_min_isr),
+        MetricFamily::single(&table::OFFLINE_PARTITIONS, counts.offline),
+        MetricFamily::single(&table::IMBALANCED, counts.imbalanced),
+        MetricFamily::optional(&table::LEADER_SKEW, counts.skew().map(MetricValue::Float)),
+        MetricFamily::single(&table::LEADER_ELECTIONS, cluster.elections_won()),
     ]);
     metadata(families, quorum);
     families.push(by_state(
         &table::BOOTSTRAP_SERVERS,
         cluster.bootstrap_servers(),
     ));
-    links(families, &cluster.peers().stats());
-    let certificates = cluster.peers().certificates().into_iter().map(|one| {
-        let listener = vec![one.listener().to_owned()];
-        (listener, Value::Whole(one.valid_until()))
-    });
-    families.push(Family::new(&table::CERTIFICATE_EXPIRY, certificates));
+    peer_connections(families, &cluster.peers().stats());
+    let certificates = cluster
+        .peers()
+        .certificates()
+        .into_iter()
+        .map(|certificate| {
+            let listener = vec![certificate.listener().to_owned()];
+            (listener, MetricValue::Integer(certificate.valid_until()))
+        });
+    families.push(MetricFamily::new(&table::CERTIFICATE_EXPIRY, certificates));
 }
 
-fn metadata(families: &mut Vec<Family>, quorum: Option<&Quorum>) {
-    let each = |metric, value: fn(&Quorum) -> u64| {
-        Family::maybe(metric, quorum.map(value).map(Value::Whole))
+fn metadata(families: &mut Vec<MetricFamily>, quorum: Option<&LocalQuorumStatus>) {
+    let each = |metric, value: fn(&LocalQuorumStatus) -> u64| {
+        MetricFamily::optional(metric, quorum.map(value).map(MetricValue::Integer))
     };
     families.extend([
-        each(&table::METADATA_LEADER, |quorum| quorum.leads.into()),
+        each(&table::METADATA_LEADER, |quorum| quorum.is_leader.into()),
         each(&table::METADATA_TERM, |quorum| quorum.term),
         each(&table::METADATA_COMMITTED, |quorum| quorum.commit),
         each(&table::METADATA_APPLIED, |quorum| quorum.applied),
@@ -124,47 +142,50 @@ fn metadata(families: &mut Vec<Family>, quorum: Option<&Quorum>) {
     ]);
 }
 
-/// Of so many that are up, and that there are.
-fn by_state(metric: &'static Metric, counts: Option<(usize, usize)>) -> Family {
+/// Builds the `up` and `down` series from the number that are up and the total.
+fn by_state(metric: &'static Metric, counts: Option<(usize, usize)>) -> MetricFamily {
     let states = counts.map(|(up, all)| [("up", up), ("down", all.saturating_sub(up))]);
     let series = |(state, count): (&str, usize)| {
         let label = vec![state.to_owned()];
-        (label, Value::Whole(count as u64))
+        (label, MetricValue::Integer(count as u64))
     };
-    Family::new(metric, states.into_iter().flatten().map(series))
+    MetricFamily::new(metric, states.into_iter().flatten().map(series))
 }
 
-fn links(families: &mut Vec<Family>, peers: &[PeerStats]) {
-    let each = |metric, value: fn(&PeerStats) -> Option<Value>| {
+fn peer_connections(families: &mut Vec<MetricFamily>, peers: &[PeerStats]) {
+    let each = |metric, value: fn(&PeerStats) -> Option<MetricValue>| {
         let series = peers
             .iter()
             .filter_map(|peer| Some((vec![peer.broker.to_string()], value(peer)?)));
-        Family::new(metric, series)
+        MetricFamily::new(metric, series)
     };
-    let whole = |metric, value: fn(&PeerStats) -> u64| {
-        let series = peers
-            .iter()
-            .map(|peer| (vec![peer.broker.to_string()], Value::Whole(value(peer))));
-        Family::new(metric, series)
+    let integer = |metric, value: fn(&PeerStats) -> u64| {
+        let series = peers.iter().map(|peer| {
+            (
+                vec![peer.broker.to_string()],
+                MetricValue::Integer(value(peer)),
+            )
+        });
+        MetricFamily::new(metric, series)
     };
     let queued = peers.iter().flat_map(|peer| {
         let lanes = ["urgent", "bulk"].into_iter().zip(peer.queued_bytes);
         lanes.map(|(lane, bytes)| {
             let labels = vec![peer.broker.to_string(), lane.to_owned()];
-            (labels, Value::Whole(bytes as u64))
+            (labels, MetricValue::Integer(bytes as u64))
         })
     });
     families.extend([
-        whole(&table::PEER_UP, |peer| peer.is_up.into()),
-        whole(&table::PEER_SENT_BYTES, |peer| peer.sent_bytes),
-        whole(&table::PEER_SENT_FRAMES, |peer| peer.sent_frames),
-        whole(&table::PEER_RECEIVED_BYTES, |peer| peer.received_bytes),
-        whole(&table::PEER_RECEIVED_FRAMES, |peer| peer.received_frames),
-        Family::new(&table::PEER_QUEUED, queued),
-        whole(&table::PEER_DROPPED, |peer| peer.dropped_messages),
+        integer(&table::PEER_UP, |peer| peer.is_up.into()),
+        integer(&table::PEER_SENT_BYTES, |peer| peer.sent_bytes),
+        integer(&table::PEER_SENT_FRAMES, |peer| peer.sent_frames),
+        integer(&table::PEER_RECEIVED_BYTES, |peer| peer.received_bytes),
+        integer(&table::PEER_RECEIVED_FRAMES, |peer| peer.received_frames),
+        MetricFamily::new(&table::PEER_QUEUED, queued),
+        integer(&table::PEER_DROPPED, |peer| peer.dropped_messages),
         each(&table::PEER_ROUND_TRIP, |peer| {
             let round_trip = peer.round_trip?;
-            Some(Value::Real(round_trip.as_secs_f64()))
+            Some(MetricValue::Float(round_trip.as_secs_f64()))
         }),
     ]);
 }
@@ -183,31 +204,35 @@ mod tests {
             adding: adding.to_vec(),
             removing: Vec::new(),
             is_original: adding.is_empty(),
-            made: replicas.to_vec(),
+            created: replicas.to_vec(),
         }
     }
 
-    fn lead(broker: BrokerId, in_sync: &[BrokerId]) -> Option<Lead> {
-        Some(Lead {
+    fn lead(broker: BrokerId, in_sync: &[BrokerId]) -> Option<LeaderAndIsr> {
+        Some(LeaderAndIsr {
             term: 3,
             broker,
             in_sync: in_sync.into(),
         })
     }
 
-    /// As broker 1 counts it, of which 1 and 2 are up, with a min.insync.replicas of 2.
-    fn census(partition: &Partition, lead: Option<Lead>, is_led_here: bool) -> Census {
-        let from = Viewpoint {
+    /// Counts a partition on broker 1, with brokers 1 and 2 up and `min.insync.replicas` of 2.
+    fn counts(
+        partition: &Partition,
+        lead: Option<LeaderAndIsr>,
+        is_local_leader: bool,
+    ) -> PartitionCounts {
+        let view = LocalView {
             me: 1,
             up: &BTreeSet::from([1, 2]),
         };
-        let mut census = Census::default();
-        census.add(&from, partition, 2, lead.as_ref(), is_led_here);
-        census
+        let mut counts = PartitionCounts::default();
+        counts.add(&view, partition, 2, lead.as_ref(), is_local_leader);
+        counts
     }
 
-    fn check(found: Census, expected: [u64; 5]) {
-        let Census {
+    fn check(found: PartitionCounts, expected: [u64; 5]) {
+        let PartitionCounts {
             under_replicated,
             under_min_isr,
             offline,
@@ -223,58 +248,65 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_counts_what_its_partitions_lack() {
+    fn leader_counts_missing_in_sync_replicas() {
         let three = partition(&[1, 2, 3], &[]);
-        check(census(&three, lead(1, &[1, 2, 3]), true), [0, 0, 0, 0, 1]);
-        check(census(&three, lead(1, &[1, 2]), true), [1, 0, 0, 0, 1]);
-        check(census(&three, lead(1, &[1]), true), [1, 1, 0, 0, 1]);
-        // What was told of another leader says nothing of this one.
-        check(census(&three, lead(2, &[1, 2, 3]), true), [1, 1, 0, 0, 1]);
+        check(counts(&three, lead(1, &[1, 2, 3]), true), [0, 0, 0, 0, 1]);
+        check(counts(&three, lead(1, &[1, 2]), true), [1, 0, 0, 0, 1]);
+        check(counts(&three, lead(1, &[1]), true), [1, 1, 0, 0, 1]);
+        // An ISR announced by another leader is ignored.
+        check(counts(&three, lead(2, &[1, 2, 3]), true), [1, 1, 0, 0, 1]);
         let alone = partition(&[1], &[]);
-        check(census(&alone, lead(1, &[1]), true), [0, 0, 0, 0, 1]);
+        check(counts(&alone, lead(1, &[1]), true), [0, 0, 0, 0, 1]);
     }
 
     #[test]
-    fn a_replica_that_is_being_added_is_not_missed() {
+    fn adding_replica_is_not_under_replicated() {
         let growing = partition(&[1, 2, 3], &[3]);
-        check(census(&growing, lead(1, &[1, 2]), true), [0, 0, 0, 0, 1]);
-        check(census(&growing, lead(1, &[1]), true), [1, 1, 0, 0, 1]);
+        check(counts(&growing, lead(1, &[1, 2]), true), [0, 0, 0, 0, 1]);
+        check(counts(&growing, lead(1, &[1]), true), [1, 1, 0, 0, 1]);
     }
 
     #[test]
-    fn a_preferred_leader_that_is_down_is_no_imbalance() {
-        let of_two = partition(&[2, 1, 3], &[]);
-        check(census(&of_two, lead(1, &[1, 2, 3]), true), [0, 0, 0, 1, 1]);
-        let of_three = partition(&[3, 1, 2], &[]);
-        check(census(&of_three, lead(1, &[1, 2]), true), [1, 0, 0, 0, 1]);
+    fn down_preferred_leader_is_not_an_imbalance() {
+        let prefers_2 = partition(&[2, 1, 3], &[]);
+        check(
+            counts(&prefers_2, lead(1, &[1, 2, 3]), true),
+            [0, 0, 0, 1, 1],
+        );
+        let prefers_3 = partition(&[3, 1, 2], &[]);
+        check(counts(&prefers_3, lead(1, &[1, 2]), true), [1, 0, 0, 0, 1]);
     }
 
     #[test]
-    fn a_partition_is_offline_when_nobody_who_is_up_leads_it() {
+    fn partition_without_live_leader_is_offline() {
         let elsewhere = partition(&[2, 3], &[]);
-        check(census(&elsewhere, lead(2, &[2]), false), [0; 5]);
-        check(census(&elsewhere, lead(3, &[3]), false), [0, 0, 1, 0, 0]);
-        check(census(&elsewhere, None, false), [0, 0, 1, 0, 0]);
-        // This broker was said to lead, and does not any more.
-        check(census(&elsewhere, lead(1, &[1]), false), [0, 0, 1, 0, 0]);
+        check(counts(&elsewhere, lead(2, &[2]), false), [0; 5]);
+        check(counts(&elsewhere, lead(3, &[3]), false), [0, 0, 1, 0, 0]);
+        check(counts(&elsewhere, None, false), [0, 0, 1, 0, 0]);
+        // This broker was announced as the leader, but no longer is.
+        check(counts(&elsewhere, lead(1, &[1]), false), [0, 0, 1, 0, 0]);
     }
 
     #[test]
-    fn who_leads_as_many_as_others_has_no_skew() {
-        let from = Viewpoint {
+    fn fair_share_of_leaders_has_skew_1() {
+        let view = LocalView {
             me: 1,
             up: &BTreeSet::from([1, 2]),
         };
-        let mut census = Census::default();
-        assert_eq!(census.skew(), None);
+        let mut counts = PartitionCounts::default();
+        assert_eq!(counts.skew(), None);
         let two = partition(&[1, 2], &[]);
-        census.add(&from, &two, 1, None, true);
-        census.add(&from, &two, 1, lead(2, &[2]).as_ref(), false);
-        assert_eq!(census.skew(), Some(1.0));
-        census.add(&from, &partition(&[2, 3], &[]), 1, None, false);
-        assert_eq!(census.skew(), Some(1.0), "it has no replica of that");
-        census.add(&from, &two, 1, None, true);
-        census.add(&from, &two, 1, None, true);
-        assert_eq!(census.skew(), Some(1.5));
+        counts.add(&view, &two, 1, None, true);
+        counts.add(&view, &two, 1, lead(2, &[2]).as_ref(), false);
+        assert_eq!(counts.skew(), Some(1.0));
+        counts.add(&view, &partition(&[2, 3], &[]), 1, None, false);
+        assert_eq!(
+            counts.skew(),
+            Some(1.0),
+            "this broker has no replica of that partition"
+        );
+        counts.add(&view, &two, 1, None, true);
+        counts.add(&view, &two, 1, None, true);
+        assert_eq!(counts.skew(), Some(1.5));
     }
 }

@@ -1,45 +1,53 @@
-//! Orders to a broker that runs. Whoever reaches this port may give them.
+//! The control port, which changes a running broker's state. It has no authentication.
 
-use millrace_common::log_filter::{LogFilter, Refused};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::routing::get;
+use millrace_common::log_filter::{LogFilter, LogFilterError};
 
-/// Of an order.
+/// Maximum size of a request body.
 const MAX_BODY_BYTES: usize = 4096;
 
-type Answer = (StatusCode, String);
+type TextResponse = (StatusCode, String);
 
 pub fn router(filter: Option<LogFilter>) -> Router {
     Router::new()
         .route("/log-level", get(log_level).put(set_log_level))
-        .fallback(async || (StatusCode::NOT_FOUND, "there is /log-level\n"))
+        .fallback(async || {
+            (
+                StatusCode::NOT_FOUND,
+                "not found; the only endpoint is /log-level\n",
+            )
+        })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(filter)
 }
 
-/// What is in effect.
-async fn log_level(State(filter): State<Option<LogFilter>>) -> Answer {
+/// Returns the current log filter.
+async fn log_level(State(filter): State<Option<LogFilter>>) -> TextResponse {
     match filter {
-        Some(filter) => (StatusCode::OK, format!("{}\n", filter.in_effect())),
-        None => fixed(),
+        Some(filter) => (StatusCode::OK, format!("{}\n", filter.current())),
+        None => not_reloadable(),
     }
 }
 
-/// The body is a filter; the answer is what is in effect now.
-async fn set_log_level(State(filter): State<Option<LogFilter>>, body: String) -> Answer {
+/// Sets the log filter from the request body, and returns the filter now in effect.
+async fn set_log_level(State(filter): State<Option<LogFilter>>, body: String) -> TextResponse {
     let Some(filter) = filter else {
-        return fixed();
+        return not_reloadable();
     };
     match filter.set(&body) {
-        Ok(now) => (StatusCode::OK, format!("{now}\n")),
-        Err(refused @ Refused::Gone) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{refused}\n")),
-        Err(refused) => (StatusCode::BAD_REQUEST, format!("{refused}\n")),
+        Ok(current) => (StatusCode::OK, format!("{current}\n")),
+        Err(error @ LogFilterError::ShutDown) => {
+            (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"))
+        }
+        Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")),
     }
 }
 
-fn fixed() -> Answer {
-    let why = "this program writes its log without a filter that can be changed\n";
-    (StatusCode::NOT_IMPLEMENTED, why.to_owned())
+fn not_reloadable() -> TextResponse {
+    let reason =
+        "log levels cannot be changed, because this process has no reloadable log filter\n";
+    (StatusCode::NOT_IMPLEMENTED, reason.to_owned())
 }

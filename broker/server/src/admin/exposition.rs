@@ -1,8 +1,8 @@
-//! Metrics as text, in the format of OpenMetrics.
+//! Encodes metrics in the OpenMetrics text format.
 
-use super::gather::{Family, Series, Value};
-use millrace_common::metrics::table::Kind;
-use millrace_common::metrics::{BOUNDS_US, Times};
+use super::gather::{MetricFamily, MetricValue, Series};
+use millrace_common::metrics::table::MetricKind;
+use millrace_common::metrics::{BOUNDS_US, HistogramSnapshot};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
@@ -11,7 +11,7 @@ use std::fmt::Error;
 
 const US_PER_SECOND: f64 = 1e6;
 
-pub fn write(families: Vec<Family>) -> Result<String, Error> {
+pub fn write(families: Vec<MetricFamily>) -> Result<String, Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Page(families)));
     let mut page = String::new();
@@ -20,26 +20,26 @@ pub fn write(families: Vec<Family>) -> Result<String, Error> {
 }
 
 #[derive(Debug)]
-struct Page(Vec<Family>);
+struct Page(Vec<MetricFamily>);
 
 impl Collector for Page {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), Error> {
-        for Family { metric, series } in &self.0 {
+        for MetricFamily { metric, series } in &self.0 {
             let kind = match metric.kind {
-                Kind::Counter => MetricType::Counter,
-                Kind::Gauge => MetricType::Gauge,
-                Kind::Histogram => MetricType::Histogram,
+                MetricKind::Counter => MetricType::Counter,
+                MetricKind::Gauge => MetricType::Gauge,
+                MetricKind::Histogram => MetricType::Histogram,
             };
             let mut family = encoder.encode_descriptor(metric.name, metric.help, None, kind)?;
             for Series { labels, value } in series {
                 debug_assert_eq!(labels.len(), metric.labels.len(), "{}", metric.name);
                 match labels.is_empty() {
-                    true => one(&mut family, metric.kind, value)?,
+                    true => encode_value(&mut family, metric.kind, value)?,
                     false => {
                         let names = metric.labels.iter().copied();
                         let pairs: Vec<(&str, &str)> =
                             names.zip(labels.iter().map(String::as_str)).collect();
-                        one(&mut family.encode_family(&pairs)?, metric.kind, value)?;
+                        encode_value(&mut family.encode_family(&pairs)?, metric.kind, value)?;
                     }
                 }
             }
@@ -48,24 +48,29 @@ impl Collector for Page {
     }
 }
 
-fn one(encoder: &mut MetricEncoder, kind: Kind, value: &Value) -> Result<(), Error> {
+fn encode_value(
+    encoder: &mut MetricEncoder,
+    kind: MetricKind,
+    value: &MetricValue,
+) -> Result<(), Error> {
     match (kind, value) {
-        (Kind::Counter, Value::Whole(value)) => {
+        (MetricKind::Counter, MetricValue::Integer(value)) => {
             encoder.encode_counter::<NoLabelSet, _, u64>(value, None)
         }
-        (Kind::Counter, Value::Real(value)) => {
+        (MetricKind::Counter, MetricValue::Float(value)) => {
             encoder.encode_counter::<NoLabelSet, _, u64>(value, None)
         }
-        (Kind::Gauge, Value::Whole(value)) => encoder.encode_gauge(value),
-        (Kind::Gauge, Value::Real(value)) => encoder.encode_gauge(value),
-        (Kind::Histogram, Value::Times(times)) => histogram(encoder, times),
-        // A value that is not of its metric's kind: a fault of ours that every test of the page finds.
-        (Kind::Counter | Kind::Gauge, Value::Times(_))
-        | (Kind::Histogram, Value::Whole(_) | Value::Real(_)) => Err(Error),
+        (MetricKind::Gauge, MetricValue::Integer(value)) => encoder.encode_gauge(value),
+        (MetricKind::Gauge, MetricValue::Float(value)) => encoder.encode_gauge(value),
+        (MetricKind::Histogram, MetricValue::Histogram(times)) => histogram(encoder, times),
+        // The value does not match its metric's kind. This is a bug that any test of `/metrics`
+        // would catch.
+        (MetricKind::Counter | MetricKind::Gauge, MetricValue::Histogram(_))
+        | (MetricKind::Histogram, MetricValue::Integer(_) | MetricValue::Float(_)) => Err(Error),
     }
 }
 
-fn histogram(encoder: &mut MetricEncoder, times: &Times) -> Result<(), Error> {
+fn histogram(encoder: &mut MetricEncoder, times: &HistogramSnapshot) -> Result<(), Error> {
     let bounds = BOUNDS_US.iter().map(|bound| *bound as f64 / US_PER_SECOND);
     let buckets: Vec<(f64, u64)> = bounds.chain([f64::INFINITY]).zip(times.counts).collect();
     let sum = times.sum_us as f64 / US_PER_SECOND;
@@ -75,32 +80,32 @@ fn histogram(encoder: &mut MetricEncoder, times: &Times) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use expect_test::expect;
     use millrace_common::metrics::Histogram;
     use millrace_common::metrics::table::{LOG_SYNC_DURATION, READY, REQUESTS};
-    use expect_test::expect;
     use std::time::Duration;
 
     #[test]
-    fn the_format_is_that_of_openmetrics() {
+    fn output_is_openmetrics_text() {
         let times = Histogram::default();
         times.record(Duration::from_millis(2));
         times.record(Duration::from_secs(60));
         let labels = |label: &str| vec![label.to_owned()];
         let families = vec![
-            Family::new(&READY, [(vec![], Value::Whole(1))]),
-            Family::new(
+            MetricFamily::new(&READY, [(vec![], MetricValue::Integer(1))]),
+            MetricFamily::new(
                 &REQUESTS,
                 [
-                    (labels("a \"b\"\n"), Value::Whole(7)),
-                    (labels("c"), Value::Whole(0)),
+                    (labels("a \"b\"\n"), MetricValue::Integer(7)),
+                    (labels("c"), MetricValue::Integer(0)),
                 ],
             ),
-            Family::new(
+            MetricFamily::new(
                 &LOG_SYNC_DURATION,
-                [(labels("d"), Value::Times(Box::new(times.read())))],
+                [(labels("d"), MetricValue::Histogram(Box::new(times.read())))],
             ),
         ];
-        let page = write(families).expect("a page can be written");
+        let page = write(families).expect("encoding should succeed");
         expect![[r##"
             # HELP millrace_ready 1 while clients are served, 0 while the broker starts or stops (as /readyz says it).
             # TYPE millrace_ready gauge

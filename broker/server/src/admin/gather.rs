@@ -1,71 +1,72 @@
-//! Puts numbers to the names of the table, at one moment.
+//! Collects the current value of every metric in the metrics table.
 
-use super::process::Process;
+use super::process::ProcessStats;
 use super::{Admin, Readiness};
+use millrace_api::net::ConnectionLimits;
 use millrace_api::{Broker, SERVED};
-use millrace_cluster::Quorum;
-use millrace_replica::Directory;
+use millrace_cluster::LocalQuorumStatus;
+use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
 use millrace_common::metrics::table::{self, Metric};
-use millrace_common::metrics::{Accepting, Times, Traffic};
-use millrace_api::net::Limits;
+use millrace_common::metrics::{HistogramSnapshot, ListenerCounters, TopicTraffic};
 use millrace_partition::Role;
-use millrace_cluster::reconcile::{HostedTopic, Hosting};
+use millrace_replica::LogDirStatus;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
+/// A metric with all of its labeled series.
 #[derive(Debug)]
-pub struct Family {
+pub struct MetricFamily {
     pub metric: &'static Metric,
     pub series: Vec<Series>,
 }
 
 #[derive(Debug)]
 pub struct Series {
-    /// Values, in the order of the metric's labels.
+    /// Label values, in the order of the metric's label names.
     pub labels: Vec<String>,
-    pub value: Value,
+    pub value: MetricValue,
 }
 
 #[derive(Debug)]
-pub enum Value {
-    Whole(u64),
-    Real(f64),
-    Times(Box<Times>),
+pub enum MetricValue {
+    Integer(u64),
+    Float(f64),
+    Histogram(Box<HistogramSnapshot>),
 }
 
-impl Family {
+impl MetricFamily {
     pub fn new(
         metric: &'static Metric,
-        series: impl IntoIterator<Item = (Vec<String>, Value)>,
-    ) -> Family {
+        series: impl IntoIterator<Item = (Vec<String>, MetricValue)>,
+    ) -> MetricFamily {
         let series = series
             .into_iter()
             .map(|(labels, value)| Series { labels, value });
-        Family {
+        MetricFamily {
             metric,
             series: series.collect(),
         }
     }
 
-    pub fn one(metric: &'static Metric, value: u64) -> Family {
-        Family::new(metric, [(Vec::new(), Value::Whole(value))])
+    pub fn single(metric: &'static Metric, value: u64) -> MetricFamily {
+        MetricFamily::new(metric, [(Vec::new(), MetricValue::Integer(value))])
     }
 
-    /// No series when nobody says.
-    pub fn maybe(metric: &'static Metric, value: Option<Value>) -> Family {
-        Family::new(metric, value.map(|value| (Vec::new(), value)))
+    /// Creates a family with one unlabeled series, or with none if the value is unavailable.
+    pub fn optional(metric: &'static Metric, value: Option<MetricValue>) -> MetricFamily {
+        MetricFamily::new(metric, value.map(|value| (Vec::new(), value)))
     }
 }
 
-/// In the table's order. While the broker starts there is less.
-pub fn all(admin: &Admin, quorum: Option<&Quorum>) -> Vec<Family> {
+/// Collects all metrics in table order. Most are absent while the broker is starting.
+pub fn all(admin: &Admin, quorum: Option<&LocalQuorumStatus>) -> Vec<MetricFamily> {
     let is_ready = admin.readiness() == Readiness::Serving;
     let version = vec![env!("CARGO_PKG_VERSION").to_owned()];
     let mut families = vec![
-        Family::new(&table::BUILD_INFO, [(version, Value::Whole(1))]),
-        Family::one(&table::READY, is_ready.into()),
+        MetricFamily::new(&table::BUILD_INFO, [(version, MetricValue::Integer(1))]),
+        MetricFamily::single(&table::READY, is_ready.into()),
     ];
     if let Some((broker, limits)) = admin.serving.get()
         && let Some(broker) = broker.upgrade()
@@ -84,94 +85,101 @@ pub fn all(admin: &Admin, quorum: Option<&Quorum>) -> Vec<Family> {
     families
 }
 
-fn requests(families: &mut Vec<Family>, admin: &Admin) {
+fn requests(families: &mut Vec<MetricFamily>, admin: &Admin) {
     let requests = &admin.metrics.requests;
     let served: Vec<_> = SERVED
         .iter()
         .filter_map(|api| Some((api.name(), requests.read(*api)?)))
         .collect();
-    let by_api = |metric, value: fn(&millrace_common::metrics::Served) -> Value| {
+    let by_api = |metric, value: fn(&millrace_common::metrics::ApiSnapshot) -> MetricValue| {
         let series = served
             .iter()
             .map(|(api, served)| (vec![(*api).to_owned()], value(served)));
-        Family::new(metric, series)
+        MetricFamily::new(metric, series)
     };
     let errors = requests.errors().into_iter().map(|((api, error), count)| {
         (
             vec![api.name().to_owned(), error.to_owned()],
-            Value::Whole(count),
+            MetricValue::Integer(count),
         )
     });
     families.extend([
         by_api(&table::REQUESTS, |served| {
-            Value::Whole(served.times.count())
+            MetricValue::Integer(served.latency.count())
         }),
-        Family::new(&table::REQUEST_ERRORS, errors),
+        MetricFamily::new(&table::REQUEST_ERRORS, errors),
         by_api(&table::REQUEST_DURATION, |served| {
-            Value::Times(Box::new(served.times))
+            MetricValue::Histogram(Box::new(served.latency))
         }),
-        Family::one(&table::REQUESTS_IN_FLIGHT, requests.in_flight()),
+        MetricFamily::single(&table::REQUESTS_IN_FLIGHT, requests.in_flight()),
         by_api(&table::REQUEST_BYTES, |served| {
-            Value::Whole(served.request_bytes)
+            MetricValue::Integer(served.request_bytes)
         }),
         by_api(&table::RESPONSE_BYTES, |served| {
-            Value::Whole(served.response_bytes)
+            MetricValue::Integer(served.response_bytes)
         }),
     ]);
 }
 
-fn connections(families: &mut Vec<Family>, admin: &Admin, limits: &Limits) {
+fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &ConnectionLimits) {
     let listeners = admin.metrics.connections.all();
-    let by_listener = |metric, count: fn(&Accepting) -> &AtomicU64| {
-        let series = listeners.iter().map(|(name, accepting)| {
-            let count = count(accepting).load(Ordering::Relaxed);
-            (vec![name.to_string()], Value::Whole(count))
+    let by_listener = |metric, count: fn(&ListenerCounters) -> &AtomicU64| {
+        let series = listeners.iter().map(|(name, counters)| {
+            let count = count(counters).load(Ordering::Relaxed);
+            (vec![name.to_string()], MetricValue::Integer(count))
         });
-        Family::new(metric, series)
+        MetricFamily::new(metric, series)
     };
     families.extend([
-        Family::one(&table::CONNECTIONS, limits.open.count() as u64),
-        by_listener(&table::CONNECTIONS_ACCEPTED, |accepting| {
-            &accepting.accepted
-        }),
-        by_listener(&table::CONNECTIONS_REFUSED, |accepting| &accepting.refused),
-        by_listener(&table::CONNECTIONS_ABORTED, |accepting| &accepting.aborted),
-        by_listener(&table::CONNECTIONS_DELAYED, |accepting| &accepting.delayed),
+        MetricFamily::single(&table::CONNECTIONS, limits.open.count() as u64),
+        by_listener(&table::CONNECTIONS_ACCEPTED, |counters| &counters.accepted),
+        by_listener(&table::CONNECTIONS_REJECTED, |counters| &counters.rejected),
+        by_listener(&table::CONNECTIONS_ABORTED, |counters| &counters.aborted),
+        by_listener(&table::CONNECTIONS_DELAYED, |counters| &counters.delayed),
     ]);
     let throttles = &admin.metrics.throttles;
-    let times = throttles.times().map(|(quota, times)| {
+    let times = throttles.durations().map(|(quota, times)| {
         let label = vec![quota.to_owned()];
-        (label, Value::Times(Box::new(times)))
+        (label, MetricValue::Histogram(Box::new(times)))
     });
     families.extend([
-        Family::one(&table::CONNECTIONS_MUTED, throttles.muted()),
-        Family::new(&table::THROTTLE_DURATION, times),
+        MetricFamily::single(&table::CONNECTIONS_MUTED, throttles.muted()),
+        MetricFamily::new(&table::THROTTLE_DURATION, times),
     ]);
 }
 
-fn memory(families: &mut Vec<Family>, broker: &Broker, limits: &Limits) {
+fn memory(families: &mut Vec<MetricFamily>, broker: &Broker, limits: &ConnectionLimits) {
     families.extend([
-        Family::one(&table::REQUEST_MEMORY, limits.requests.taken_bytes() as u64),
-        Family::one(
+        MetricFamily::single(
+            &table::REQUEST_MEMORY,
+            limits.requests.reserved_bytes() as u64,
+        ),
+        MetricFamily::single(
             &table::REQUEST_MEMORY_LIMIT,
             limits.requests.limit_bytes() as u64,
         ),
-        Family::one(&table::READ_MEMORY, broker.reads.taken_bytes() as u64),
-        Family::one(&table::READ_MEMORY_LIMIT, broker.reads.limit_bytes() as u64),
-        Family::one(&table::FETCH_SESSIONS, broker.sessions.count() as u64),
+        MetricFamily::single(
+            &table::READ_MEMORY,
+            broker.read_budget.reserved_bytes() as u64,
+        ),
+        MetricFamily::single(
+            &table::READ_MEMORY_LIMIT,
+            broker.read_budget.limit_bytes() as u64,
+        ),
+        MetricFamily::single(&table::FETCH_SESSIONS, broker.sessions.count() as u64),
     ]);
 }
 
-/// What this broker's replicas are.
+/// The number of local replicas in each state.
 #[derive(Default)]
-struct States {
+struct ReplicaCounts {
     leader: u64,
     follower: u64,
     leaderless: u64,
     offline: u64,
 }
 
-impl States {
+impl ReplicaCounts {
     fn add(&mut self, topic: &HostedTopic, broker: i32) {
         for (partition, handle) in topic.topic.partitions.iter().zip(&topic.partitions) {
             match handle {
@@ -188,9 +196,9 @@ impl States {
     }
 }
 
-fn topics(families: &mut Vec<Family>, broker: &Broker) {
-    let hosting: Arc<Hosting> = broker.replicas.hosting();
-    let mut states = States::default();
+fn topics(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let hosting: Arc<HostedTopics> = broker.replicas.hosted();
+    let mut states = ReplicaCounts::default();
     let mut by_label: BTreeMap<&str, u64> = BTreeMap::new();
     for topic in hosting.topics.values() {
         states.add(topic, broker.id());
@@ -203,20 +211,24 @@ fn topics(families: &mut Vec<Family>, broker: &Broker) {
         ("leaderless", states.leaderless),
         ("offline", states.offline),
     ];
-    let series = |(label, count): (&str, u64)| (vec![label.to_owned()], Value::Whole(count));
+    let series =
+        |(label, count): (&str, u64)| (vec![label.to_owned()], MetricValue::Integer(count));
     families.extend([
-        Family::one(&table::TOPICS, broker.metadata.image().topics.len() as u64),
-        Family::new(&table::PARTITIONS, by_state.map(series)),
-        Family::new(&table::TOPIC_PARTITIONS, by_label.into_iter().map(series)),
+        MetricFamily::single(&table::TOPICS, broker.metadata.image().topics.len() as u64),
+        MetricFamily::new(&table::PARTITIONS, by_state.map(series)),
+        MetricFamily::new(&table::TOPIC_PARTITIONS, by_label.into_iter().map(series)),
     ]);
 }
 
-fn traffic(families: &mut Vec<Family>, topics: &[Traffic]) {
-    let by_topic = |metric, count: fn(&Traffic) -> u64| {
-        let series = topics
-            .iter()
-            .map(|topic| (vec![topic.label.to_string()], Value::Whole(count(topic))));
-        Family::new(metric, series)
+fn traffic(families: &mut Vec<MetricFamily>, topics: &[TopicTraffic]) {
+    let by_topic = |metric, count: fn(&TopicTraffic) -> u64| {
+        let series = topics.iter().map(|topic| {
+            (
+                vec![topic.label.to_string()],
+                MetricValue::Integer(count(topic)),
+            )
+        });
+        MetricFamily::new(metric, series)
     };
     families.extend([
         by_topic(&table::TOPIC_PRODUCED_BYTES, |topic| topic.produced_bytes),
@@ -230,94 +242,108 @@ fn traffic(families: &mut Vec<Family>, topics: &[Traffic]) {
     ]);
 }
 
-fn directories(families: &mut Vec<Family>, broker: &Broker) {
+fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
     let engine = broker.replicas.engine();
     let (open, moves) = (engine.directories(), engine.moves());
-    let shipping = broker.replicas.cluster().shipping_stats();
-    let online = broker.started_with.log_dirs.iter().map(|path| {
+    let transfers = broker.replicas.cluster().snapshot_stats();
+    let online = broker.static_config.log_dirs.iter().map(|path| {
         let path = path.display().to_string();
         let is_online = open
             .iter()
             .any(|directory| directory.path == path && !directory.has_failed);
-        (vec![path], Value::Whole(is_online.into()))
+        (vec![path], MetricValue::Integer(is_online.into()))
     });
-    let each = |metric, value: fn(&Directory) -> Option<Value>| {
+    let each = |metric, value: fn(&LogDirStatus) -> Option<MetricValue>| {
         let series = open
             .iter()
             .filter_map(|directory| Some((vec![directory.path.clone()], value(directory)?)));
-        Family::new(metric, series)
+        MetricFamily::new(metric, series)
     };
-    let arriving = open.iter().map(|directory| {
-        let here = moves.iter().filter(|one| one.to == directory.path);
+    let incoming_moves = open.iter().map(|directory| {
+        let incoming = moves.iter().filter(|pending| pending.to == directory.path);
         (
             vec![directory.path.clone()],
-            Value::Whole(here.count() as u64),
+            MetricValue::Integer(incoming.count() as u64),
         )
     });
     families.extend([
-        Family::new(&table::DIRECTORY_ONLINE, online),
+        MetricFamily::new(&table::DIRECTORY_ONLINE, online),
         each(&table::DIRECTORY_FREE, |directory| {
-            directory.free_bytes.map(Value::Whole)
+            directory.free_bytes.map(MetricValue::Integer)
         }),
-        each(&table::DIRECTORY_ACCEPTS, |directory| {
-            Some(Value::Whole(directory.has_room.into()))
+        each(&table::DIRECTORY_HAS_FREE_SPACE, |directory| {
+            Some(MetricValue::Integer(directory.has_free_space.into()))
         }),
         each(&table::LOG_SIZE, |directory| {
-            Some(Value::Whole(directory.log_bytes))
+            Some(MetricValue::Integer(directory.log_bytes))
         }),
-        each(&table::FAMILY_SIZE, |directory| {
-            directory.family_bytes.map(Value::Whole)
+        each(&table::COLUMN_FAMILY_SIZE, |directory| {
+            directory.column_family_bytes.map(MetricValue::Integer)
         }),
         each(&table::TRASH_SIZE, |directory| {
-            Some(Value::Whole(directory.trash_bytes))
+            Some(MetricValue::Integer(directory.trash_bytes))
         }),
         each(&table::LOG_WRITTEN, |directory| {
-            Some(Value::Whole(directory.stats.log_bytes))
+            Some(MetricValue::Integer(directory.stats.log_bytes))
         }),
         each(&table::LOG_SYNC_DURATION, |directory| {
-            Some(Value::Times(Box::new(directory.stats.sync_times)))
+            Some(MetricValue::Histogram(Box::new(directory.stats.sync_times)))
         }),
         each(&table::LOG_STALL_DURATION, |directory| {
-            Some(Value::Times(Box::new(directory.stats.stall_times)))
+            Some(MetricValue::Histogram(Box::new(
+                directory.stats.stall_times,
+            )))
         }),
         each(&table::SEALED_BYTES, |directory| {
-            Some(Value::Whole(directory.stats.sealed_bytes))
+            Some(MetricValue::Integer(directory.stats.sealed_bytes))
         }),
         each(&table::SEALED_RUNS, |directory| {
-            Some(Value::Whole(directory.stats.sealed_runs))
+            Some(MetricValue::Integer(directory.stats.sealed_runs))
         }),
-        each(&table::FAMILY_WRITTEN, |directory| {
-            Some(Value::Whole(directory.stats.family_bytes))
+        each(&table::COLUMN_FAMILY_WRITTEN, |directory| {
+            Some(MetricValue::Integer(directory.stats.column_family_bytes))
         }),
         each(&table::EXPIRED_BYTES, |directory| {
-            Some(Value::Whole(directory.stats.expired_bytes))
+            Some(MetricValue::Integer(directory.stats.expired_bytes))
         }),
-        Family::new(&table::MOVES, arriving),
-        Family::one(&table::MOVED_BYTES, engine.moved_bytes()),
-        Family::one(&table::CATCH_UPS, shipping.under_way),
-        Family::one(&table::CATCH_UP_SENT, shipping.sent_bytes),
-        Family::one(&table::CATCH_UP_RECEIVED, shipping.received_bytes),
-        Family::one(&table::RESEEDED, broker.replicas.cluster().reseeded()),
+        MetricFamily::new(&table::MOVES, incoming_moves),
+        MetricFamily::single(&table::MOVED_BYTES, engine.moved_bytes()),
+        MetricFamily::single(&table::CATCH_UPS, transfers.in_progress),
+        MetricFamily::single(&table::CATCH_UP_SENT, transfers.sent_bytes),
+        MetricFamily::single(&table::CATCH_UP_RECEIVED, transfers.received_bytes),
+        MetricFamily::single(
+            &table::REPLICAS_REBUILT,
+            broker.replicas.cluster().rebuilt_replicas(),
+        ),
         each(&table::RAFT_QUEUE, |directory| {
-            Some(Value::Whole(directory.queued_events as u64))
+            Some(MetricValue::Integer(directory.queued_events as u64))
         }),
     ]);
 }
 
-fn process(families: &mut Vec<Family>, admin: &Admin) {
-    let process = Process::now();
+fn process(families: &mut Vec<MetricFamily>, admin: &Admin) {
+    let process = ProcessStats::read();
     let started = admin.started.duration_since(UNIX_EPOCH).unwrap_or_default();
     families.extend([
-        Family::maybe(
+        MetricFamily::optional(
             &table::PROCESS_START,
-            Some(Value::Real(started.as_secs_f64())),
+            Some(MetricValue::Float(started.as_secs_f64())),
         ),
-        Family::maybe(&table::PROCESS_CPU, process.cpu_seconds.map(Value::Real)),
-        Family::maybe(
+        MetricFamily::optional(
+            &table::PROCESS_CPU,
+            process.cpu_seconds.map(MetricValue::Float),
+        ),
+        MetricFamily::optional(
             &table::PROCESS_RESIDENT,
-            process.resident_bytes.map(Value::Whole),
+            process.resident_bytes.map(MetricValue::Integer),
         ),
-        Family::maybe(&table::PROCESS_OPEN_FDS, process.open_fds.map(Value::Whole)),
-        Family::maybe(&table::PROCESS_MAX_FDS, process.max_fds.map(Value::Whole)),
+        MetricFamily::optional(
+            &table::PROCESS_OPEN_FDS,
+            process.open_fds.map(MetricValue::Integer),
+        ),
+        MetricFamily::optional(
+            &table::PROCESS_MAX_FDS,
+            process.max_fds.map(MetricValue::Integer),
+        ),
     ]);
 }

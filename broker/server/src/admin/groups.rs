@@ -1,14 +1,14 @@
-//! Consumer groups in numbers.
+//! Consumer group metrics.
 
-use super::gather::{Family, Value};
+use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
-use millrace_group::Name;
-use millrace_group::offsets::Topics;
+use millrace_cluster::reconcile::HostedTopics;
 use millrace_common::metrics::{OTHER, table};
-use millrace_cluster::reconcile::Hosting;
+use millrace_group::Name;
+use millrace_group::offsets::OffsetsByTopic;
 use std::collections::BTreeMap;
 
-/// All states that a group can be in, so that a state without groups is 0 and not missing.
+/// All group states, so that a state with no groups is reported as 0 instead of missing.
 const STATES: [&str; 6] = [
     "Empty",
     "PreparingRebalance",
@@ -18,45 +18,54 @@ const STATES: [&str; 6] = [
     "Stable",
 ];
 
-pub fn groups(families: &mut Vec<Family>, broker: &Broker) {
-    let hosting = broker.replicas.hosting();
+pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let hosting = broker.replicas.hosted();
     let mut states: BTreeMap<&str, u64> = STATES.map(|state| (state, 0)).into();
     let mut members = 0;
     let mut lags: BTreeMap<(Name, Name), u64> = BTreeMap::new();
     for coordinator in broker.groups.ready() {
-        coordinator.look(|machine| {
-            for group in machine.groups() {
+        coordinator.inspect(|state_machine| {
+            for group in state_machine.groups() {
                 *states.entry(group.state()).or_default() += 1;
-                members += group.members() as u64;
+                members += group.member_count() as u64;
             }
-            for (group, topics) in machine.offsets().groups() {
-                lag(&mut lags, &hosting, group, topics);
+            for (group, topics) in state_machine.offsets().groups() {
+                add_lag(&mut lags, &hosting, group, topics);
             }
         });
     }
-    let series = |(label, count): (&str, u64)| (vec![label.to_owned()], Value::Whole(count));
+    let series =
+        |(label, count): (&str, u64)| (vec![label.to_owned()], MetricValue::Integer(count));
     families.extend([
-        Family::new(&table::GROUPS, states.into_iter().map(series)),
-        Family::new(&table::GROUP_MEMBERS, [(Vec::new(), Value::Whole(members))]),
-        Family::new(
+        MetricFamily::new(&table::GROUPS, states.into_iter().map(series)),
+        MetricFamily::new(
+            &table::GROUP_MEMBERS,
+            [(Vec::new(), MetricValue::Integer(members))],
+        ),
+        MetricFamily::new(
             &table::GROUP_LAG,
-            bounded(lags, broker.started_with.metrics_max_group_topics),
+            bounded(lags, broker.static_config.metrics_max_group_topics),
         ),
     ]);
 }
 
-/// By topic, of the partitions whose end is known here.
-fn lag(lags: &mut BTreeMap<(Name, Name), u64>, hosting: &Hosting, group: &Name, topics: &Topics) {
+/// Adds a group's lag per topic, counting only the partitions that this broker leads.
+fn add_lag(
+    lags: &mut BTreeMap<(Name, Name), u64>,
+    hosting: &HostedTopics,
+    group: &Name,
+    topics: &OffsetsByTopic,
+) {
     for (name, partitions) in topics {
         let Some(topic) = hosting.topic(name) else {
             continue;
         };
         for (index, committed) in partitions {
             let positions = topic.partition(*index).map(|handle| handle.positions());
-            let Some(positions) = positions.filter(|one| one.leads()) else {
+            let Some(positions) = positions.filter(|one| one.is_serving_leader()) else {
                 continue;
             };
-            // What was deleted before it was read will never be.
+            // Records that were deleted before being read do not count as lag.
             let read = committed.offset.max(positions.log_start.0);
             let behind = positions.high_watermark.0.saturating_sub(read).max(0);
             *lags.entry((group.clone(), name.clone())).or_default() += behind.unsigned_abs();
@@ -64,11 +73,11 @@ fn lag(lags: &mut BTreeMap<(Name, Name), u64>, hosting: &Hosting, group: &Name, 
     }
 }
 
-/// The first `max` by name have a label of their own.
+/// Labels the first `max` entries by name, and sums the rest into one series.
 fn bounded(
     lags: BTreeMap<(Name, Name), u64>,
     max: usize,
-) -> impl Iterator<Item = (Vec<String>, Value)> {
+) -> impl Iterator<Item = (Vec<String>, MetricValue)> {
     let mut lags = lags.into_iter();
     let named: Vec<_> = lags.by_ref().take(max).collect();
     let other: u64 = lags.map(|(_, lag)| lag).sum();
@@ -79,7 +88,7 @@ fn bounded(
         .map(|((group, topic), lag)| {
             (
                 vec![group.to_string(), topic.to_string()],
-                Value::Whole(lag),
+                MetricValue::Integer(lag),
             )
         })
 }
@@ -89,12 +98,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lags_beyond_the_bound_are_added_up() {
+    fn lags_beyond_the_limit_are_summed() {
         let lag = |group: &str, lag| ((Name::from(group), Name::from("t")), lag);
         let lags = BTreeMap::from([lag("a", 1), lag("b", 2), lag("c", 4)]);
         let series: Vec<_> = bounded(lags, 1)
             .map(|(labels, value)| match value {
-                Value::Whole(lag) => (labels[0].clone(), lag),
+                MetricValue::Integer(lag) => (labels[0].clone(), lag),
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -1,10 +1,10 @@
-//! One HTTP port: so many connections, none of them for ever, none that sends nothing.
+//! An HTTP server for one port, with limits on the number, lifetime and idle time of connections.
 
-use millrace_config::HostPort;
 use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use millrace_config::HostPort;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
@@ -15,89 +15,96 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Further ones wait in the system's queue until one of these ends.
+/// Further connections wait in the listen backlog.
 const MAX_CONNECTIONS: usize = 64;
 
-/// Within this time a connection sends the head of its next request, and an answer is read.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for a connection to send its next request's headers, and for reading the last response
+/// during a graceful close.
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// After this time a connection is closed behind its next answer. Who scrapes every minute makes ten scrapes with it.
-const LIFETIME: Duration = Duration::from_secs(600);
+/// After this long, a connection is closed once its current response is sent. That allows ten
+/// scrapes at one per minute.
+const MAX_CONNECTION_LIFETIME: Duration = Duration::from_secs(600);
 
-/// Of a request's head; one that is longer is answered with 431.
+/// Maximum size of a request's headers. Larger requests get status 431.
 const MAX_HEAD_BYTES: usize = 16 * 1024;
 
-/// How long accepting rests when there is no file descriptor left.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Backoff after `accept` fails, typically because file descriptors ran out.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-pub struct Port {
+pub struct HttpPort {
     listener: TcpListener,
     pub address: SocketAddr,
 }
 
-impl Port {
-    pub async fn bind(at: &HostPort) -> io::Result<Port> {
-        let listener = match at.host.as_str() {
-            // Every interface, of both families where there are two.
-            "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, at.port)).await {
+impl HttpPort {
+    pub async fn bind(address: &HostPort) -> io::Result<HttpPort> {
+        let listener = match address.host.as_str() {
+            // Bind all interfaces: dual-stack if IPv6 is available, otherwise IPv4.
+            "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, address.port)).await {
                 Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-                    TcpListener::bind((Ipv4Addr::UNSPECIFIED, at.port)).await?
+                    TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port)).await?
                 }
                 bound => bound?,
             },
-            host => TcpListener::bind((host, at.port)).await?,
+            host => TcpListener::bind((host, address.port)).await?,
         };
-        Ok(Port {
+        Ok(HttpPort {
             address: listener.local_addr()?,
             listener,
         })
     }
 
-    /// Accepts until `stop`; connections are counted by `tasks`.
+    /// Accepts connections until `stop` is canceled. Connection tasks are spawned on `tasks`.
     pub async fn serve(self, router: Router, stop: CancellationToken, tasks: TaskTracker) {
-        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
             let next = async {
-                let place = places.clone().acquire_owned().await;
-                let place = place.expect("the semaphore is never closed");
-                (self.listener.accept().await, place)
+                let permit = permits.clone().acquire_owned().await;
+                let permit = permit.expect("the semaphore is never closed");
+                (self.listener.accept().await, permit)
             };
-            let (accepted, place) = tokio::select! {
+            let (accepted, permit) = tokio::select! {
                 () = stop.cancelled() => return,
                 next = next => next,
             };
             match accepted {
                 Ok((socket, _)) => {
-                    tasks.spawn(one(socket, router.clone(), place, stop.clone()));
+                    tasks.spawn(serve_connection(
+                        socket,
+                        router.clone(),
+                        permit,
+                        stop.clone(),
+                    ));
                 }
                 Err(error) => {
-                    tracing::debug!(%error, address = %self.address, "cannot accept a connection");
-                    tokio::time::sleep(AGAIN).await;
+                    tracing::debug!(%error, address = %self.address, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 }
 
-async fn one(
+async fn serve_connection(
     socket: TcpStream,
     router: Router,
-    place: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
     stop: CancellationToken,
 ) {
-    let served = http1::Builder::new()
+    let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(PATIENCE)
+        .header_read_timeout(IO_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(socket), TowerToHyperService::new(router));
-    let mut served = pin!(served);
+    let mut connection = pin!(connection);
     tokio::select! {
-        // How a client ends its connection is its own business.
-        _ = served.as_mut() => return,
+        // Client disconnects and connection errors are not worth logging.
+        _ = connection.as_mut() => return,
         () = stop.cancelled() => {}
-        () = tokio::time::sleep(LIFETIME) => {}
+        () = tokio::time::sleep(MAX_CONNECTION_LIFETIME) => {}
     }
-    served.as_mut().graceful_shutdown();
-    let _ = tokio::time::timeout(PATIENCE, served).await;
-    drop(place);
+    connection.as_mut().graceful_shutdown();
+    let _ = tokio::time::timeout(IO_TIMEOUT, connection).await;
+    drop(permit);
 }

@@ -1,10 +1,15 @@
-//! How the broker is seen and steered from outside, over HTTP.
+//! The broker's HTTP endpoints for monitoring and control.
 //!
-//! Two ports: one that may be open to the monitoring (`/metrics`, `/healthz`, `/readyz`, `/version`, `/restart-impact`: [`probes`]), and one that
-//! takes orders and is on loopback unless told otherwise ([`control`]). Both open before the directories do, so that a broker
-//! that recovers says so. [`http`] serves a port, [`gather`] collects what a scrape shows, [`exposition`] writes it.
+//! There are two ports. The metrics port ([`probes`]) can be exposed to monitoring systems, and
+//! serves `/metrics`, `/healthz`, `/readyz`, `/version` and `/restart-impact`. The [`control`] port
+//! changes the broker's state and binds to loopback by default. Both open before the log
+//! directories do, so that a broker can report that it is recovering.
 //!
-//! **Invariant:** nothing here keeps the broker alive: a scrape holds it while it lasts, and is waited for at the end.
+//! [`http`] serves a port, [`gather`] collects the metrics for a scrape, and [`exposition`] formats
+//! them.
+//!
+//! **Invariant:** nothing here keeps the broker alive. A scrape holds a strong reference only while
+//! it runs, and shutdown waits for it.
 
 mod clients;
 mod cluster;
@@ -17,13 +22,13 @@ mod probes;
 mod process;
 mod restart_impact;
 
+use http::HttpPort;
 use millrace_api::Broker;
-use millrace_cluster::Quorum;
-use millrace_config::{BrokerConfig, HostPort};
+use millrace_api::net::ConnectionLimits;
+use millrace_cluster::LocalQuorumStatus;
 use millrace_common::log_filter::LogFilter;
 use millrace_common::metrics::Metrics;
-use millrace_api::net::Limits;
-use http::Port;
+use millrace_config::{BrokerConfig, HostPort};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
@@ -31,38 +36,41 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-/// How long the end waits for a scrape.
-const GRACE: Duration = Duration::from_secs(2);
+/// How long shutdown waits for requests in progress.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
-#[error("{setting}={address}: {error}; choose another port, or leave it empty to have none")]
-pub struct Error {
+#[error(
+    "cannot bind {setting}={address}: {error}; choose another port, or leave the setting empty to disable it"
+)]
+pub struct AdminBindError {
     setting: &'static str,
     address: HostPort,
     error: std::io::Error,
 }
 
-/// How long a scrape waits for what the metadata's thread knows; without it the page lacks that.
-const QUORUM_PATIENCE: Duration = Duration::from_millis(500);
+/// How long a scrape waits for the metadata quorum's status. After that, the quorum metrics are
+/// omitted.
+const QUORUM_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Whether clients are served, as `/readyz` says it.
+/// Whether the broker serves clients, as reported by `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// What it is at.
+    /// Starting up, with a description of the current phase.
     Starting(&'static str),
     Serving,
     Stopping,
 }
 
-/// What the pages are made of.
+/// The state shared by the HTTP handlers.
 pub struct Admin {
     readiness: Mutex<Readiness>,
     metrics: Arc<Metrics>,
-    serving: OnceLock<(Weak<Broker>, Arc<Limits>)>,
-    /// One scrape at a time: each asks every directory.
+    serving: OnceLock<(Weak<Broker>, Arc<ConnectionLimits>)>,
+    /// Allows one scrape at a time, since each queries every log directory.
     scrapes: Arc<Semaphore>,
-    /// The same for questions that go to all brokers.
-    questions: Semaphore,
+    /// Allows one restart impact check at a time, since each queries every broker.
+    impact_checks: Semaphore,
     started: SystemTime,
 }
 
@@ -73,7 +81,7 @@ impl Admin {
             metrics,
             serving: OnceLock::new(),
             scrapes: Arc::new(Semaphore::new(1)),
-            questions: Semaphore::new(1),
+            impact_checks: Semaphore::new(1),
             started: SystemTime::now(),
         }
     }
@@ -82,18 +90,18 @@ impl Admin {
         *self.lock()
     }
 
-    pub fn starting(&self, at: &'static str) {
-        *self.lock() = Readiness::Starting(at);
+    pub fn set_starting(&self, phase: &'static str) {
+        *self.lock() = Readiness::Starting(phase);
     }
 
-    /// From now on clients are served.
-    pub fn serving(&self, broker: &Arc<Broker>, limits: &Arc<Limits>) {
-        // Said once: the second would be a second broker.
+    /// Marks the broker as ready to serve clients.
+    pub fn set_serving(&self, broker: &Arc<Broker>, limits: &Arc<ConnectionLimits>) {
+        // Only the first call sets this, since an `Admin` belongs to one broker.
         let _ = self.serving.set((Arc::downgrade(broker), limits.clone()));
         *self.lock() = Readiness::Serving;
     }
 
-    pub fn stopping(&self) {
+    pub fn set_stopping(&self) {
         *self.lock() = Readiness::Stopping;
     }
 
@@ -103,57 +111,62 @@ impl Admin {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// While it serves, or has yet to end.
+    /// Returns the broker, from when it starts serving until it has shut down.
     fn broker(&self) -> Option<Arc<Broker>> {
         self.serving.get()?.0.upgrade()
     }
 
-    /// How the metadata stands, if its thread says so soon.
-    async fn quorum(&self) -> Option<Quorum> {
+    /// Returns the metadata quorum's status, or `None` if it is not available in time.
+    async fn quorum(&self) -> Option<LocalQuorumStatus> {
         let broker = self.broker()?;
-        let quorum = broker.replicas.cluster().quorum();
-        tokio::time::timeout(QUORUM_PATIENCE, quorum).await.ok()?
+        let quorum = broker.replicas.cluster().local_quorum_status();
+        tokio::time::timeout(QUORUM_STATUS_TIMEOUT, quorum)
+            .await
+            .ok()?
     }
 
-    /// May wait for the disk.
-    fn page(&self, quorum: Option<&Quorum>) -> Result<String, std::fmt::Error> {
+    /// Renders the metrics page. May block on disk I/O.
+    fn render_metrics(
+        &self,
+        quorum: Option<&LocalQuorumStatus>,
+    ) -> Result<String, std::fmt::Error> {
         exposition::write(gather::all(self, quorum))
     }
 }
 
-/// The ports, bound.
-pub struct Ports {
-    metrics: Option<Port>,
-    control: Option<Port>,
+/// The bound admin ports, not yet served.
+pub struct AdminPorts {
+    metrics: Option<HttpPort>,
+    control: Option<HttpPort>,
 }
 
-/// The ports, served. Dropped, they close.
-pub struct Served {
+/// The running admin servers. Dropping this closes the ports.
+pub struct AdminServers {
     pub metrics_address: Option<SocketAddr>,
     pub control_address: Option<SocketAddr>,
     stop: DropGuard,
     tasks: TaskTracker,
 }
 
-impl Ports {
-    pub async fn bind(config: &BrokerConfig) -> Result<Ports, Error> {
-        Ok(Ports {
+impl AdminPorts {
+    pub async fn bind(config: &BrokerConfig) -> Result<AdminPorts, AdminBindError> {
+        Ok(AdminPorts {
             metrics: bind("millrace.metrics.listener", &config.metrics_listener).await?,
             control: bind("millrace.control.listener", &config.control_listener).await?,
         })
     }
 
-    /// Without a `filter` the log level cannot be changed.
-    pub fn serve(self, admin: &Arc<Admin>, filter: Option<LogFilter>) -> Served {
+    /// Starts serving both ports. Without a `filter`, the log level cannot be changed.
+    pub fn serve(self, admin: &Arc<Admin>, filter: Option<LogFilter>) -> AdminServers {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let serve = |port: Option<Port>, name: &str, router: axum::Router| {
+        let serve = |port: Option<HttpPort>, name: &str, router: axum::Router| {
             let port = port?;
             let address = port.address;
             tracing::info!(listener = name, %address, "listening");
             tasks.spawn(port.serve(router, stop.clone(), tasks.clone()));
             Some(address)
         };
-        Served {
+        AdminServers {
             metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone())),
             control_address: serve(self.control, "control", control::router(filter)),
             stop: stop.drop_guard(),
@@ -162,30 +175,31 @@ impl Ports {
     }
 }
 
-impl Served {
-    /// Answers what was asked, and closes.
+impl AdminServers {
+    /// Finishes the requests in progress and closes the ports.
     pub async fn stop(self) {
         drop(self.stop);
         self.tasks.close();
-        if tokio::time::timeout(GRACE, self.tasks.wait())
+        if tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, self.tasks.wait())
             .await
             .is_err()
         {
-            tracing::info!(
-                "a metrics or control request that still waits is left without an answer"
-            );
+            tracing::info!("shutting down with a metrics or control request still in progress");
         }
     }
 }
 
-async fn bind(setting: &'static str, at: &Option<HostPort>) -> Result<Option<Port>, Error> {
-    match at {
+async fn bind(
+    setting: &'static str,
+    address: &Option<HostPort>,
+) -> Result<Option<HttpPort>, AdminBindError> {
+    match address {
         None => Ok(None),
-        Some(at) => match Port::bind(at).await {
+        Some(address) => match HttpPort::bind(address).await {
             Ok(port) => Ok(Some(port)),
-            Err(error) => Err(Error {
+            Err(error) => Err(AdminBindError {
                 setting,
-                address: at.clone(),
+                address: address.clone(),
                 error,
             }),
         },

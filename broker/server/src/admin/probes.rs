@@ -1,4 +1,4 @@
-//! What monitoring asks. Nothing here changes anything.
+//! The read-only monitoring endpoints.
 
 use super::{Admin, Readiness, restart_impact};
 use axum::Router;
@@ -8,7 +8,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use std::sync::Arc;
 
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const OPEN_METRICS_CONTENT_TYPE: &str =
+    "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 pub fn router(admin: Arc<Admin>) -> Router {
     Router::new()
@@ -16,9 +17,9 @@ pub fn router(admin: Arc<Admin>) -> Router {
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/version", get(version))
-        .route("/restart-impact", get(restart_impact::answer))
+        .route("/restart-impact", get(restart_impact::handle))
         .fallback(async || {
-            let pages = "there are /metrics, /healthz, /readyz, /version and /restart-impact\n";
+            let pages = "not found; the endpoints are /metrics, /healthz, /readyz, /version and /restart-impact\n";
             (StatusCode::NOT_FOUND, pages)
         })
         .with_state(admin)
@@ -27,7 +28,10 @@ pub fn router(admin: Arc<Admin>) -> Router {
 pub(super) async fn readyz(State(admin): State<Arc<Admin>>) -> (StatusCode, String) {
     match admin.readiness() {
         Readiness::Serving => (StatusCode::OK, "serving\n".to_owned()),
-        Readiness::Starting(at) => (StatusCode::SERVICE_UNAVAILABLE, format!("starting: {at}\n")),
+        Readiness::Starting(phase) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("starting: {phase}\n"),
+        ),
         Readiness::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned()),
     }
 }
@@ -42,21 +46,22 @@ async fn version() -> Response {
 }
 
 async fn metrics(State(admin): State<Arc<Admin>>) -> Response {
-    let turn = admin.scrapes.clone().acquire_owned().await;
+    let permit = admin.scrapes.clone().acquire_owned().await;
     let quorum = admin.quorum().await;
-    // On a thread that may wait. The turn goes along: a client that leaves does not end what it has begun.
+    // Render on a blocking thread. The permit moves with the task, because the work continues even
+    // if the client disconnects.
     let page = tokio::task::spawn_blocking(move || {
-        let page = admin.page(quorum.as_ref());
-        drop(turn);
+        let page = admin.render_metrics(quorum.as_ref());
+        drop(permit);
         page
     });
     match page.await {
-        Ok(Ok(page)) => ([(header::CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
+        Ok(Ok(page)) => ([(header::CONTENT_TYPE, OPEN_METRICS_CONTENT_TYPE)], page).into_response(),
         Ok(Err(_)) | Err(_) => {
-            tracing::error!("metrics cannot be written");
+            tracing::error!("failed to encode metrics");
             (
                 StatusCode::INTERNAL_SERVER_ERROR,
-                "metrics cannot be written\n",
+                "failed to encode metrics\n",
             )
                 .into_response()
         }

@@ -1,20 +1,20 @@
-//! What the system says of this process, under the names that all programs' metrics have.
+//! Process statistics from the operating system, for the standard `process_*` metrics.
 
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 
-/// `None` where the system does not say.
+/// A field is `None` if the operating system does not provide it.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Process {
+pub struct ProcessStats {
     pub cpu_seconds: Option<f64>,
     pub resident_bytes: Option<u64>,
     pub open_fds: Option<u64>,
     pub max_fds: Option<u64>,
 }
 
-impl Process {
-    pub fn now() -> Process {
-        Process {
+impl ProcessStats {
+    pub fn read() -> ProcessStats {
+        ProcessStats {
             cpu_seconds: cpu_seconds(),
             resident_bytes: resident_bytes(),
             open_fds: open_fds(),
@@ -25,7 +25,8 @@ impl Process {
 
 fn cpu_seconds() -> Option<f64> {
     let text = fs::read_to_string("/proc/self/stat").ok()?;
-    // The second field is the program's name, which may hold anything; user and system time are the 14th and 15th.
+    // The second field is the program name, which may contain any character. User and system time
+    // are fields 14 and 15.
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace().skip(11);
     let mut ticks = || fields.next()?.parse::<u64>().ok();
@@ -40,7 +41,7 @@ fn resident_bytes() -> Option<u64> {
 }
 
 fn open_fds() -> Option<u64> {
-    // The one that lists them is among them.
+    // Exclude the descriptor used to list the directory.
     let listed = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
     Some(listed.saturating_sub(1))
 }
@@ -50,9 +51,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_seen() {
-        let held = fs::File::open("/proc/self/stat").expect("there is one");
-        let process = Process::now();
+    fn reports_stats_of_this_process() {
+        let file = fs::File::open("/proc/self/stat").expect("procfs is mounted");
+        let process = ProcessStats::read();
         assert!(
             process.resident_bytes.is_some_and(|bytes| bytes > 100_000),
             "{process:?}"
@@ -65,6 +66,6 @@ mod tests {
             process.cpu_seconds.is_some_and(|seconds| seconds < 1e6),
             "{process:?}"
         );
-        drop(held);
+        drop(file);
     }
 }

@@ -1,45 +1,46 @@
-//! `/restart-impact?brokers=1,2`: what happens if these restart at the same time. It only looks.
+//! `/restart-impact?brokers=1,2`: reports what would happen if the given brokers restarted
+//! together. It changes nothing.
 
 use super::{Admin, Readiness, probes};
-use millrace_api::Broker;
-use millrace_cluster::impact::{Concerned, Impact};
-use millrace_metadata::BrokerId;
-use millrace_cluster::reconcile::Hosting;
 use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use millrace_api::Broker;
+use millrace_cluster::impact::{PartitionAssignment, RestartImpact};
+use millrace_cluster::reconcile::HostedTopics;
+use millrace_metadata::BrokerId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long this broker may take to learn what who leads the metadata knows.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum wait for this broker to catch up with the active controller's metadata.
+const METADATA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub async fn answer(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Response {
-    let asked = match brokers(&query.unwrap_or_default()) {
-        Ok(asked) => asked,
-        Err(why) => return (StatusCode::BAD_REQUEST, why).into_response(),
+pub async fn handle(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Response {
+    let requested = match parse_brokers(&query.unwrap_or_default()) {
+        Ok(requested) => requested,
+        Err(reason) => return (StatusCode::BAD_REQUEST, reason).into_response(),
     };
     let (Readiness::Serving, Some(broker)) = (admin.readiness(), admin.broker()) else {
         return probes::readyz(State(admin)).await.into_response();
     };
-    let Ok(_turn) = admin.questions.acquire().await else {
+    let Ok(_permit) = admin.impact_checks.acquire().await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
-    let impact = impact(broker, asked).await;
+    let impact = impact(broker, requested).await;
     match impact.and_then(|impact| serde_json::to_string(&impact).ok()) {
         Some(json) => ([(header::CONTENT_TYPE, "application/json")], json + "\n").into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }
 
-/// The ids, each once, in the order in which they are asked for.
-fn brokers(query: &str) -> Result<Vec<BrokerId>, String> {
+/// Parses the broker IDs from the query, removing duplicates and keeping their order.
+fn parse_brokers(query: &str) -> Result<Vec<BrokerId>, String> {
     let mut values = query
         .split('&')
         .filter_map(|pair| pair.strip_prefix("brokers="));
     let listed = values.next().unwrap_or_default();
-    // As many clients write a comma.
+    // Many HTTP clients percent-encode commas.
     let listed = listed.replace("%2C", ",").replace("%2c", ",");
     let mut ids = Vec::new();
     for id in listed.split(',') {
@@ -48,7 +49,7 @@ fn brokers(query: &str) -> Result<Vec<BrokerId>, String> {
             Ok(id) => ids.push(id),
             Err(_) => {
                 return Err(format!(
-                    "{id:?} is no broker's id: ask for /restart-impact?brokers=1,2\n"
+                    "{id:?} is not a broker ID; use /restart-impact?brokers=1,2\n"
                 ));
             }
         }
@@ -56,47 +57,54 @@ fn brokers(query: &str) -> Result<Vec<BrokerId>, String> {
     Ok(ids)
 }
 
-/// `None` when the answer could not be worked out.
-async fn impact(broker: Arc<Broker>, asked: Vec<BrokerId>) -> Option<Impact> {
-    let of: BTreeSet<BrokerId> = asked.iter().copied().collect();
-    let situation = broker.replicas.cluster().situation(&of).await;
+/// Computes the impact. Returns `None` if the computation panicked or was canceled.
+async fn impact(broker: Arc<Broker>, requested: Vec<BrokerId>) -> Option<RestartImpact> {
+    let restarting: BTreeSet<BrokerId> = requested.iter().copied().collect();
+    let situation = broker.replicas.cluster().collect_reports(&restarting).await;
     let members = || broker.metadata.image().brokers.keys().copied().collect();
     let Some(version) = situation.version() else {
-        let why = "nobody leads the metadata, or who does does not answer";
-        return Some(situation.unknown(&asked, &members(), why));
+        let reason = "no active controller, or it is unreachable";
+        return Some(situation.unknown(&requested, &members(), reason));
     };
     let hosting = broker.replicas.as_of(version);
-    let Ok(hosting) = tokio::time::timeout(PATIENCE, hosting).await else {
-        let why = "the metadata of the broker that was asked is behind: ask another one";
-        return Some(situation.unknown(&asked, &members(), why));
+    let Ok(hosting) = tokio::time::timeout(METADATA_CATCH_UP_TIMEOUT, hosting).await else {
+        let reason = "this broker's metadata is out of date; query another broker";
+        return Some(situation.unknown(&requested, &members(), reason));
     };
     let members = members();
-    // On a thread that may take its time: there may be many partitions.
+    // Use a blocking thread, since there may be many partitions.
     let work = tokio::task::spawn_blocking(move || {
-        situation.impact(&asked, &members, &concerned(&hosting, &of))
+        situation.impact(
+            &requested,
+            &members,
+            &affected_partitions(&hosting, &restarting),
+        )
     });
     work.await.ok()
 }
 
-fn concerned<'a>(hosting: &'a Hosting, of: &BTreeSet<BrokerId>) -> Vec<Concerned<'a>> {
-    let mut concerned = Vec::new();
+fn affected_partitions<'a>(
+    hosting: &'a HostedTopics,
+    restarting: &BTreeSet<BrokerId>,
+) -> Vec<PartitionAssignment<'a>> {
+    let mut affected = Vec::new();
     for topic in hosting.topics.values() {
         for (index, partition) in (0..).zip(&topic.topic.partitions) {
-            if partition.replicas.iter().any(|id| of.contains(id)) {
-                concerned.push(Concerned {
+            if partition.replicas.iter().any(|id| restarting.contains(id)) {
+                affected.push(PartitionAssignment {
                     topic: &topic.topic.name,
                     partition: index,
                     group: partition.group,
                     brokers: &partition.replicas,
-                    replicas: partition.wanted().count(),
+                    replicas: partition.target_members().count(),
                     min_in_sync: topic.config.min_insync_replicas as usize,
                 });
             }
         }
     }
-    // Of many the same are named each time.
-    concerned.sort_unstable_by_key(|one| (one.topic, one.partition));
-    concerned
+    // Sort so that a truncated list always names the same partitions.
+    affected.sort_unstable_by_key(|entry| (entry.topic, entry.partition));
+    affected
 }
 
 #[cfg(test)]
@@ -104,11 +112,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brokers_are_asked_for_by_their_ids() {
-        assert_eq!(brokers("brokers=2"), Ok(vec![2]));
-        assert_eq!(brokers("pretty&brokers=2,1,2"), Ok(vec![2, 1]));
-        assert_eq!(brokers("brokers=10%2C11%2c12"), Ok(vec![10, 11, 12]));
-        for wrong in [
+    fn broker_ids_are_parsed_from_query() {
+        assert_eq!(parse_brokers("brokers=2"), Ok(vec![2]));
+        assert_eq!(parse_brokers("pretty&brokers=2,1,2"), Ok(vec![2, 1]));
+        assert_eq!(parse_brokers("brokers=10%2C11%2c12"), Ok(vec![10, 11, 12]));
+        for invalid in [
             "",
             "brokers",
             "brokers=",
@@ -116,10 +124,10 @@ mod tests {
             "brokers=one",
             "broker=1",
         ] {
-            let why = brokers(wrong).expect_err(wrong);
+            let reason = parse_brokers(invalid).expect_err(invalid);
             assert!(
-                why.ends_with("ask for /restart-impact?brokers=1,2\n"),
-                "{why}"
+                reason.ends_with("use /restart-impact?brokers=1,2\n"),
+                "{reason}"
             );
         }
     }

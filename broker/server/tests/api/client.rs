@@ -1,13 +1,13 @@
 //! Tests of our own client library against an in-process broker.
 
-use crate::rig::Broker;
+use crate::harness::Broker;
 use bytes::Bytes;
 use millrace_client::address::Address;
 use millrace_client::admin::{
     AlterConfig, ConfigResource, NewPartitions, NewTopic, OffsetSpec, TopicRef,
 };
 use millrace_client::consumer::{
-    Consumer, ConsumerConfig, ConsumerRecord, Following, Isolation, Start,
+    Consumer, ConsumerConfig, ConsumerRecord, Isolation, StartPosition, TopicSubscription,
 };
 use millrace_client::producer::{Acks, Producer, ProducerConfig, ProducerRecord};
 use millrace_client::wire::{Compression, ErrorCode};
@@ -29,8 +29,12 @@ async fn topic(client: &Client, partitions: i32) -> String {
         replication_factor: Some(1),
         ..NewTopic::default()
     };
-    for result in client.create_topics(&[new], false).await.expect("answered") {
-        result.expect("made");
+    for result in client
+        .create_topics(&[new], false)
+        .await
+        .expect("a response")
+    {
+        result.expect("created");
     }
     name
 }
@@ -39,7 +43,7 @@ async fn delete(client: &Client, name: String) {
     for result in client
         .delete_topics(&[TopicRef::Name(name)])
         .await
-        .expect("answered")
+        .expect("a response")
     {
         result.expect("deleted");
     }
@@ -56,17 +60,20 @@ async fn read(
         ..ConsumerConfig::default()
     };
     let mut consumer = Consumer::new(client.clone(), config);
-    consumer.follow(Following::Named(vec![topic.to_owned()]), Start::Earliest);
-    let give_up = Instant::now() + Duration::from_secs(60);
+    consumer.subscribe(
+        TopicSubscription::Named(vec![topic.to_owned()]),
+        StartPosition::Earliest,
+    );
+    let deadline = Instant::now() + Duration::from_secs(60);
     let mut records = Vec::new();
-    while records.len() < count && Instant::now() < give_up {
+    while records.len() < count && Instant::now() < deadline {
         records.extend(consumer.poll(Duration::from_secs(1)).await.expect("polled"));
     }
     records
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_come_back_whole_with_every_compression() {
+async fn records_round_trip_with_every_compression() {
     let (_broker, client) = start().await;
     for compression in [
         Compression::None,
@@ -121,7 +128,7 @@ async fn records_come_back_whole_with_every_compression() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_records_arrive_once_each_and_keys_in_order() {
+async fn records_arrive_exactly_once_and_in_order_per_key() {
     let (_broker, client) = start().await;
     let name = topic(&client, 3).await;
     let config = ProducerConfig {
@@ -146,7 +153,7 @@ async fn many_records_arrive_once_each_and_keys_in_order() {
     let mut last = [None; 10];
     for record in &records {
         let text = |bytes: &Option<Bytes>| -> usize {
-            let bytes = bytes.clone().expect("there");
+            let bytes = bytes.clone().expect("not null");
             String::from_utf8_lossy(&bytes).parse().expect("a number")
         };
         let (key, value) = (text(&record.key), text(&record.value));
@@ -161,7 +168,7 @@ async fn many_records_arrive_once_each_and_keys_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fewer_acknowledgements_lose_nothing_here() {
+async fn records_arrive_with_acks_0_and_1() {
     let (_broker, client) = start().await;
     for acks in [Acks::None, Acks::Leader] {
         let name = topic(&client, 1).await;
@@ -189,20 +196,20 @@ async fn fewer_acknowledgements_lose_nothing_here() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_are_made_grown_described_and_deleted() {
+async fn topics_are_created_expanded_described_and_deleted() {
     let (_broker, client) = start().await;
     let name = topic(&client, 1).await;
     let again = NewTopic {
         name: name.clone(),
         ..NewTopic::default()
     };
-    let refused = client
+    let rejected = client
         .create_topics(&[again], false)
         .await
-        .expect("answered")
+        .expect("a response")
         .remove(0)
         .expect_err("it exists");
-    assert_eq!(refused.code(), Some(ErrorCode::TopicAlreadyExists));
+    assert_eq!(rejected.code(), Some(ErrorCode::TopicAlreadyExists));
     let grown = NewPartitions {
         topic: name.clone(),
         total: 3,
@@ -211,9 +218,9 @@ async fn topics_are_made_grown_described_and_deleted() {
     for result in client
         .create_partitions(&[grown], false)
         .await
-        .expect("answered")
+        .expect("a response")
     {
-        result.expect("grown");
+        result.expect("partitions added");
     }
     let described = client
         .describe_topics(std::slice::from_ref(&name), 2)
@@ -224,7 +231,7 @@ async fn topics_are_made_grown_described_and_deleted() {
         .iter()
         .map(|partition| partition.id)
         .collect();
-    assert_eq!(ids, [0, 1, 2], "two to an answer");
+    assert_eq!(ids, [0, 1, 2], "pages of two partitions are merged");
     assert_eq!(
         client
             .describe_topic_id(described[0].id)
@@ -240,8 +247,8 @@ async fn topics_are_made_grown_described_and_deleted() {
         .alter_configs(&resource, &[set], false)
         .await
         .expect("altered");
-    // A broker may learn of it a moment after the controller has answered.
-    let give_up = Instant::now() + Duration::from_secs(60);
+    // A broker may apply the change shortly after the controller has responded.
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let entries = client.describe_configs(&resource).await.expect("described");
         let retention = entries
@@ -252,33 +259,33 @@ async fn topics_are_made_grown_described_and_deleted() {
             break;
         }
         assert!(
-            Instant::now() < give_up,
+            Instant::now() < deadline,
             "retention.ms is still {:?}",
             retention.value
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let unknown = AlterConfig::Set("no.such".to_owned(), "1".to_owned());
-    let refused = client
+    let rejected = client
         .alter_configs(&resource, &[unknown], false)
         .await
         .expect_err("unknown");
-    assert_eq!(refused.code(), Some(ErrorCode::InvalidConfig));
+    assert_eq!(rejected.code(), Some(ErrorCode::InvalidConfig));
 
     delete(&client, name.clone()).await;
-    let refused = client
+    let rejected = client
         .delete_topics(&[TopicRef::Name(name)])
         .await
-        .expect("answered")
+        .expect("a response")
         .remove(0);
     assert_eq!(
-        refused.expect_err("it is gone").code(),
+        rejected.expect_err("the topic is already deleted").code(),
         Some(ErrorCode::UnknownTopicOrPartition)
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_follow_what_is_written_and_deleted() {
+async fn list_offsets_reflects_produced_and_deleted_records() {
     let (_broker, client) = start().await;
     let name = topic(&client, 1).await;
     let producer = Producer::new(client.clone(), ProducerConfig::default()).expect("a producer");
@@ -296,9 +303,9 @@ async fn offsets_follow_what_is_written_and_deleted() {
             .list_offsets(&[(partition.clone(), spec)], Isolation::ReadUncommitted)
             .await;
         found
-            .expect("answered")
+            .expect("a response")
             .remove(&partition)
-            .expect("asked")
+            .expect("a result for the partition")
             .expect("found")
             .offset
     };
@@ -310,27 +317,29 @@ async fn offsets_follow_what_is_written_and_deleted() {
     let deleted = client
         .delete_records(&[(partition.clone(), 2)])
         .await
-        .expect("answered");
+        .expect("a response");
     assert_eq!(deleted[&partition].as_ref().expect("deleted"), &2);
     assert_eq!(find(OffsetSpec::Earliest).await, 2);
     let missing = TopicPartition::new(name.as_str(), 7);
-    let refused = client
+    let rejected = client
         .delete_records(&[(missing.clone(), 1)])
         .await
-        .expect("answered")
+        .expect("a response")
         .remove(&missing);
-    let refused = refused.expect("asked").expect_err("not there");
-    assert_eq!(refused.code(), Some(ErrorCode::UnknownTopicOrPartition));
+    let rejected = rejected
+        .expect("a result for the partition")
+        .expect_err("the partition does not exist");
+    assert_eq!(rejected.code(), Some(ErrorCode::UnknownTopicOrPartition));
     delete(&client, name).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cluster_describes_itself() {
+async fn describes_cluster_versions_and_log_dirs() {
     let (_broker, client) = start().await;
     let cluster = client.describe_cluster(false).await.expect("described");
     assert!(!cluster.cluster_id.is_empty() && !cluster.brokers.is_empty());
     client
-        .refresh(millrace_client::Topics::None, false)
+        .refresh(millrace_client::TopicSelection::None, false)
         .await
         .expect("refreshed");
     for broker in &cluster.brokers {

@@ -1,6 +1,6 @@
 //! DescribeCluster, DescribeTopicPartitions, DescribeLogDirs, FindCoordinator, Metadata.
 
-use crate::rig::{Broker, batch, error, name, text};
+use crate::harness::{Broker, batch, error, name, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use millrace_wire::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
@@ -11,14 +11,14 @@ use millrace_wire::messages::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cluster_is_described_to_clients_of_brokers() {
+async fn describe_cluster_serves_only_broker_endpoints() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let (_, address) = &broker.server.addresses[0];
     let request =
         DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     for version in 0..=2 {
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert_eq!(error(response.error_code), ErrorCode::None);
         assert_eq!(*response.cluster_id, *broker.server.broker.cluster_id);
         assert_eq!(response.controller_id, BrokerId(1));
@@ -27,7 +27,7 @@ async fn the_cluster_is_described_to_clients_of_brokers() {
         assert!(response.cluster_authorized_operations > 0);
     }
     let controllers = DescribeClusterRequest::default().with_endpoint_type(2);
-    let response = client.ask(1, &controllers).await;
+    let response = client.call(1, &controllers).await;
     assert_eq!(
         error(response.error_code),
         ErrorCode::MismatchedEndpointType
@@ -39,11 +39,11 @@ async fn the_cluster_is_described_to_clients_of_brokers() {
         )
     );
     let other = DescribeClusterRequest::default().with_endpoint_type(9);
-    let code = client.ask(2, &other).await.error_code;
+    let code = client.call(2, &other).await.error_code;
     assert_eq!(error(code), ErrorCode::UnsupportedEndpointType);
 }
 
-fn asked(names: &[&str]) -> Vec<TopicRequest> {
+fn topic_requests(names: &[&str]) -> Vec<TopicRequest> {
     let topics = names
         .iter()
         .map(|topic| TopicRequest::default().with_name(name(topic)));
@@ -51,17 +51,17 @@ fn asked(names: &[&str]) -> Vec<TopicRequest> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_are_told_in_pages_by_name() {
+async fn describe_topic_partitions_paginates_in_name_order() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     for (topic, partitions) in [("c", 1), ("a", 2), ("b", 3)] {
-        client.topic(topic, partitions, &[]).await;
+        client.create_topic(topic, partitions, &[]).await;
     }
     let mut request = DescribeTopicPartitionsRequest::default().with_response_partition_limit(2);
     let mut seen = Vec::new();
     let mut pages = 0;
     loop {
-        let response = client.ask(0, &request).await;
+        let response = client.call(0, &request).await;
         pages += 1;
         for topic in response.topics {
             assert_eq!(error(topic.error_code), ErrorCode::None);
@@ -69,8 +69,8 @@ async fn topics_are_told_in_pages_by_name() {
             for partition in topic.partitions {
                 assert_eq!(partition.leader_id, BrokerId(1));
                 assert_eq!(partition.eligible_leader_replicas, Some(Vec::new()));
-                let of = topic.name.as_ref().unwrap().to_string();
-                seen.push((of, partition.partition_index));
+                let topic_name = topic.name.as_ref().unwrap().to_string();
+                seen.push((topic_name, partition.partition_index));
             }
         }
         let Some(next) = response.next_cursor else {
@@ -87,18 +87,19 @@ async fn topics_are_told_in_pages_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_that_are_not_there_and_cursors_that_point_nowhere_are_refused() {
+async fn unknown_topics_and_invalid_cursors_are_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("b", 1, &[]).await;
-    let request = DescribeTopicPartitionsRequest::default().with_topics(asked(&["no", "b", "a b"]));
-    let topics = client.ask(0, &request).await.topics;
-    let told = topics.iter().map(|topic| {
+    client.create_topic("b", 1, &[]).await;
+    let request =
+        DescribeTopicPartitionsRequest::default().with_topics(topic_requests(&["no", "b", "a b"]));
+    let topics = client.call(0, &request).await.topics;
+    let results = topics.iter().map(|topic| {
         let name = topic.name.as_ref().unwrap().to_string();
         (name, error(topic.error_code))
     });
     assert_eq!(
-        told.collect::<Vec<_>>(),
+        results.collect::<Vec<_>>(),
         [
             ("a b".to_owned(), ErrorCode::InvalidTopicException),
             ("b".to_owned(), ErrorCode::None),
@@ -110,23 +111,23 @@ async fn topics_that_are_not_there_and_cursors_that_point_nowhere_are_refused() 
             .with_topic_name(name(topic))
             .with_partition_index(partition);
         let request = DescribeTopicPartitionsRequest::default()
-            .with_topics(asked(&["b"]))
+            .with_topics(topic_requests(&["b"]))
             .with_cursor(Some(cursor));
-        let topics = client.ask(0, &request).await.topics;
+        let topics = client.call(0, &request).await.topics;
         assert_eq!(error(topics[0].error_code), ErrorCode::InvalidRequest);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn directories_are_described_with_what_lies_in_them() {
+async fn describe_log_dirs_reports_partitions_and_sizes() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 2, &[]).await;
-    client.topic("other", 1, &[]).await;
-    client.fill("t", 1, 3).await;
+    client.create_topic("t", 2, &[]).await;
+    client.create_topic("other", 1, &[]).await;
+    client.produce_records("t", 1, 3).await;
     for version in 1..=5 {
         let all = DescribeLogDirsRequest::default().with_topics(None);
-        let mut response = client.ask(version, &all).await;
+        let mut response = client.call(version, &all).await;
         assert_eq!(response.results.len(), 1);
         let directory = response.results.remove(0);
         assert_eq!(error(directory.error_code), ErrorCode::None);
@@ -149,7 +150,7 @@ async fn directories_are_described_with_what_lies_in_them() {
         .with_topic(name("t"))
         .with_partitions(vec![1, 9]);
     let some = DescribeLogDirsRequest::default().with_topics(Some(vec![one]));
-    let directory = client.ask(4, &some).await.results.remove(0);
+    let directory = client.call(4, &some).await.results.remove(0);
     assert_eq!(directory.topics.len(), 1);
     assert_eq!(directory.topics[0].partitions.len(), 1);
     assert_eq!(directory.topics[0].partitions[0].partition_index, 1);
@@ -162,7 +163,7 @@ async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
     let (_, address) = &broker.server.addresses[0];
     for version in 0..=3 {
         let request = FindCoordinatorRequest::default().with_key(text("g"));
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert_eq!(error(response.error_code), ErrorCode::None);
         assert_eq!(response.node_id, BrokerId(1));
         assert_eq!(response.port, i32::from(address.port()));
@@ -171,8 +172,8 @@ async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
         let request = FindCoordinatorRequest::default()
             .with_key_type(1)
             .with_coordinator_keys(vec![text("a"), text("b")]);
-        let coordinators = client.ask(version, &request).await.coordinators;
-        let told = coordinators
+        let coordinators = client.call(version, &request).await.coordinators;
+        let results = coordinators
             .iter()
             .map(|one| (one.key.to_string(), error(one.error_code)));
         assert_eq!(
@@ -181,50 +182,50 @@ async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
         );
         let missing = ErrorCode::UnsupportedVersion;
         assert_eq!(
-            told.collect::<Vec<_>>(),
+            results.collect::<Vec<_>>(),
             [("a".to_owned(), missing), ("b".to_owned(), missing)]
         );
         let bad = request.with_key_type(7);
-        let coordinators = client.ask(version, &bad).await.coordinators;
+        let coordinators = client.call(version, &bad).await.coordinators;
         assert_eq!(error(coordinators[0].error_code), ErrorCode::InvalidRequest);
     }
 }
 
-fn metadata_of(topic: &str, makes: bool) -> MetadataRequest {
+fn metadata_request(topic: &str, allow_auto_create: bool) -> MetadataRequest {
     let topic = MetadataRequestTopic::default().with_name(Some(name(topic)));
     MetadataRequest::default()
         .with_topics(Some(vec![topic]))
-        .with_allow_auto_topic_creation(makes)
+        .with_allow_auto_topic_creation(allow_auto_create)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_is_made_when_it_is_asked_for_and_that_is_allowed() {
+async fn metadata_auto_creates_topic_only_when_allowed() {
     let broker = Broker::start(&["num.partitions=2"]).await;
     let mut client = broker.connect().await;
-    let code = client.ask(9, &metadata_of("t", false)).await.topics[0].error_code;
+    let code = client.call(9, &metadata_request("t", false)).await.topics[0].error_code;
     assert_eq!(error(code), ErrorCode::UnknownTopicOrPartition);
-    client.ask(9, &metadata_of("t", true)).await;
-    assert_eq!(client.led("t").await.partitions.len(), 2);
-    let code = client.ask(9, &metadata_of("a b", true)).await.topics[0].error_code;
+    client.call(9, &metadata_request("t", true)).await;
+    assert_eq!(client.wait_for_leaders("t").await.partitions.len(), 2);
+    let code = client.call(9, &metadata_request("a b", true)).await.topics[0].error_code;
     assert_eq!(error(code), ErrorCode::InvalidTopicException);
     let strict = Broker::start(&["auto.create.topics.enable=false"]).await;
     let mut client = strict.connect().await;
-    let code = client.ask(9, &metadata_of("t", true)).await.topics[0].error_code;
+    let code = client.call(9, &metadata_request("t", true)).await.topics[0].error_code;
     assert_eq!(error(code), ErrorCode::UnknownTopicOrPartition);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metadata_tells_all_topics_or_none_in_every_version() {
+async fn metadata_returns_all_or_no_topics_in_every_version() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("a", 1, &[]).await;
-    client.topic("b", 2, &[]).await;
+    client.create_topic("a", 1, &[]).await;
+    client.create_topic("b", 2, &[]).await;
     for version in 0..=13 {
         let all = MetadataRequest::default().with_topics(match version {
             0 => Some(Vec::new()),
             _ => None,
         });
-        let response = client.ask(version, &all).await;
+        let response = client.call(version, &all).await;
         assert_eq!(response.brokers[0].node_id, BrokerId(1));
         let mut names: Vec<String> = response
             .topics
@@ -235,35 +236,35 @@ async fn metadata_tells_all_topics_or_none_in_every_version() {
         assert_eq!(names, ["a", "b"], "version {version}");
         if version > 0 {
             let none = MetadataRequest::default().with_topics(Some(Vec::new()));
-            assert!(client.ask(version, &none).await.topics.is_empty());
+            assert!(client.call(version, &none).await.topics.is_empty());
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_for_the_offsets_topic_gets_what_groups_need() {
+async fn offsets_topic_is_auto_created_with_its_own_settings() {
     let broker = Broker::start(&["offsets.topic.num.partitions=3"]).await;
     let mut client = broker.connect().await;
     client
-        .ask(9, &metadata_of("__consumer_offsets", true))
+        .call(9, &metadata_request("__consumer_offsets", true))
         .await;
-    let described = client.led("__consumer_offsets").await;
+    let described = client.wait_for_leaders("__consumer_offsets").await;
     assert_eq!(described.partitions.len(), 3);
-    let refused = client
-        .ask(9, &metadata_of("__cluster_metadata", true))
+    let rejected = client
+        .call(9, &metadata_request("__cluster_metadata", true))
         .await;
-    let refused = error(refused.topics[0].error_code);
-    assert_eq!(refused, ErrorCode::UnknownTopicOrPartition);
+    let rejected = error(rejected.topics[0].error_code);
+    assert_eq!(rejected, ErrorCode::UnknownTopicOrPartition);
 }
 
-fn topic_asked(name: Option<&str>, id: Uuid) -> MetadataRequestTopic {
+fn topic_request(name: Option<&str>, id: Uuid) -> MetadataRequestTopic {
     let mut topic = MetadataRequestTopic::default();
-    topic.name = name.map(crate::rig::name);
+    topic.name = name.map(crate::harness::name);
     topic.topic_id = id;
     topic
 }
 
-fn names_of(response: &MetadataResponse) -> Vec<Option<String>> {
+fn topic_names(response: &MetadataResponse) -> Vec<Option<String>> {
     let topics = response.topics.iter();
     topics
         .map(|topic| topic.name.as_ref().map(|name| name.to_string()))
@@ -271,58 +272,65 @@ fn names_of(response: &MetadataResponse) -> Vec<Option<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metadata_tells_once_what_is_asked_for_twice() {
+async fn metadata_deduplicates_requested_topics() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("a", 1, &[]).await;
-    client.topic("b", 1, &[]).await;
-    let id = client.describe("a").await.topic_id;
+    client.create_topic("a", 1, &[]).await;
+    client.create_topic("b", 1, &[]).await;
+    let id = client.topic_metadata("a").await.topic_id;
     let unknown = Uuid::from_u128(7);
     let request = |topics| {
         MetadataRequest::default()
             .with_topics(Some(topics))
             .with_allow_auto_topic_creation(false)
     };
-    let by_name = |name| topic_asked(Some(name), Uuid::nil());
-    let by_id = |id| topic_asked(None, id);
+    let by_name = |name| topic_request(Some(name), Uuid::nil());
+    let by_id = |id| topic_request(None, id);
     let some = |name: &str| Some(name.to_owned());
     for version in 4..=13 {
         let names = vec![by_name("b"), by_name("no"), by_name("b"), by_name("no")];
-        let response = client.ask(version, &request(names)).await;
-        assert_eq!(names_of(&response), [some("b"), some("no")], "{version}");
+        let response = client.call(version, &request(names)).await;
+        assert_eq!(topic_names(&response), [some("b"), some("no")], "{version}");
     }
     for version in 12..=13 {
         let ids = vec![by_id(id), by_id(unknown), by_id(id), by_id(unknown)];
-        let response = client.ask(version, &request(ids)).await;
-        assert_eq!(names_of(&response), [some("a"), None]);
+        let response = client.call(version, &request(ids)).await;
+        assert_eq!(topic_names(&response), [some("a"), None]);
         let mixed = vec![by_name("b"), by_id(id)];
-        let response = client.ask(version, &request(mixed)).await;
-        assert_eq!(names_of(&response), [some("a")], "ids only");
+        let response = client.call(version, &request(mixed)).await;
+        assert_eq!(
+            topic_names(&response),
+            [some("a")],
+            "names are ignored when IDs are given"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_is_not_named_makes_the_request_invalid() {
+async fn metadata_request_with_unidentified_topic_is_invalid() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("a", 1, &[]).await;
-    let id = client.describe("a").await.topic_id;
+    client.create_topic("a", 1, &[]).await;
+    let id = client.topic_metadata("a").await.topic_id;
     let nameless = |version, topics: Vec<MetadataRequestTopic>| {
         let mut request = MetadataRequest::default().with_topics(Some(topics));
         request.allow_auto_topic_creation = false;
         (version, request)
     };
     for (version, request) in [
-        nameless(10, vec![topic_asked(None, id)]),
-        nameless(11, vec![topic_asked(Some("a"), id)]),
+        nameless(10, vec![topic_request(None, id)]),
+        nameless(11, vec![topic_request(Some("a"), id)]),
         nameless(
             11,
-            vec![topic_asked(Some("a"), Uuid::nil()), topic_asked(None, id)],
+            vec![
+                topic_request(Some("a"), Uuid::nil()),
+                topic_request(None, id),
+            ],
         ),
-        nameless(12, vec![topic_asked(None, Uuid::nil())]),
-        nameless(13, vec![topic_asked(None, Uuid::nil())]),
+        nameless(12, vec![topic_request(None, Uuid::nil())]),
+        nameless(13, vec![topic_request(None, Uuid::nil())]),
     ] {
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert!(response.brokers.is_empty(), "version {version}");
         for topic in &response.topics {
             assert_eq!(error(topic.error_code), ErrorCode::InvalidRequest);

@@ -1,6 +1,6 @@
 //! DescribeConfigs, IncrementalAlterConfigs, AlterConfigs.
 
-use crate::rig::{Broker, Client, batch, error, text};
+use crate::harness::{Broker, Client, batch, error, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::messages::describe_configs_response::{
@@ -26,35 +26,39 @@ const SUBTRACT: i8 = 3;
 
 pub async fn describe(
     client: &mut Client,
-    kind: i8,
-    of: &str,
+    resource_type: i8,
+    resource_name: &str,
     names: &[&str],
 ) -> DescribeConfigsResult {
     let names = names.iter().map(|name| text(name)).collect();
     let resource = DescribeConfigsResource::default()
-        .with_resource_type(kind)
-        .with_resource_name(text(of))
+        .with_resource_type(resource_type)
+        .with_resource_name(text(resource_name))
         .with_configuration_keys(Some(names));
     let request = DescribeConfigsRequest::default()
         .with_resources(vec![resource])
         .with_include_synonyms(true)
         .with_include_documentation(true);
-    client.ask(4, &request).await.results.remove(0)
+    client.call(4, &request).await.results.remove(0)
 }
 
-pub async fn one(
+pub async fn describe_one(
     client: &mut Client,
-    kind: i8,
-    of: &str,
+    resource_type: i8,
+    resource_name: &str,
     name: &str,
 ) -> DescribeConfigsResourceResult {
-    let mut result = describe(client, kind, of, &[name]).await;
+    let mut result = describe(client, resource_type, resource_name, &[name]).await;
     assert_eq!(error(result.error_code), ErrorCode::None, "{result:?}");
-    assert_eq!(result.configs.len(), 1, "{name} of {of:?}");
+    assert_eq!(result.configs.len(), 1, "{name} of {resource_name:?}");
     result.configs.remove(0)
 }
 
-pub fn change(kind: i8, of: &str, changes: &[(i8, &str, Option<&str>)]) -> AlterConfigsResource {
+pub fn change(
+    resource_type: i8,
+    resource_name: &str,
+    changes: &[(i8, &str, Option<&str>)],
+) -> AlterConfigsResource {
     let configs = changes.iter().map(|(operation, name, value)| {
         AlterableConfig::default()
             .with_name(text(name))
@@ -62,8 +66,8 @@ pub fn change(kind: i8, of: &str, changes: &[(i8, &str, Option<&str>)]) -> Alter
             .with_value(value.map(text))
     });
     AlterConfigsResource::default()
-        .with_resource_type(kind)
-        .with_resource_name(text(of))
+        .with_resource_type(resource_type)
+        .with_resource_name(text(resource_name))
         .with_configs(configs.collect())
 }
 
@@ -72,23 +76,28 @@ pub async fn alter(
     resources: Vec<AlterConfigsResource>,
 ) -> (ErrorCode, Option<String>) {
     let request = IncrementalAlterConfigsRequest::default().with_resources(resources);
-    let response = &client.ask(1, &request).await.responses[0];
-    let words = response.error_message.as_ref().map(ToString::to_string);
-    (error(response.error_code), words)
+    let response = &client.call(1, &request).await.responses[0];
+    let message = response.error_message.as_ref().map(ToString::to_string);
+    (error(response.error_code), message)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topics_settings_are_told_with_where_they_come_from() {
+async fn topic_configs_are_described_with_their_sources() {
     let broker = Broker::start(&["log.retention.hours=2"]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[("max.message.bytes", "2000")]).await;
-    let own = one(&mut client, TOPIC, "t", "max.message.bytes").await;
-    assert_eq!(own.value.as_deref(), Some("2000"));
-    assert_eq!((own.config_source, own.config_type), (1, 3));
-    assert_eq!(own.synonyms[0].source, 1);
-    assert_eq!(&*own.synonyms.last().unwrap().name, "message.max.bytes");
-    assert!(!own.documentation.unwrap().is_empty());
-    let inherited = one(&mut client, TOPIC, "t", "retention.ms").await;
+    client
+        .create_topic("t", 1, &[("max.message.bytes", "2000")])
+        .await;
+    let overridden = describe_one(&mut client, TOPIC, "t", "max.message.bytes").await;
+    assert_eq!(overridden.value.as_deref(), Some("2000"));
+    assert_eq!((overridden.config_source, overridden.config_type), (1, 3));
+    assert_eq!(overridden.synonyms[0].source, 1);
+    assert_eq!(
+        &*overridden.synonyms.last().unwrap().name,
+        "message.max.bytes"
+    );
+    assert!(!overridden.documentation.unwrap().is_empty());
+    let inherited = describe_one(&mut client, TOPIC, "t", "retention.ms").await;
     assert_eq!(inherited.value.as_deref(), Some("7200000"));
     let all = describe(&mut client, TOPIC, "t", &[]).await.configs;
     assert!(all.len() > 20, "{}", all.len());
@@ -99,7 +108,7 @@ async fn a_topics_settings_are_told_with_where_they_come_from() {
             .with_resource_name(text("t"))
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let result = client.ask(version, &request).await.results.remove(0);
+        let result = client.call(version, &request).await.results.remove(0);
         assert_eq!(result.configs.len(), all.len());
         assert!(
             result
@@ -111,7 +120,7 @@ async fn a_topics_settings_are_told_with_where_they_come_from() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_exist_has_no_settings() {
+async fn describing_invalid_resources_fails() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let cases = [
@@ -153,21 +162,29 @@ async fn what_does_not_exist_has_no_settings() {
             "Unsupported resource type: UNKNOWN",
         ),
     ];
-    for (kind, of, code, words) in cases {
-        let result = describe(&mut client, kind, of, &[]).await;
-        assert_eq!(error(result.error_code), code, "{words}");
-        assert_eq!(result.error_message.as_deref(), Some(words));
-        assert_eq!((result.resource_type, &*result.resource_name), (kind, of));
+    for (resource_type, resource_name, code, message) in cases {
+        let result = describe(&mut client, resource_type, resource_name, &[]).await;
+        assert_eq!(error(result.error_code), code, "{message}");
+        assert_eq!(result.error_message.as_deref(), Some(message));
+        assert_eq!(
+            (result.resource_type, &*result.resource_name),
+            (resource_type, resource_name)
+        );
     }
     assert_eq!(describe(&mut client, GROUP, "g", &[]).await.error_code, 0);
-    assert_eq!(&*one(&mut client, LOGGER, "1", "root").await.name, "root");
+    assert_eq!(
+        &*describe_one(&mut client, LOGGER, "1", "root").await.name,
+        "root"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn single_settings_of_a_topic_are_set_deleted_and_extended() {
+async fn incremental_alter_sets_deletes_appends_and_subtracts() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[("retention.ms", "1000")]).await;
+    client
+        .create_topic("t", 1, &[("retention.ms", "1000")])
+        .await;
     let done = (ErrorCode::None, None);
     let changes = [
         (SET, "max.message.bytes", Some("100")),
@@ -178,28 +195,28 @@ async fn single_settings_of_a_topic_are_set_deleted_and_extended() {
         alter(&mut client, vec![change(TOPIC, "t", &changes)]).await,
         done
     );
-    let policy = one(&mut client, TOPIC, "t", "cleanup.policy").await;
+    let policy = describe_one(&mut client, TOPIC, "t", "cleanup.policy").await;
     assert_eq!(policy.value.as_deref(), Some("delete,compact"));
-    let retention = one(&mut client, TOPIC, "t", "retention.ms").await;
+    let retention = describe_one(&mut client, TOPIC, "t", "retention.ms").await;
     assert_eq!(retention.value.as_deref(), Some("604800000"));
     let large = "v".repeat(200);
-    let refused = client.produce("t", 0, batch(&[&large])).await;
+    let rejected = client.produce("t", 0, batch(&[&large])).await;
     assert_eq!(
-        error(refused.error_code),
+        error(rejected.error_code),
         ErrorCode::MessageTooLarge,
-        "it is in effect"
+        "the new limit is enforced"
     );
     let subtract = change(TOPIC, "t", &[(SUBTRACT, "cleanup.policy", Some("delete"))]);
     assert_eq!(alter(&mut client, vec![subtract]).await, done);
-    let policy = one(&mut client, TOPIC, "t", "cleanup.policy").await;
+    let policy = describe_one(&mut client, TOPIC, "t", "cleanup.policy").await;
     assert_eq!(policy.value.as_deref(), Some("compact"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alteration_that_is_wrong_changes_nothing() {
+async fn invalid_alteration_changes_nothing() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let set = |name: &'static str, value: &'static str| (SET, name, Some(value));
     let twice = change(TOPIC, "t", &[set("retention.ms", "1")]);
     let cases = [
@@ -267,25 +284,30 @@ async fn an_alteration_that_is_wrong_changes_nothing() {
             "Unknown group config name: no.such",
         ),
     ];
-    for (resources, code, words) in cases {
-        let answer = alter(&mut client, resources).await;
-        assert_eq!(answer, (code, Some(words.to_owned())));
+    for (resources, code, message) in cases {
+        let result = alter(&mut client, resources).await;
+        assert_eq!(result, (code, Some(message.to_owned())));
     }
-    let only = IncrementalAlterConfigsRequest::default()
+    let validate_only = IncrementalAlterConfigsRequest::default()
         .with_resources(vec![change(TOPIC, "t", &[set("retention.ms", "1")])])
         .with_validate_only(true);
-    assert_eq!(client.ask(0, &only).await.responses[0].error_code, 0);
-    let retention = one(&mut client, TOPIC, "t", "retention.ms").await;
+    assert_eq!(
+        client.call(0, &validate_only).await.responses[0].error_code,
+        0
+    );
+    let retention = describe_one(&mut client, TOPIC, "t", "retention.ms").await;
     assert_eq!(retention.value.as_deref(), Some("604800000"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_old_request_replaces_all_settings() {
+async fn legacy_alter_configs_replaces_all_configs() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     for version in 0..=2 {
         let topic = format!("v{version}");
-        client.topic(&topic, 1, &[("retention.ms", "1000")]).await;
+        client
+            .create_topic(&topic, 1, &[("retention.ms", "1000")])
+            .await;
         let config = alter_configs_request::AlterableConfig::default()
             .with_name(text("segment.ms"))
             .with_value(Some(text("5000")));
@@ -295,46 +317,57 @@ async fn the_old_request_replaces_all_settings() {
             .with_configs(vec![config]);
         let request = AlterConfigsRequest::default().with_resources(vec![resource]);
         assert_eq!(
-            client.ask(version, &request).await.responses[0].error_code,
+            client.call(version, &request).await.responses[0].error_code,
             0
         );
-        let set = one(&mut client, TOPIC, &topic, "segment.ms").await;
+        let set = describe_one(&mut client, TOPIC, &topic, "segment.ms").await;
         assert_eq!((set.value.as_deref(), set.config_source), (Some("5000"), 1));
-        let gone = one(&mut client, TOPIC, &topic, "retention.ms").await;
-        assert_eq!(gone.value.as_deref(), Some("604800000"));
+        let reset = describe_one(&mut client, TOPIC, &topic, "retention.ms").await;
+        assert_eq!(reset.value.as_deref(), Some("604800000"));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn brokers_settings_change_while_they_run_and_topics_follow() {
+async fn dynamic_broker_configs_are_inherited_by_topics() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let done = (ErrorCode::None, None);
     let all = change(BROKER, "", &[(SET, "log.retention.ms", Some("9000"))]);
     assert_eq!(alter(&mut client, vec![all]).await, done);
-    let of_topic = one(&mut client, TOPIC, "t", "retention.ms").await;
-    assert_eq!(of_topic.value.as_deref(), Some("9000"));
-    assert_eq!(of_topic.config_source, 3, "the cluster's default");
-    let own = change(BROKER, "1", &[(SET, "log.retention.ms", Some("8000"))]);
-    assert_eq!(alter(&mut client, vec![own]).await, done);
-    let of_broker = one(&mut client, BROKER, "1", "log.retention.ms").await;
-    assert_eq!(of_broker.value.as_deref(), Some("8000"));
-    let sources: Vec<i8> = of_broker
+    let topic_config = describe_one(&mut client, TOPIC, "t", "retention.ms").await;
+    assert_eq!(topic_config.value.as_deref(), Some("9000"));
+    assert_eq!(
+        topic_config.config_source, 3,
+        "the source is the cluster-wide default"
+    );
+    let per_broker = change(BROKER, "1", &[(SET, "log.retention.ms", Some("8000"))]);
+    assert_eq!(alter(&mut client, vec![per_broker]).await, done);
+    let broker_config = describe_one(&mut client, BROKER, "1", "log.retention.ms").await;
+    assert_eq!(broker_config.value.as_deref(), Some("8000"));
+    let sources: Vec<i8> = broker_config
         .synonyms
         .iter()
         .map(|synonym| synonym.source)
         .collect();
-    assert_eq!(&sources[..2], [2, 3], "this broker's before all brokers'");
+    assert_eq!(
+        &sources[..2],
+        [2, 3],
+        "the per-broker value precedes the cluster-wide default"
+    );
     let defaults = describe(&mut client, BROKER, "", &[]).await.configs;
     assert_eq!(defaults.len(), 1);
     assert_eq!(defaults[0].value.as_deref(), Some("9000"));
     let fixed = change(BROKER, "1", &[(SET, "node.id", Some("2"))]);
-    let (code, words) = alter(&mut client, vec![fixed]).await;
+    let (code, message) = alter(&mut client, vec![fixed]).await;
     assert_eq!(code, ErrorCode::InvalidRequest);
     assert_eq!(
-        words.unwrap(),
+        message.unwrap(),
         "Cannot update these configs dynamically: [node.id]"
     );
-    assert!(one(&mut client, BROKER, "1", "node.id").await.read_only);
+    assert!(
+        describe_one(&mut client, BROKER, "1", "node.id")
+            .await
+            .read_only
+    );
 }

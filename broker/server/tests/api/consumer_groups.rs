@@ -1,6 +1,6 @@
-//! Consumer groups by the newer protocol (KIP-848).
+//! Groups that use the KIP-848 consumer protocol.
 
-use crate::rig::{Broker, Client, coordinated, error, name, text};
+use crate::harness::{Broker, Client, error, name, text, wait_for_coordinator};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_describe_response::DescribedGroup;
 use millrace_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -16,7 +16,7 @@ use millrace_wire::messages::{
 };
 use uuid::Uuid;
 
-const FEW: &[&str] = &["offsets.topic.num.partitions=3"];
+const SETTINGS: &[&str] = &["offsets.topic.num.partitions=3"];
 
 fn group(id: &str) -> GroupId {
     GroupId(text(id))
@@ -52,7 +52,7 @@ fn assigned(response: &ConsumerGroupHeartbeatResponse) -> Vec<(Uuid, Vec<i32>)> 
 
 async fn describe(client: &mut Client, id: &str) -> DescribedGroup {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group(id)]);
-    client.ask(1, &request).await.groups.remove(0)
+    client.call(1, &request).await.groups.remove(0)
 }
 
 async fn commit(client: &mut Client, id: &str, topic: Uuid, epoch: i32, offset: i64) -> ErrorCode {
@@ -67,17 +67,17 @@ async fn commit(client: &mut Client, id: &str, topic: Uuid, epoch: i32, offset: 
         .with_member_id(text("a"))
         .with_generation_id_or_member_epoch(epoch)
         .with_topics(vec![topic]);
-    let response = client.ask(10, &request).await;
+    let response = client.call(10, &request).await;
     error(response.topics[0].partitions[0].error_code)
 }
 
 #[tokio::test]
-async fn a_member_reads_commits_and_is_described() {
-    let broker = Broker::start(FEW).await;
+async fn member_joins_commits_and_is_described() {
+    let broker = Broker::start(SETTINGS).await;
     let mut client = broker.connect().await;
-    client.topic("t", 2, &[]).await;
-    coordinated(&mut client, "g").await;
-    let joined = client.ask(1, &join("g", "a", "t")).await;
+    client.create_topic("t", 2, &[]).await;
+    wait_for_coordinator(&mut client, "g").await;
+    let joined = client.call(1, &join("g", "a", "t")).await;
     assert_eq!(error(joined.error_code), ErrorCode::None, "{joined:?}");
     assert_eq!(joined.member_id.as_deref(), Some("a"));
     assert_eq!(
@@ -87,12 +87,12 @@ async fn a_member_reads_commits_and_is_described() {
     let (topic, partitions) = assigned(&joined).remove(0);
     assert_eq!(partitions, [0, 1]);
 
-    let there = client.ask(1, &heartbeat("g", "a", 2)).await;
+    let response = client.call(1, &heartbeat("g", "a", 2)).await;
     assert_eq!(
-        (error(there.error_code), there.member_epoch),
+        (error(response.error_code), response.member_epoch),
         (ErrorCode::None, 2)
     );
-    assert_eq!(there.assignment, None);
+    assert_eq!(response.assignment, None);
 
     assert_eq!(commit(&mut client, "g", topic, 2, 7).await, ErrorCode::None);
     let stale = commit(&mut client, "g", topic, 3, 8).await;
@@ -101,13 +101,13 @@ async fn a_member_reads_commits_and_is_described() {
         let topics = OffsetFetchRequestTopics::default()
             .with_topic_id(topic)
             .with_partition_indexes(vec![0]);
-        let asked = OffsetFetchRequestGroup::default()
+        let requested = OffsetFetchRequestGroup::default()
             .with_group_id(group("g"))
             .with_member_id(Some(text("a")))
             .with_member_epoch(epoch)
             .with_topics(Some(vec![topics]));
-        let request = OffsetFetchRequest::default().with_groups(vec![asked]);
-        let fetched = client.ask(10, &request).await.groups.remove(0);
+        let request = OffsetFetchRequest::default().with_groups(vec![requested]);
+        let fetched = client.call(10, &request).await.groups.remove(0);
         assert_eq!(error(fetched.error_code), expected);
         if expected == ErrorCode::None {
             assert_eq!(fetched.topics[0].partitions[0].committed_offset, 7);
@@ -121,24 +121,27 @@ async fn a_member_reads_commits_and_is_described() {
     let member = &described.members[0];
     assert_eq!((&*member.member_id, member.member_type), ("a", 1));
     assert_eq!(&*member.client_host, "/127.0.0.1");
-    let place = &member.assignment.topic_partitions[0];
+    let assigned_topic = &member.assignment.topic_partitions[0];
     assert_eq!(
-        (&*place.topic_name.0, &place.partitions[..]),
+        (
+            &*assigned_topic.topic_name.0,
+            &assigned_topic.partitions[..]
+        ),
         ("t", &[0, 1][..])
     );
     assert_eq!(member.target_assignment, member.assignment);
 
-    let listed = client.ask(5, &ListGroupsRequest::default()).await.groups;
+    let listed = client.call(5, &ListGroupsRequest::default()).await.groups;
     assert_eq!(listed.len(), 1);
     assert_eq!(
         (&*listed[0].group_type, &*listed[0].group_state),
         ("consumer", "Stable")
     );
     let request = DescribeGroupsRequest::default().with_groups(vec![group("g")]);
-    let classic = client.ask(6, &request).await.groups.remove(0);
+    let classic = client.call(6, &request).await.groups.remove(0);
     assert_eq!(error(classic.error_code), ErrorCode::GroupIdNotFound);
 
-    let left = client.ask(1, &heartbeat("g", "a", -1)).await;
+    let left = client.call(1, &heartbeat("g", "a", -1)).await;
     assert_eq!(
         (error(left.error_code), left.member_epoch),
         (ErrorCode::None, -1)
@@ -147,65 +150,66 @@ async fn a_member_reads_commits_and_is_described() {
 }
 
 #[tokio::test]
-async fn members_and_partitions_are_where_they_were_after_a_restart() {
-    let broker = Broker::start(FEW).await;
+async fn members_and_assignments_survive_restart() {
+    let broker = Broker::start(SETTINGS).await;
     let mut client = broker.connect().await;
-    client.topic("t", 3, &[]).await;
-    coordinated(&mut client, "g").await;
-    let joined = client.ask(1, &join("g", "a", "t")).await;
+    client.create_topic("t", 3, &[]).await;
+    wait_for_coordinator(&mut client, "g").await;
+    let joined = client.call(1, &join("g", "a", "t")).await;
     assert_eq!(assigned(&joined)[0].1, [0, 1, 2]);
     let before = describe(&mut client, "g").await;
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
-    coordinated(&mut client, "g").await;
-    let there = loop {
-        let there = client.ask(1, &heartbeat("g", "a", 2)).await;
-        if error(there.error_code) != ErrorCode::CoordinatorLoadInProgress {
-            break there;
+    wait_for_coordinator(&mut client, "g").await;
+    let response = loop {
+        let response = client.call(1, &heartbeat("g", "a", 2)).await;
+        if error(response.error_code) != ErrorCode::CoordinatorLoadInProgress {
+            break response;
         }
     };
     assert_eq!(
-        (error(there.error_code), there.member_epoch),
+        (error(response.error_code), response.member_epoch),
         (ErrorCode::None, 2)
     );
     assert_eq!(describe(&mut client, "g").await, before);
 }
 
 #[tokio::test]
-async fn a_topic_that_comes_is_assigned_and_one_that_goes_is_given_back() {
-    let broker = Broker::start(FEW).await;
+async fn new_topic_matching_regex_subscription_is_assigned() {
+    let broker = Broker::start(SETTINGS).await;
     let mut client = broker.connect().await;
-    coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     let by_pattern = join("g", "a", "t")
         .with_subscribed_topic_names(None)
         .with_subscribed_topic_regex(Some(text("logs-.*")));
-    let joined = client.ask(1, &by_pattern).await;
+    let joined = client.call(1, &by_pattern).await;
     assert_eq!(assigned(&joined), []);
-    client.topic("logs-1", 1, &[]).await;
-    client.topic("other", 1, &[]).await;
-    // Two decisions are at least so far apart.
+    client.create_topic("logs-1", 1, &[]).await;
+    client.create_topic("other", 1, &[]).await;
+    // Wait out the minimum interval between two assignments.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
-    let told = client.ask(1, &heartbeat("g", "a", 2)).await;
-    assert_eq!(assigned(&told)[0].1, [0]);
-    assert_eq!(told.member_epoch, 3);
+    let updated = client.call(1, &heartbeat("g", "a", 2)).await;
+    assert_eq!(assigned(&updated)[0].1, [0]);
+    assert_eq!(updated.member_epoch, 3);
     let owned = TopicPartitions::default()
-        .with_topic_id(assigned(&told)[0].0)
+        .with_topic_id(assigned(&updated)[0].0)
         .with_partitions(vec![0]);
-    let there = heartbeat("g", "a", 3).with_topic_partitions(Some(vec![owned]));
+    let ack = heartbeat("g", "a", 3).with_topic_partitions(Some(vec![owned]));
     assert_eq!(
-        error(client.ask(1, &there).await.error_code),
+        error(client.call(1, &ack).await.error_code),
         ErrorCode::None
     );
 }
 
 #[tokio::test]
-async fn what_a_member_says_wrong_is_named() {
-    let broker = Broker::start(FEW).await;
+async fn invalid_heartbeat_error_names_the_problem() {
+    let broker = Broker::start(SETTINGS).await;
     let mut client = broker.connect().await;
-    coordinated(&mut client, "g").await;
-    let bad =
-        |request: ConsumerGroupHeartbeatRequest, code, part: &'static str| (request, code, part);
-    for (request, code, part) in [
+    wait_for_coordinator(&mut client, "g").await;
+    let bad = |request: ConsumerGroupHeartbeatRequest, code, expected_text: &'static str| {
+        (request, code, expected_text)
+    };
+    for (request, code, expected_text) in [
         bad(join("", "a", "t"), ErrorCode::InvalidRequest, "GroupId"),
         bad(join("g", "", "t"), ErrorCode::InvalidRequest, "MemberId"),
         bad(
@@ -224,13 +228,13 @@ async fn what_a_member_says_wrong_is_named() {
             "best",
         ),
     ] {
-        let response = client.ask(1, &request).await;
+        let response = client.call(1, &request).await;
         assert_eq!(error(response.error_code), code, "{request:?}");
         let message = response.error_message.expect("a message");
-        assert!(message.contains(part), "{message}");
+        assert!(message.contains(expected_text), "{message}");
     }
     assert_eq!(
-        client.ask(5, &ListGroupsRequest::default()).await.groups,
+        client.call(5, &ListGroupsRequest::default()).await.groups,
         []
     );
 }

@@ -1,6 +1,6 @@
-//! AlterReplicaLogDirs and DescribeLogDirs: replicas move between the directories of their broker.
+//! AlterReplicaLogDirs and DescribeLogDirs: moving replicas between a broker's log directories.
 
-use crate::rig::{Broker, Client, batch, error, name, text};
+use crate::harness::{Broker, Client, batch, error, name, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
@@ -9,59 +9,59 @@ use millrace_wire::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// What takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Maximum time to wait for a move to finish.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Two {
+struct TwoDirBroker {
     broker: Broker,
     paths: [String; 2],
     _directories: [TempDir; 2],
 }
 
-async fn two() -> Two {
+async fn start_with_two_dirs() -> TwoDirBroker {
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let paths = [0, 1].map(|n: usize| directories[n].path().display().to_string());
     let broker = Broker::start(&[&format!("log.dirs={}", paths.join(","))]).await;
-    Two {
+    TwoDirBroker {
         broker,
         paths,
         _directories: directories,
     }
 }
 
-/// Where a replica is or will be, as a client is told.
+/// The location of a current or future replica, as reported by DescribeLogDirs.
 #[derive(Debug, PartialEq, Eq)]
-struct Place {
+struct ReplicaLocation {
     path: String,
     bytes: i64,
     lag: i64,
 }
 
-/// The present place of `t-0`, and the future one.
-async fn places(client: &mut Client) -> (Place, Option<Place>) {
+/// Returns the current and future locations of `t-0`.
+async fn locations(client: &mut Client) -> (ReplicaLocation, Option<ReplicaLocation>) {
     let all = DescribeLogDirsRequest::default().with_topics(None);
-    let (mut present, mut future) = (Vec::new(), Vec::new());
-    for directory in client.ask(4, &all).await.results {
+    let (mut current, mut future) = (Vec::new(), Vec::new());
+    for directory in client.call(4, &all).await.results {
         assert_eq!(error(directory.error_code), ErrorCode::None);
         let topics = directory.topics.iter().filter(|topic| **topic.name == *"t");
         for partition in topics.flat_map(|topic| &topic.partitions) {
             if partition.partition_index != 0 {
                 continue;
             }
-            let found = Place {
+            let found = ReplicaLocation {
                 path: directory.log_dir.to_string(),
                 bytes: partition.partition_size,
                 lag: partition.offset_lag,
             };
             match partition.is_future_key {
                 true => future.push(found),
-                false => present.push(found),
+                false => current.push(found),
             }
         }
     }
     assert!(future.len() <= 1, "{future:?}");
-    assert_eq!(present.len(), 1, "{present:?}");
-    (present.remove(0), future.pop())
+    assert_eq!(current.len(), 1, "{current:?}");
+    (current.remove(0), future.pop())
 }
 
 async fn alter(
@@ -71,73 +71,76 @@ async fn alter(
     topic: &str,
     index: i32,
 ) -> ErrorCode {
-    let asked = AlterReplicaLogDirTopic::default()
+    let requested = AlterReplicaLogDirTopic::default()
         .with_name(name(topic))
         .with_partitions(vec![index]);
     let directory = AlterReplicaLogDir::default()
         .with_path(text(path))
-        .with_topics(vec![asked]);
+        .with_topics(vec![requested]);
     let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]);
-    let response = client.ask(version, &request).await;
+    let response = client.call(version, &request).await;
     error(response.results[0].partitions[0].error_code)
 }
 
-async fn wait_for_the_end(client: &mut Client) -> Place {
-    let began = Instant::now();
+async fn wait_for_move(client: &mut Client) -> ReplicaLocation {
+    let started = Instant::now();
     loop {
-        let (present, future) = places(client).await;
+        let (current, future) = locations(client).await;
         if future.is_none() {
-            client.led("t").await;
-            return present;
+            client.wait_for_leaders("t").await;
+            return current;
         }
-        assert!(began.elapsed() < PATIENCE, "it is on its way: {future:?}");
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "timed out waiting for the move to finish: {future:?}"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_moves_to_the_directory_that_is_named() {
-    let Two {
+async fn replica_moves_to_requested_directory() {
+    let TwoDirBroker {
         mut broker,
         paths,
         _directories,
-    } = two().await;
+    } = start_with_two_dirs().await;
     let mut client = broker.connect().await;
-    client.topic("t", 2, &[]).await;
-    client.fill("t", 0, 20).await;
+    client.create_topic("t", 2, &[]).await;
+    client.produce_records("t", 0, 20).await;
     let before = client.values("t", 0, 0).await;
     for version in [1, 2] {
-        let (here, _) = places(&mut client).await;
-        let there = paths.iter().find(|path| **path != here.path).unwrap();
-        let code = alter(&mut client, version, there, "t", 0).await;
+        let (source, _) = locations(&mut client).await;
+        let destination = paths.iter().find(|path| **path != source.path).unwrap();
+        let code = alter(&mut client, version, destination, "t", 0).await;
         assert_eq!(code, ErrorCode::None);
-        let now = wait_for_the_end(&mut client).await;
-        assert_eq!(&now.path, there);
-        assert!(now.bytes >= here.bytes, "{now:?} {here:?}");
+        let now = wait_for_move(&mut client).await;
+        assert_eq!(&now.path, destination);
+        assert!(now.bytes >= source.bytes, "{now:?} {source:?}");
         assert_eq!(client.values("t", 0, 0).await, before);
     }
-    client.fill("t", 0, 1).await;
+    client.produce_records("t", 0, 1).await;
     let after = client.values("t", 0, 0).await;
     assert_eq!(after.len(), before.len() + 1);
-    let (place, _) = places(&mut client).await;
+    let (location, _) = locations(&mut client).await;
     broker = broker.restart().await;
     let mut client = broker.connect().await;
-    client.led("t").await;
+    client.wait_for_leaders("t").await;
     assert_eq!(client.values("t", 0, 0).await, after);
-    let (now, future) = places(&mut client).await;
-    assert_eq!((now.path, future), (place.path, None));
+    let (now, future) = locations(&mut client).await;
+    assert_eq!((now.path, future), (location.path, None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_on_its_way_is_told_of_until_it_is_there_or_is_to_stay() {
-    let Two {
+async fn future_replica_is_reported_until_move_is_canceled() {
+    let TwoDirBroker {
         broker,
         paths,
         _directories,
-    } = two().await;
+    } = start_with_two_dirs().await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    // So much takes a while to copy, for that is paced.
+    client.create_topic("t", 1, &[]).await;
+    // Copying is throttled, so this much data takes a while to move.
     let value = "x".repeat(900_000);
     for _ in 0..40 {
         let produced = client.produce("t", 0, batch(&[&value])).await;
@@ -145,50 +148,53 @@ async fn a_replica_on_its_way_is_told_of_until_it_is_there_or_is_to_stay() {
     }
     let mut seen = false;
     for _ in 0..10 {
-        let (here, _) = places(&mut client).await;
-        let there = paths.iter().find(|path| **path != here.path).unwrap();
-        assert_eq!(alter(&mut client, 2, there, "t", 0).await, ErrorCode::None);
-        let (_, future) = places(&mut client).await;
+        let (source, _) = locations(&mut client).await;
+        let destination = paths.iter().find(|path| **path != source.path).unwrap();
         assert_eq!(
-            alter(&mut client, 2, &here.path, "t", 0).await,
+            alter(&mut client, 2, destination, "t", 0).await,
             ErrorCode::None
         );
-        let now = wait_for_the_end(&mut client).await;
-        assert_eq!(now.path, here.path, "it was to stay");
+        let (_, future) = locations(&mut client).await;
+        assert_eq!(
+            alter(&mut client, 2, &source.path, "t", 0).await,
+            ErrorCode::None
+        );
+        let now = wait_for_move(&mut client).await;
+        assert_eq!(now.path, source.path, "the move was canceled");
         if let Some(future) = future {
-            assert_eq!(&future.path, there);
+            assert_eq!(&future.path, destination);
             assert!(future.lag > 0 && future.lag <= 40, "{future:?}");
             seen = true;
             break;
         }
     }
-    assert!(seen, "no move took long enough to be seen");
+    assert!(seen, "no move lasted long enough to be observed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_is_not_there_and_a_directory_that_is_not_known_are_refused() {
-    let Two {
+async fn unknown_replica_or_directory_is_rejected() {
+    let TwoDirBroker {
         broker,
         paths,
         _directories,
-    } = two().await;
+    } = start_with_two_dirs().await;
     let mut client = broker.connect().await;
-    client.topic("t", 2, &[]).await;
-    let (here, _) = places(&mut client).await;
-    let here = &*here.path;
+    client.create_topic("t", 2, &[]).await;
+    let (source, _) = locations(&mut client).await;
+    let source = &*source.path;
     let cases = [
-        (here, "t", 0, ErrorCode::None),
+        (source, "t", 0, ErrorCode::None),
         ("/no/such", "t", 0, ErrorCode::LogDirNotFound),
-        (here, "t", 7, ErrorCode::UnknownTopicOrPartition),
+        (source, "t", 7, ErrorCode::UnknownTopicOrPartition),
         (&*paths[0], "no", 0, ErrorCode::UnknownTopicOrPartition),
         (&*paths[1], "no", 0, ErrorCode::UnknownTopicOrPartition),
     ];
     for version in 1..=2 {
         for (path, topic, index, code) in cases {
-            let answer = alter(&mut client, version, path, topic, index).await;
-            assert_eq!(answer, code, "{path} {topic}-{index}");
+            let actual = alter(&mut client, version, path, topic, index).await;
+            assert_eq!(actual, code, "{path} {topic}-{index}");
         }
     }
-    let (now, future) = places(&mut client).await;
-    assert_eq!((&*now.path, future), (here, None));
+    let (now, future) = locations(&mut client).await;
+    assert_eq!((&*now.path, future), (source, None));
 }

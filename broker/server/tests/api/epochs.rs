@@ -1,43 +1,52 @@
-//! Leader epochs, wherever a client sees one: 0 for a new partition, one more for each leadership.
+//! Leader epochs as clients see them: 0 for a new partition, incremented on every leader election.
 
-use super::rig::{Broker, Client, list_offsets};
+use super::harness::{Broker, Client, list_offsets};
 use millrace_wire::Batch;
 use millrace_wire::batch::split;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// The epoch that the partition is led in, from all who say it. Newest and oldest record are in it, or the partition is empty.
+/// Returns the partition's leader epoch and the epoch in each batch header. Also checks that
+/// ListOffsets reports matching epochs for the latest and earliest offsets.
 async fn epochs(client: &mut Client) -> (i32, Vec<i32>) {
-    let led = client.led("t").await.partitions[0].leader_epoch;
+    let leader_epoch = client.wait_for_leaders("t").await.partitions[0].leader_epoch;
     let fetched = client.fetch("t", 0, 0).await;
     let batches = split(fetched.records.unwrap_or_default());
     let in_headers: Vec<i32> = batches
-        .map(|batch: Result<Batch, _>| batch.expect("whole batches").header().leader_epoch)
+        .map(|batch: Result<Batch, _>| {
+            batch
+                .expect("fetch returns complete batches")
+                .header()
+                .leader_epoch
+        })
         .collect();
-    let found = client.ask(9, &list_offsets("t", 0, LATEST)).await;
-    assert_eq!(found.topics[0].partitions[0].leader_epoch, led);
-    let found = client.ask(9, &list_offsets("t", 0, EARLIEST)).await;
-    let of_first = in_headers.first().copied().unwrap_or(led);
-    assert_eq!(found.topics[0].partitions[0].leader_epoch, of_first);
-    (led, in_headers)
+    let found = client.call(9, &list_offsets("t", 0, LATEST)).await;
+    assert_eq!(found.topics[0].partitions[0].leader_epoch, leader_epoch);
+    let found = client.call(9, &list_offsets("t", 0, EARLIEST)).await;
+    let first_epoch = in_headers.first().copied().unwrap_or(leader_epoch);
+    assert_eq!(found.topics[0].partitions[0].leader_epoch, first_epoch);
+    (leader_epoch, in_headers)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_epochs_begin_at_0_and_rise_with_each_leadership() {
+async fn leader_epoch_starts_at_0_and_increments_on_each_election() {
     let mut broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let mut written = Vec::new();
     assert_eq!(epochs(&mut client).await, (0, written.clone()));
     for epoch in 0..3 {
-        client.fill("t", 0, 2).await;
+        client.produce_records("t", 0, 2).await;
         written.extend([epoch, epoch]);
         assert_eq!(epochs(&mut client).await, (epoch, written.clone()));
         broker = broker.restart().await;
         client = broker.connect().await;
     }
-    client.topic("new", 1, &[]).await;
-    let led = client.led("new").await;
-    assert_eq!(led.partitions[0].leader_epoch, 0, "of its own");
+    client.create_topic("new", 1, &[]).await;
+    let topic = client.wait_for_leaders("new").await;
+    assert_eq!(
+        topic.partitions[0].leader_epoch, 0,
+        "each partition has its own epoch"
+    );
 }

@@ -1,8 +1,10 @@
-//! Settings of single groups, and ListConfigResources.
+//! Per-group configs and ListConfigResources.
 
-use crate::configs::{BROKER, DELETE, GROUP, LOGGER, SET, TOPIC, alter, change, describe, one};
-use crate::rig::{Broker, Client, error, text};
-use millrace_group::settings::Pace;
+use crate::configs::{
+    BROKER, DELETE, GROUP, LOGGER, SET, TOPIC, alter, change, describe, describe_one,
+};
+use crate::harness::{Broker, Client, error, text};
+use millrace_group::settings::GroupTiming;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{
     AlterConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
@@ -18,12 +20,12 @@ const DONE: (ErrorCode, Option<String>) = (ErrorCode::None, None);
 
 async fn set(client: &mut Client, group: &str, name: &str, value: &str) -> (ErrorCode, String) {
     let change = change(GROUP, group, &[(SET, name, Some(value))]);
-    let (code, words) = alter(client, vec![change]).await;
-    (code, words.unwrap_or_default())
+    let (code, message) = alter(client, vec![change]).await;
+    (code, message.unwrap_or_default())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_groups_settings_are_told_with_the_brokers_behind_them() {
+async fn group_configs_fall_back_to_broker_configs() {
     let broker = Broker::start(&["group.consumer.heartbeat.interval.ms=6000"]).await;
     let mut client = broker.connect().await;
     let session = [(SET, SESSION, Some("50000"))];
@@ -31,13 +33,17 @@ async fn a_groups_settings_are_told_with_the_brokers_behind_them() {
         alter(&mut client, vec![change(GROUP, "g", &session)]).await,
         DONE
     );
-    let own = one(&mut client, GROUP, "g", SESSION).await;
-    assert_eq!(own.value.as_deref(), Some("50000"));
+    let overrides = describe_one(&mut client, GROUP, "g", SESSION).await;
+    assert_eq!(overrides.value.as_deref(), Some("50000"));
     assert_eq!(
-        (own.config_source, own.config_type, own.read_only),
+        (
+            overrides.config_source,
+            overrides.config_type,
+            overrides.read_only
+        ),
         (8, 3, false)
     );
-    let synonyms: Vec<(&str, Option<&str>, i8)> = own
+    let synonyms: Vec<(&str, Option<&str>, i8)> = overrides
         .synonyms
         .iter()
         .map(|synonym| (&*synonym.name, synonym.value.as_deref(), synonym.source))
@@ -49,15 +55,15 @@ async fn a_groups_settings_are_told_with_the_brokers_behind_them() {
             ("group.consumer.session.timeout.ms", Some("45000"), 5),
         ]
     );
-    let inherited = one(&mut client, GROUP, "g", HEARTBEAT).await;
+    let inherited = describe_one(&mut client, GROUP, "g", HEARTBEAT).await;
     assert_eq!(inherited.value.as_deref(), Some("6000"));
     assert_eq!(
         inherited.config_source, 4,
-        "what the broker was started with"
+        "the source is the static broker config"
     );
-    let of_nobody = one(&mut client, GROUP, "no such group", SESSION).await;
-    assert_eq!(of_nobody.value.as_deref(), Some("45000"));
-    assert_eq!(of_nobody.config_source, 5);
+    let unknown_group = describe_one(&mut client, GROUP, "no such group", SESSION).await;
+    assert_eq!(unknown_group.value.as_deref(), Some("45000"));
+    assert_eq!(unknown_group.config_source, 5);
     let all = describe(&mut client, GROUP, "g", &[]).await.configs;
     assert!(all.is_sorted_by_key(|config| config.name.to_string()));
     let names: Vec<&str> = all.iter().map(|config| &*config.name).collect();
@@ -67,12 +73,12 @@ async fn a_groups_settings_are_told_with_the_brokers_behind_them() {
         alter(&mut client, vec![change(GROUP, "g", &delete)]).await,
         DONE
     );
-    let gone = one(&mut client, GROUP, "g", SESSION).await;
-    assert_eq!(gone.value.as_deref(), Some("45000"));
+    let reset = describe_one(&mut client, GROUP, "g", SESSION).await;
+    assert_eq!(reset.value.as_deref(), Some("45000"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_is_kept_within_the_bounds_of_its_broker() {
+async fn group_configs_must_be_within_broker_bounds() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let cases = [
@@ -140,15 +146,15 @@ async fn a_group_is_kept_within_the_bounds_of_its_broker() {
             "Default group resources are not allowed.",
         ),
     ];
-    for (group, name, value, code, words) in cases {
-        let answer = set(&mut client, group, name, value).await;
-        assert_eq!(answer, (code, words.to_owned()));
+    for (group, name, value, code, message) in cases {
+        let result = set(&mut client, group, name, value).await;
+        assert_eq!(result, (code, message.to_owned()));
     }
-    assert_eq!(listed(&mut client, 1, &[GROUP]).await.1, []);
+    assert_eq!(list_resources(&mut client, 1, &[GROUP]).await.1, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn to_validate_is_not_to_set() {
+async fn validate_only_changes_nothing() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let right = change(GROUP, "g", &[(SET, SESSION, Some("50000"))]);
@@ -156,14 +162,14 @@ async fn to_validate_is_not_to_set() {
     let request = IncrementalAlterConfigsRequest::default()
         .with_resources(vec![right, wrong])
         .with_validate_only(true);
-    let responses = client.ask(1, &request).await.responses;
+    let responses = client.call(1, &request).await.responses;
     assert_eq!(error(responses[0].error_code), ErrorCode::None);
     assert_eq!(error(responses[1].error_code), ErrorCode::InvalidConfig);
-    assert_eq!(listed(&mut client, 1, &[GROUP]).await.1, []);
+    assert_eq!(list_resources(&mut client, 1, &[GROUP]).await.1, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_old_request_sets_a_group_anew() {
+async fn legacy_alter_configs_replaces_all_group_configs() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     assert_eq!(
@@ -178,126 +184,143 @@ async fn the_old_request_sets_a_group_anew() {
         .with_resource_name(text("g"))
         .with_configs(vec![config]);
     let request = AlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = client.ask(2, &request).await;
-    assert_eq!(error(answer.responses[0].error_code), ErrorCode::None);
-    let interval = one(&mut client, GROUP, "g", INTERVAL).await;
-    assert_eq!(interval.config_source, 5, "it was not named again");
-    let session = one(&mut client, GROUP, "g", SESSION).await;
+    let result = client.call(2, &request).await;
+    assert_eq!(error(result.responses[0].error_code), ErrorCode::None);
+    let interval = describe_one(&mut client, GROUP, "g", INTERVAL).await;
+    assert_eq!(
+        interval.config_source, 5,
+        "an omitted config is reset to its default"
+    );
+    let session = describe_one(&mut client, GROUP, "g", SESSION).await;
     assert_eq!(session.config_source, 8);
 }
 
-async fn listed(client: &mut Client, version: i16, kinds: &[i8]) -> (ErrorCode, Vec<(i8, String)>) {
+async fn list_resources(
+    client: &mut Client,
+    version: i16,
+    kinds: &[i8],
+) -> (ErrorCode, Vec<(i8, String)>) {
     let request = ListConfigResourcesRequest::default().with_resource_types(kinds.to_vec());
-    let response = client.ask(version, &request).await;
+    let response = client.call(version, &request).await;
     let resources = response.config_resources.iter();
-    let resources = resources.map(|one| (one.resource_type, one.resource_name.to_string()));
+    let resources = resources.map(|entry| (entry.resource_type, entry.resource_name.to_string()));
     (error(response.error_code), resources.collect())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_have_settings_is_listed_by_kind() {
+async fn config_resources_are_listed_by_type() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let odd = "a group / with, \"any\" characters: ä\n";
     for group in ["g", odd] {
-        let answer = set(&mut client, group, SESSION, "50000").await;
-        assert_eq!(answer.0, ErrorCode::None);
+        let result = set(&mut client, group, SESSION, "50000").await;
+        assert_eq!(result.0, ErrorCode::None);
     }
-    let of = |kind, name: &str| (kind, name.to_owned());
+    let resource = |kind, name: &str| (kind, name.to_owned());
     let all = [
-        of(GROUP, odd),
-        of(GROUP, "g"),
-        of(LOGGER, "1"),
-        of(BROKER, "1"),
-        of(TOPIC, "t"),
+        resource(GROUP, odd),
+        resource(GROUP, "g"),
+        resource(LOGGER, "1"),
+        resource(BROKER, "1"),
+        resource(TOPIC, "t"),
     ];
     assert_eq!(
-        listed(&mut client, 1, &[]).await,
+        list_resources(&mut client, 1, &[]).await,
         (ErrorCode::None, all.to_vec())
     );
     assert_eq!(
-        listed(&mut client, 1, &[TOPIC, GROUP]).await.1,
-        [of(GROUP, odd), of(GROUP, "g"), of(TOPIC, "t")]
+        list_resources(&mut client, 1, &[TOPIC, GROUP]).await.1,
+        [
+            resource(GROUP, odd),
+            resource(GROUP, "g"),
+            resource(TOPIC, "t")
+        ]
     );
     assert_eq!(
-        listed(&mut client, 1, &[TOPIC, 3]).await,
+        list_resources(&mut client, 1, &[TOPIC, 3]).await,
         (ErrorCode::UnsupportedVersion, vec![])
     );
     assert_eq!(
-        listed(&mut client, 0, &[]).await,
+        list_resources(&mut client, 0, &[]).await,
         (ErrorCode::None, vec![]),
-        "version 0 asks for client metrics"
+        "version 0 lists only client metrics resources"
     );
     let delete = [(DELETE, SESSION, None)];
     assert_eq!(
         alter(&mut client, vec![change(GROUP, odd, &delete)]).await,
         DONE
     );
-    assert_eq!(listed(&mut client, 1, &[GROUP]).await.1, [of(GROUP, "g")]);
+    assert_eq!(
+        list_resources(&mut client, 1, &[GROUP]).await.1,
+        [resource(GROUP, "g")]
+    );
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
-    let kept = one(&mut client, GROUP, "g", SESSION).await;
+    let kept = describe_one(&mut client, GROUP, "g", SESSION).await;
     assert_eq!(kept.value.as_deref(), Some("50000"), "after a restart");
 }
 
-/// What the coordinators of this broker go by comes to be that.
-async fn await_pace(broker: &Broker, group: &str, expected: Pace) {
-    let give_up = Instant::now() + Duration::from_secs(60);
+/// Waits until all of the broker's coordinators use the expected timing settings for the group.
+async fn wait_for_timing(broker: &Broker, group: &str, expected: GroupTiming) {
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let ready = broker.server.broker.groups.ready();
-        let paces: Vec<Pace> = ready
+        let timings: Vec<GroupTiming> = ready
             .iter()
-            .map(|coordinator| coordinator.look(|machine| machine.settings().pace(group)))
+            .map(|coordinator| coordinator.inspect(|machine| machine.settings().timing(group)))
             .collect();
-        if !paces.is_empty() && paces.iter().all(|pace| *pace == expected) {
+        if !timings.is_empty() && timings.iter().all(|timing| *timing == expected) {
             return;
         }
-        assert!(Instant::now() < give_up, "the pace of {group} is {paces:?}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the settings of {group}; they are {timings:?}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_that_run_go_by_what_is_set_on_them_and_on_the_broker() {
+async fn coordinators_apply_group_and_broker_config_changes() {
     let broker = Broker::start(&["offsets.topic.num.partitions=2"]).await;
     let mut client = broker.connect().await;
-    client.topic("__consumer_offsets", 2, &[]).await;
-    let of_all = Pace {
+    client.create_topic("__consumer_offsets", 2, &[]).await;
+    let defaults = GroupTiming {
         session_timeout_ms: 45_000,
         heartbeat_interval_ms: 5_000,
         assignment_interval_ms: 1_000,
     };
-    await_pace(&broker, "g", of_all).await;
-    let own = [
+    wait_for_timing(&broker, "g", defaults).await;
+    let overrides = [
         (SET, SESSION, Some("60000")),
         (SET, HEARTBEAT, Some("9000")),
     ];
     assert_eq!(
-        alter(&mut client, vec![change(GROUP, "g", &own)]).await,
+        alter(&mut client, vec![change(GROUP, "g", &overrides)]).await,
         DONE
     );
     let name = "group.consumer.assignment.interval.ms";
-    let of_broker = change(BROKER, "", &[(SET, name, Some("0"))]);
-    assert_eq!(alter(&mut client, vec![of_broker]).await, DONE);
-    let own = Pace {
+    let broker_change = change(BROKER, "", &[(SET, name, Some("0"))]);
+    assert_eq!(alter(&mut client, vec![broker_change]).await, DONE);
+    let overrides = GroupTiming {
         session_timeout_ms: 60_000,
         heartbeat_interval_ms: 9_000,
         assignment_interval_ms: 0,
     };
-    await_pace(&broker, "g", own).await;
-    let of_all = Pace {
+    wait_for_timing(&broker, "g", overrides).await;
+    let defaults = GroupTiming {
         assignment_interval_ms: 0,
-        ..of_all
+        ..defaults
     };
-    await_pace(&broker, "h", of_all).await;
+    wait_for_timing(&broker, "h", defaults).await;
     let broker = broker.restart().await;
-    await_pace(&broker, "g", own).await;
+    wait_for_timing(&broker, "g", overrides).await;
     let narrow = ["group.consumer.max.heartbeat.interval.ms=8000"];
     let broker = broker.restart_with(&narrow).await;
-    let within = Pace {
+    let clamped = GroupTiming {
         heartbeat_interval_ms: 8_000,
-        ..own
+        ..overrides
     };
-    await_pace(&broker, "g", within).await;
+    wait_for_timing(&broker, "g", clamped).await;
 }

@@ -1,4 +1,4 @@
-//! What clients are promised, through a real socket.
+//! Tests of the Kafka APIs, over a real socket.
 
 #![allow(clippy::unwrap_used)]
 
@@ -13,11 +13,11 @@ mod directories;
 mod epochs;
 mod group_configs;
 mod groups;
+mod harness;
 mod produce;
 mod producers;
 mod quotas;
 mod records;
-mod rig;
 mod telemetry;
 mod throttling;
 mod topics;

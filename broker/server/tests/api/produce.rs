@@ -1,6 +1,8 @@
-//! Produce: what is taken, what is refused, and what a topic's settings make of it.
+//! Produce: which batches are accepted or rejected, and how topic configs affect them.
 
-use crate::rig::{Broker, Client, TIMESTAMP_MS, batch, batch_with, error, name, produce_request};
+use crate::harness::{
+    Broker, Client, TIMESTAMP_MS, batch, batch_with, error, name, produce_request,
+};
 use bytes::{Bytes, BytesMut};
 use millrace_client::ClientConfig;
 use millrace_client::address::Address;
@@ -21,18 +23,18 @@ fn compressed(compression: Compression) -> Bytes {
     batch_with(settings, &["a", "b"])
 }
 
-async fn refused(client: &mut Client, topic: &str, records: Bytes) -> ErrorCode {
+async fn produce_error(client: &mut Client, topic: &str, records: Bytes) -> ErrorCode {
     let response = client.produce(topic, 0, records).await;
     assert_eq!(response.base_offset, -1);
     error(response.error_code)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_come_back_as_they_were_sent_in_every_version_and_codec() {
+async fn records_round_trip_in_every_version_and_codec() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    let id = client.describe("t").await.topic_id;
+    client.create_topic("t", 1, &[]).await;
+    let id = client.topic_metadata("t").await.topic_id;
     let mut offset = 0;
     for version in 3..=13 {
         let mut request = produce_request("t", 0, batch(&["a", "b"]), -1);
@@ -40,7 +42,7 @@ async fn records_come_back_as_they_were_sent_in_every_version_and_codec() {
             request.topic_data[0].name = name("");
             request.topic_data[0].topic_id = id;
         }
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let partition = &response.responses[0].partition_responses[0];
         assert_eq!(
             error(partition.error_code),
@@ -64,88 +66,90 @@ async fn records_come_back_as_they_were_sent_in_every_version_and_codec() {
         assert_eq!(
             header.attributes.compression(),
             Ok(compression),
-            "passed through"
+            "the producer's codec is preserved"
         );
         assert_eq!(client.values("t", 0, sent.base_offset).await, ["a", "b"]);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_of_three_acknowledgements_is_kept() {
+async fn only_acks_0_1_and_all_are_accepted() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     for acks in [1, -1] {
         let response = client
-            .ask(9, &produce_request("t", 0, batch(&["v"]), acks))
+            .call(9, &produce_request("t", 0, batch(&["v"]), acks))
             .await;
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     }
     client
         .send(9, &produce_request("t", 0, batch(&["v"]), 0))
         .await;
-    // Nothing is answered: the next answer is that of the next request.
+    // acks=0 gets no response, so the next response belongs to the next request.
     let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
-    while client.offset("t", 0, LATEST).await.offset < 3 {
+    while client.list_offset("t", 0, LATEST).await.offset < 3 {
         assert!(
             tokio::time::Instant::now() < deadline,
-            "waited for a record with acks=0"
+            "timed out waiting for the record sent with acks=0"
         );
     }
     let response = client
-        .ask(9, &produce_request("t", 0, batch(&["v"]), 2))
+        .call(9, &produce_request("t", 0, batch(&["v"]), 2))
         .await;
     let code = response.responses[0].partition_responses[0].error_code;
     assert_eq!(error(code), ErrorCode::InvalidRequiredAcks);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_acknowledgement_a_refusal_ends_the_connection() {
+async fn error_with_acks_0_closes_connection() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     client
         .send(9, &produce_request("no", 0, batch(&["v"]), 0))
         .await;
-    assert_eq!(client.frame().await, None);
+    assert_eq!(client.read_frame().await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_kept_is_refused_and_nothing_of_it_is_there() {
+async fn invalid_batches_are_rejected_and_not_stored() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[("max.message.bytes", "500")]).await;
+    client
+        .create_topic("t", 1, &[("max.message.bytes", "500")])
+        .await;
     let mut corrupt = batch(&["v"]).to_vec();
     *corrupt.last_mut().unwrap() ^= 1;
     assert_eq!(
-        refused(&mut client, "t", corrupt.into()).await,
+        produce_error(&mut client, "t", corrupt.into()).await,
         ErrorCode::CorruptMessage
     );
     let large = "v".repeat(600);
     assert_eq!(
-        refused(&mut client, "t", batch(&[&large])).await,
+        produce_error(&mut client, "t", batch(&[&large])).await,
         ErrorCode::MessageTooLarge
     );
     assert_eq!(
-        refused(&mut client, "t", Bytes::new()).await,
+        produce_error(&mut client, "t", Bytes::new()).await,
         ErrorCode::InvalidRecord
     );
     let two = [batch(&["a"]), batch(&["b"])].concat();
     assert_eq!(
-        refused(&mut client, "t", two.into()).await,
+        produce_error(&mut client, "t", two.into()).await,
         ErrorCode::InvalidRecord
     );
     let mut old = batch(&["v"]).to_vec();
     old[16] = 1;
     assert_eq!(
-        refused(&mut client, "t", old.into()).await,
+        produce_error(&mut client, "t", old.into()).await,
         ErrorCode::InvalidRecord
     );
     assert_eq!(
-        refused(&mut client, "no", batch(&["v"])).await,
+        produce_error(&mut client, "no", batch(&["v"])).await,
         ErrorCode::UnknownTopicOrPartition
     );
     let response = client
-        .ask(
+        .call(
             6,
             &produce_request("t", 0, compressed(Compression::Zstd), -1),
         )
@@ -154,76 +158,76 @@ async fn what_cannot_be_kept_is_refused_and_nothing_of_it_is_there() {
     assert_eq!(error(code), ErrorCode::UnsupportedCompressionType);
     let mut unknown_id: ProduceRequest = produce_request("", 0, batch(&["v"]), -1);
     unknown_id.topic_data[0].topic_id = uuid::Uuid::from_u128(7);
-    let response = client.ask(13, &unknown_id).await;
+    let response = client.call(13, &unknown_id).await;
     let code = response.responses[0].partition_responses[0].error_code;
     assert_eq!(error(code), ErrorCode::UnknownTopicId);
-    assert_eq!(client.offset("t", 0, LATEST).await.offset, 0);
-    client.fill("t", 0, 1).await;
+    assert_eq!(client.list_offset("t", 0, LATEST).await.offset, 0);
+    client.produce_records("t", 0, 1).await;
 }
 
-/// A sound batch with other bytes for its records.
+/// Returns the batch with its records replaced by `payload`, and a valid length and CRC.
 fn with_payload(batch: &[u8], payload: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(&batch[..HEADER_BYTES]);
     bytes.extend_from_slice(payload);
     let length = (bytes.len() - 12) as i32;
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
-    with_right_crc(bytes)
+    with_valid_crc(bytes)
 }
 
-/// The same with another count of records.
+/// Returns the batch with a different record count in its header, and a valid CRC.
 fn with_count(batch: &[u8], count: i32) -> Bytes {
     let mut bytes = BytesMut::from(batch);
     bytes[23..27].copy_from_slice(&(count - 1).to_be_bytes());
     bytes[57..61].copy_from_slice(&count.to_be_bytes());
-    with_right_crc(bytes)
+    with_valid_crc(bytes)
 }
 
-fn with_right_crc(mut bytes: BytesMut) -> Bytes {
+fn with_valid_crc(mut bytes: BytesMut) -> Bytes {
     let crc = crc32c::crc32c(&bytes[21..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     bytes.freeze()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_that_cannot_be_read_are_refused_in_every_codec() {
+async fn malformed_records_are_rejected_in_every_codec() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     use Compression::{Gzip, Lz4, None, Snappy, Zstd};
     for codec in [None, Gzip, Snappy, Lz4, Zstd] {
-        let sound = compressed(codec);
+        let valid = compressed(codec);
         let large = vec![0xa5; 300_000];
         for garbage in [
             &b"these are no records, and no codec wrote them"[..],
             &large,
         ] {
-            let sent = with_payload(&sound, garbage);
-            let code = refused(&mut client, "t", sent).await;
+            let sent = with_payload(&valid, garbage);
+            let code = produce_error(&mut client, "t", sent).await;
             assert_eq!(code, ErrorCode::InvalidRecord, "{codec:?}");
         }
         for count in [1, 3] {
-            let sent = with_count(&sound, count);
-            let code = refused(&mut client, "t", sent).await;
+            let sent = with_count(&valid, count);
+            let code = produce_error(&mut client, "t", sent).await;
             assert_eq!(code, ErrorCode::InvalidRecord, "{codec:?}: {count}");
         }
-        let mut damaged = sound.to_vec();
-        *damaged.last_mut().unwrap() ^= 1;
-        let code = refused(&mut client, "t", damaged.into()).await;
+        let mut corrupt = valid.to_vec();
+        *corrupt.last_mut().unwrap() ^= 1;
+        let code = produce_error(&mut client, "t", corrupt.into()).await;
         assert_eq!(code, ErrorCode::CorruptMessage, "{codec:?}");
     }
-    assert_eq!(client.offset("t", 0, LATEST).await.offset, 0);
-    client.fill("t", 0, 1).await;
+    assert_eq!(client.list_offset("t", 0, LATEST).await.offset, 0);
+    client.produce_records("t", 0, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_decompresses_to_too_much_is_refused_and_the_broker_goes_on() {
+async fn decompression_bomb_is_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let zeros = vec![0; 1 << 20];
     let mut bomb =
         millrace_wire::compression::Encoder::new(Compression::Gzip.into(), 0, Vec::new()).unwrap();
-    // A record that claims almost two gigabytes.
+    // A record that declares a length of almost 2 GB.
     bomb.write_all(&[
         0xf0, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0, 1, 0xc0, 0xff, 0xff, 0xff, 0x0f,
     ])
@@ -235,17 +239,19 @@ async fn what_decompresses_to_too_much_is_refused_and_the_broker_goes_on() {
         &with_payload(&compressed(Compression::Gzip), &bomb.finish().unwrap()),
         1,
     );
-    let code = refused(&mut client, "t", bomb).await;
+    let code = produce_error(&mut client, "t", bomb).await;
     assert_eq!(code, ErrorCode::MessageTooLarge);
-    client.fill("t", 0, 1).await;
+    client.produce_records("t", 0, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_says_what_kafkas_does() {
+async fn error_response_fields_match_kafka() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.topic("c", 1, &[("cleanup.policy", "compact")]).await;
+    client.create_topic("t", 1, &[]).await;
+    client
+        .create_topic("c", 1, &[("cleanup.policy", "compact")])
+        .await;
     let keys = |keys: &[Option<&[u8]>], timestamp_ms| {
         let mut batch = BatchBuilder::new(BatchSettings::default());
         for key in keys {
@@ -296,10 +302,14 @@ async fn a_refusal_says_what_kafkas_does() {
             none,
         ),
     ];
-    for (topic, records, code, is_told, log_start, indexes) in cases {
+    for (topic, records, code, has_message, log_start, indexes) in cases {
         let response = client.produce(topic, 0, records).await;
         assert_eq!(error(response.error_code), code, "{response:?}");
-        assert_eq!(response.error_message.is_some(), is_told, "{response:?}");
+        assert_eq!(
+            response.error_message.is_some(),
+            has_message,
+            "{response:?}"
+        );
         assert_eq!(response.log_start_offset, log_start, "{response:?}");
         let errors = &response.record_errors;
         let found: Vec<i32> = errors.iter().map(|error| error.batch_index).collect();
@@ -309,9 +319,9 @@ async fn a_refusal_says_what_kafkas_does() {
             .all(|error| error.batch_index_error_message.is_some());
         assert!(are_explained, "{errors:?}");
     }
-    // Versions before 8 have no place for any of it.
+    // Versions before 8 have no fields for error details.
     let response = client
-        .ask(
+        .call(
             7,
             &produce_request("t", 0, with_count(&batch(&["v"]), 2), -1),
         )
@@ -321,10 +331,10 @@ async fn a_refusal_says_what_kafkas_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_keep_the_order_of_requests_however_long_looking_at_them_takes() {
+async fn request_order_is_preserved_regardless_of_validation_time() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let large = "v".repeat(900_000);
     let gzip = BatchSettings {
         compression: Compression::Gzip,
@@ -343,10 +353,11 @@ async fn records_keep_the_order_of_requests_however_long_looking_at_them_takes()
         expected.push(name);
     }
     for n in 0..30 {
-        // Answers come in the order of requests, and the client counts them from the last.
-        let frame = client.frame().await.expect("an answer");
-        let ended = i32::from_be_bytes(*frame.first_chunk().unwrap());
-        assert_eq!(ended, client.last - 29 + n);
+        // Read raw frames, because `receive` expects the correlation ID of the latest request.
+        // Responses must arrive in request order.
+        let frame = client.read_frame().await.expect("receive a response");
+        let correlation_id = i32::from_be_bytes(*frame.first_chunk().unwrap());
+        assert_eq!(correlation_id, client.correlation_id - 29 + n);
     }
     let mut found = Vec::new();
     let mut offset = 0;
@@ -360,10 +371,10 @@ async fn records_keep_the_order_of_requests_however_long_looking_at_them_takes()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_timestamp_is_that_of_the_records() {
+async fn max_timestamp_is_recomputed_from_records() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let mut wrong = BytesMut::from(&batch(&["v"])[..]);
     let (mut header, _) = BatchMut::split_first(&mut wrong).unwrap();
     header.set_create_time(TIMESTAMP_MS + 5_000);
@@ -372,20 +383,20 @@ async fn the_largest_timestamp_is_that_of_the_records() {
     let header = BatchHeader::decode(&fetched).unwrap();
     assert_eq!(header.max_timestamp_ms, TIMESTAMP_MS);
     assert_eq!(client.values("t", 0, 0).await, ["v"]);
-    let found = client.offset("t", 0, TIMESTAMP_MS + 1).await;
+    let found = client.list_offset("t", 0, TIMESTAMP_MS + 1).await;
     assert_eq!(found.offset, -1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_timeout_is_for_other_replicas_and_there_are_none() {
+async fn timeout_is_ignored_with_single_replica() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     for timeout_ms in [0, -1, i32::MIN, 1] {
         for acks in [1, -1] {
             let mut request = produce_request("t", 0, batch(&["v"]), acks);
             request.timeout_ms = timeout_ms;
-            let response = client.ask(9, &request).await;
+            let response = client.call(9, &request).await;
             let partition = &response.responses[0].partition_responses[0];
             assert_eq!(error(partition.error_code), ErrorCode::None, "{timeout_ms}");
         }
@@ -393,8 +404,8 @@ async fn a_timeout_is_for_other_replicas_and_there_are_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_level_of_a_codec_is_the_topics_or_else_the_brokers() {
-    // Words in an order that does not repeat: what a match finder has to search for.
+async fn topic_compression_level_overrides_broker_default() {
+    // Pseudorandom words, so that a higher compression level finds more matches.
     let mut state = 1_u32;
     let text: String = std::iter::repeat_with(|| {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -404,9 +415,9 @@ async fn the_level_of_a_codec_is_the_topics_or_else_the_brokers() {
     .collect();
     let broker = Broker::start(&["compression.type=gzip", "compression.gzip.level=1"]).await;
     let mut client = broker.connect().await;
-    client.topic("low", 1, &[]).await;
+    client.create_topic("low", 1, &[]).await;
     client
-        .topic("high", 1, &[("compression.gzip.level", "9")])
+        .create_topic("high", 1, &[("compression.gzip.level", "9")])
         .await;
     let mut sizes = Vec::new();
     for topic in ["low", "high"] {
@@ -422,26 +433,28 @@ async fn the_level_of_a_codec_is_the_topics_or_else_the_brokers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_compacted_topic_takes_no_records_without_keys() {
+async fn compacted_topic_rejects_records_without_keys() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[("cleanup.policy", "compact")]).await;
+    client
+        .create_topic("t", 1, &[("cleanup.policy", "compact")])
+        .await;
     let mut keyless = BatchBuilder::new(BatchSettings::default());
     keyless.push(TIMESTAMP_MS, None, Some(b"v"));
     let keyless = keyless.build().unwrap();
     assert_eq!(
-        refused(&mut client, "t", keyless).await,
+        produce_error(&mut client, "t", keyless).await,
         ErrorCode::InvalidRecord
     );
-    client.fill("t", 0, 1).await;
+    client.produce_records("t", 0, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_append_time_is_the_brokers() {
+async fn log_append_time_uses_broker_clock() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     client
-        .topic("t", 1, &[("message.timestamp.type", "LogAppendTime")])
+        .create_topic("t", 1, &[("message.timestamp.type", "LogAppendTime")])
         .await;
     let sent = client.produce("t", 0, batch(&["v"])).await;
     assert!(sent.log_append_time_ms > TIMESTAMP_MS, "{sent:?}");
@@ -449,7 +462,7 @@ async fn log_append_time_is_the_brokers() {
     let header = BatchHeader::decode(&fetched).unwrap();
     assert_eq!(header.max_timestamp_ms, sent.log_append_time_ms);
     assert_eq!(header.attributes.timestamp_type(), TimestampType::LogAppend);
-    let found = client.offset("t", 0, sent.log_append_time_ms).await;
+    let found = client.list_offset("t", 0, sent.log_append_time_ms).await;
     assert_eq!(
         (found.offset, found.timestamp),
         (0, sent.log_append_time_ms)
@@ -457,10 +470,12 @@ async fn log_append_time_is_the_brokers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_asks_for_a_codec_keeps_records_in_it() {
+async fn records_are_recompressed_with_topic_codec() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[("compression.type", "gzip")]).await;
+    client
+        .create_topic("t", 1, &[("compression.type", "gzip")])
+        .await;
     for sent in [Compression::None, Compression::Zstd, Compression::Gzip] {
         let sent = client.produce("t", 0, compressed(sent)).await;
         assert_eq!(sent.error_code, 0);
@@ -476,21 +491,22 @@ async fn a_topic_that_asks_for_a_codec_keeps_records_in_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_that_our_client_sends_together_keep_their_order_up_to_one_that_is_refused() {
+async fn send_all_preserves_order_and_stops_at_first_rejected_record() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.topic("other", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
+    client.create_topic("other", 1, &[]).await;
     let address = Address::parse_list(&broker.server.addresses[0].1.to_string());
-    let ours = millrace_client::Client::new(ClientConfig::new(address.expect("an address")));
-    // Some have to wait for memory.
+    let native_client =
+        millrace_client::Client::new(ClientConfig::new(address.expect("valid address")));
+    // The buffer is small, so some records have to wait for memory.
     let config = ProducerConfig {
         batch_bytes: 200,
         buffer_bytes: 1_000,
         max_request_bytes: 1_000,
         ..ProducerConfig::default()
     };
-    let producer = Producer::new(ours, config).expect("a producer");
+    let producer = Producer::new(native_client, config).expect("create producer");
     let sent: Vec<String> = (0..200).map(|number| number.to_string()).collect();
     let mut records: Vec<_> = sent
         .iter()
@@ -499,9 +515,9 @@ async fn records_that_our_client_sends_together_keep_their_order_up_to_one_that_
     records.insert(7, ProducerRecord::new("other", "between"));
     records.extend([vec![0; 2_000], vec![0]].map(|value| ProducerRecord::new("t", value)));
     let mut deliveries = Vec::new();
-    let refused = producer.send_all(records, &mut deliveries).await;
+    let result = producer.send_all(records, &mut deliveries).await;
     assert_eq!(
-        refused.expect_err("too large").code(),
+        result.expect_err("the record is too large").code(),
         Some(ErrorCode::MessageTooLarge)
     );
     assert_eq!(deliveries.len(), 201);

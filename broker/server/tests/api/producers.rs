@@ -1,6 +1,6 @@
 //! InitProducerId, idempotent producers, DescribeProducers.
 
-use crate::rig::{Broker, Client, TIMESTAMP_MS, batch_with, error, name, text};
+use crate::harness::{Broker, Client, TIMESTAMP_MS, batch_with, error, name, text};
 use bytes::Bytes;
 use millrace_wire::messages::describe_producers_request::TopicRequest;
 use millrace_wire::messages::describe_producers_response::PartitionResponse;
@@ -15,13 +15,13 @@ async fn init(client: &mut Client, version: i16) -> i64 {
         .with_transactional_id(None)
         .with_producer_id(ProducerId(-1))
         .with_transaction_timeout_ms(60_000);
-    let response = client.ask(version, &request).await;
+    let response = client.call(version, &request).await;
     assert_eq!(error(response.error_code), ErrorCode::None);
     assert_eq!(response.producer_epoch, 0);
     *response.producer_id
 }
 
-fn numbered(producer_id: i64, epoch: i16, sequence: i32, values: &[&str]) -> Bytes {
+fn idempotent_batch(producer_id: i64, epoch: i16, sequence: i32, values: &[&str]) -> Bytes {
     let settings = BatchSettings {
         producer_id,
         producer_epoch: epoch,
@@ -31,13 +31,13 @@ fn numbered(producer_id: i64, epoch: i16, sequence: i32, values: &[&str]) -> Byt
     batch_with(settings, values)
 }
 
-async fn active(client: &mut Client, topic: &str, partition: i32) -> PartitionResponse {
+async fn describe_producers(client: &mut Client, topic: &str, partition: i32) -> PartitionResponse {
     let topic = TopicRequest::default()
         .with_name(name(topic))
         .with_partition_indexes(vec![partition]);
     let request = DescribeProducersRequest::default().with_topics(vec![topic]);
     client
-        .ask(0, &request)
+        .call(0, &request)
         .await
         .topics
         .remove(0)
@@ -46,7 +46,7 @@ async fn active(client: &mut Client, topic: &str, partition: i32) -> PartitionRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_producer_id_is_given_twice_not_even_after_a_restart() {
+async fn producer_ids_are_unique_across_restarts() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let mut ids = BTreeSet::new();
@@ -59,7 +59,7 @@ async fn no_producer_id_is_given_twice_not_even_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_wants_a_higher_epoch_gets_a_new_id() {
+async fn epoch_bump_request_returns_new_producer_id() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let id = init(&mut client, 4).await;
@@ -67,12 +67,12 @@ async fn who_wants_a_higher_epoch_gets_a_new_id() {
         .with_transactional_id(None)
         .with_producer_id(ProducerId(id))
         .with_producer_epoch(0);
-    let response = client.ask(4, &request).await;
+    let response = client.call(4, &request).await;
     assert_eq!(error(response.error_code), ErrorCode::None);
     assert_eq!(response.producer_epoch, 0);
     assert_ne!(*response.producer_id, id);
-    let half = request.with_producer_epoch(-1);
-    let response = client.ask(4, &half).await;
+    let id_without_epoch = request.with_producer_epoch(-1);
+    let response = client.call(4, &id_without_epoch).await;
     assert_eq!(error(response.error_code), ErrorCode::InvalidRequest);
     assert_eq!((*response.producer_id, response.producer_epoch), (-1, -1));
 }
@@ -85,67 +85,75 @@ async fn transactions_have_no_coordinator_yet() {
         .with_producer_id(ProducerId(-1))
         .with_transactional_id(Some(TransactionalId(text("t"))))
         .with_transaction_timeout_ms(60_000);
-    let code = client.ask(4, &request).await.error_code;
+    let code = client.call(4, &request).await.error_code;
     assert_eq!(error(code), ErrorCode::UnsupportedVersion);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_batch_is_answered_with_where_it_is_and_a_gap_is_refused() {
+async fn duplicate_batch_returns_original_offset_and_sequence_gap_is_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     let id = init(&mut client, 4).await;
     for (sequence, offset) in [(0, 0), (2, 2), (4, 4)] {
         let sent = client
-            .produce("t", 0, numbered(id, 0, sequence, &["a", "b"]))
+            .produce("t", 0, idempotent_batch(id, 0, sequence, &["a", "b"]))
             .await;
         assert_eq!((sent.error_code, sent.base_offset), (0, offset));
     }
-    let again = client
-        .produce("t", 0, numbered(id, 0, 2, &["a", "b"]))
+    let duplicate = client
+        .produce("t", 0, idempotent_batch(id, 0, 2, &["a", "b"]))
         .await;
-    assert_eq!((again.error_code, again.base_offset), (0, 2));
-    let gap = client.produce("t", 0, numbered(id, 0, 8, &["x"])).await;
+    assert_eq!((duplicate.error_code, duplicate.base_offset), (0, 2));
+    let gap = client
+        .produce("t", 0, idempotent_batch(id, 0, 8, &["x"]))
+        .await;
     assert_eq!(error(gap.error_code), ErrorCode::OutOfOrderSequenceNumber);
 
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
-    client.led("t").await;
-    let again = client
-        .produce("t", 0, numbered(id, 0, 4, &["a", "b"]))
+    client.wait_for_leaders("t").await;
+    let duplicate = client
+        .produce("t", 0, idempotent_batch(id, 0, 4, &["a", "b"]))
         .await;
     assert_eq!(
-        (again.error_code, again.base_offset),
+        (duplicate.error_code, duplicate.base_offset),
         (0, 4),
-        "known after a restart"
+        "duplicates are detected after a restart"
     );
-    let next = client.produce("t", 0, numbered(id, 0, 6, &["c"])).await;
+    let next = client
+        .produce("t", 0, idempotent_batch(id, 0, 6, &["c"]))
+        .await;
     assert_eq!((next.error_code, next.base_offset), (0, 6));
     assert_eq!(client.values("t", 0, 0).await.len(), 7);
-    let raised = client.produce("t", 0, numbered(id, 1, 0, &["d"])).await;
-    assert_eq!((raised.error_code, raised.base_offset), (0, 7));
-    let old = client.produce("t", 0, numbered(id, 0, 7, &["e"])).await;
+    let bumped = client
+        .produce("t", 0, idempotent_batch(id, 1, 0, &["d"]))
+        .await;
+    assert_eq!((bumped.error_code, bumped.base_offset), (0, 7));
+    let old = client
+        .produce("t", 0, idempotent_batch(id, 0, 7, &["e"]))
+        .await;
     assert_eq!(error(old.error_code), ErrorCode::InvalidProducerEpoch);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partition_tells_whom_it_remembers() {
+async fn describe_producers_lists_active_producers() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
+    client.create_topic("t", 1, &[]).await;
     assert!(
-        active(&mut client, "t", 0)
+        describe_producers(&mut client, "t", 0)
             .await
             .active_producers
             .is_empty()
     );
     let id = init(&mut client, 4).await;
     client
-        .produce("t", 0, numbered(id, 0, 0, &["a", "b"]))
+        .produce("t", 0, idempotent_batch(id, 0, 0, &["a", "b"]))
         .await;
-    let told = active(&mut client, "t", 0).await;
-    assert_eq!(told.active_producers.len(), 1);
-    let producer = &told.active_producers[0];
+    let described = describe_producers(&mut client, "t", 0).await;
+    assert_eq!(described.active_producers.len(), 1);
+    let producer = &described.active_producers[0];
     assert_eq!(producer.producer_id, ProducerId(id));
     assert_eq!((producer.producer_epoch, producer.last_sequence), (0, 1));
     assert_eq!(producer.last_timestamp, TIMESTAMP_MS);
@@ -161,7 +169,7 @@ async fn a_partition_tells_whom_it_remembers() {
         ("no", 0, ErrorCode::UnknownTopicOrPartition),
         ("a b", 0, ErrorCode::InvalidTopicException),
     ] {
-        let refused = active(&mut client, topic, partition).await;
-        assert_eq!(error(refused.error_code), code);
+        let rejected = describe_producers(&mut client, topic, partition).await;
+        assert_eq!(error(rejected.error_code), code);
     }
 }

@@ -1,6 +1,6 @@
-//! Quotas: how they are set and told, and what a client over its own sees.
+//! AlterClientQuotas and DescribeClientQuotas.
 
-use crate::rig::{Broker, Client, error, text};
+use crate::harness::{Broker, Client, error, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use millrace_wire::messages::describe_client_quotas_request::ComponentData;
@@ -12,10 +12,10 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-type Parts<'a> = &'a [(&'a str, Option<&'a str>)];
+type EntityParts<'a> = &'a [(&'a str, Option<&'a str>)];
 
-/// `None` takes the quota away.
-fn alteration(parts: Parts, ops: &[(&str, Option<f64>)]) -> EntryData {
+/// Builds an alteration for one entity. A value of `None` removes the quota.
+fn alteration(parts: EntityParts, ops: &[(&str, Option<f64>)]) -> EntryData {
     let parts = parts.iter().map(|(kind, name)| {
         EntityData::default()
             .with_entity_type(text(kind))
@@ -32,7 +32,7 @@ fn alteration(parts: Parts, ops: &[(&str, Option<f64>)]) -> EntryData {
         .with_ops(ops.collect())
 }
 
-/// The code and the words of each entry's answer.
+/// Alters quotas and returns each entry's error code and message.
 async fn alter(
     client: &mut Client,
     entries: Vec<EntryData>,
@@ -41,18 +41,18 @@ async fn alter(
     let request = AlterClientQuotasRequest::default()
         .with_entries(entries)
         .with_validate_only(validate_only);
-    let response = client.ask(1, &request).await;
+    let response = client.call(1, &request).await;
     let entries = response.entries.into_iter();
-    let told = entries.map(|entry| {
-        let words = entry.error_message.map(|words| words.to_string());
-        (error(entry.error_code), words.unwrap_or_default())
+    let results = entries.map(|entry| {
+        let message = entry.error_message.map(|message| message.to_string());
+        (error(entry.error_code), message.unwrap_or_default())
     });
-    told.collect()
+    results.collect()
 }
 
-pub async fn set(client: &mut Client, parts: Parts<'_>, key: &str, value: Option<f64>) {
-    let told = alter(client, vec![alteration(parts, &[(key, value)])], false).await;
-    assert_eq!(told, [(ErrorCode::None, String::new())]);
+pub async fn set(client: &mut Client, parts: EntityParts<'_>, key: &str, value: Option<f64>) {
+    let results = alter(client, vec![alteration(parts, &[(key, value)])], false).await;
+    assert_eq!(results, [(ErrorCode::None, String::new())]);
 }
 
 async fn describe(
@@ -69,19 +69,22 @@ async fn describe(
     let request = DescribeClientQuotasRequest::default()
         .with_components(components.collect())
         .with_strict(strict);
-    client.ask(1, &request).await
+    client.call(1, &request).await
 }
 
-/// `user=a,client-id=<default>: key=5`, one for each entity that is found.
-async fn found(
+/// Returns one line per matching entity, such as `user=a,client-id=<default>: key=5`.
+async fn matching_quotas(
     client: &mut Client,
     components: &[(&str, i8, Option<&str>)],
     strict: bool,
 ) -> Vec<String> {
     let response = describe(client, components, strict).await;
     assert_eq!(error(response.error_code), ErrorCode::None);
-    let entries = response.entries.expect("no error is there").into_iter();
-    let told = entries.map(|entry| {
+    let entries = response
+        .entries
+        .expect("a successful response has entries")
+        .into_iter();
+    let results = entries.map(|entry| {
         let parts = entry.entity.iter().map(|part| {
             let name = part.entity_name.as_deref().unwrap_or("<default>");
             format!("{}={name}", &*part.entity_type)
@@ -92,17 +95,17 @@ async fn found(
         let values: Vec<String> = values.collect();
         format!("{}: {}", parts.join(","), values.join(","))
     });
-    told.collect()
+    results.collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn quotas_are_found_by_exact_name_by_default_and_by_kind_after_a_restart_too() {
+async fn quotas_survive_restart_and_match_every_filter_type() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let rate = "producer_byte_rate";
     set(&mut client, &[("user", Some("a"))], rate, Some(1.0)).await;
     set(&mut client, &[("user", None)], rate, Some(2.0)).await;
-    let both: Parts = &[("client-id", Some("c")), ("user", Some("a"))];
+    let both: EntityParts = &[("client-id", Some("c")), ("user", Some("a"))];
     set(&mut client, both, rate, Some(3.0)).await;
     set(&mut client, both, "request_percentage", Some(0.5)).await;
     set(&mut client, &[("client-id", Some("c"))], rate, Some(4.0)).await;
@@ -119,27 +122,39 @@ async fn quotas_are_found_by_exact_name_by_default_and_by_kind_after_a_restart_t
         "user=a: producer_byte_rate=1",
         "user=<default>: producer_byte_rate=2",
     );
-    let of_both = "user=a,client-id=c: producer_byte_rate=3,request_percentage=0.5";
-    let of_client = "client-id=c: producer_byte_rate=4";
-    let of_ip = "ip=10.0.0.1: connection_creation_rate=5";
+    let user_and_client_quota = "user=a,client-id=c: producer_byte_rate=3,request_percentage=0.5";
+    let client_quota = "client-id=c: producer_byte_rate=4";
+    let ip_quota = "ip=10.0.0.1: connection_creation_rate=5";
     let exact = [("user", EXACT, Some("a"))];
-    assert_eq!(found(&mut client, &exact, true).await, [a]);
-    assert_eq!(found(&mut client, &exact, false).await, [a, of_both]);
-    let of_default = [("user", DEFAULT, None)];
-    assert_eq!(found(&mut client, &of_default, false).await, [default]);
+    assert_eq!(matching_quotas(&mut client, &exact, true).await, [a]);
+    assert_eq!(
+        matching_quotas(&mut client, &exact, false).await,
+        [a, user_and_client_quota]
+    );
+    let default_user = [("user", DEFAULT, None)];
+    assert_eq!(
+        matching_quotas(&mut client, &default_user, false).await,
+        [default]
+    );
     let any = [("user", SPECIFIED, None)];
-    assert_eq!(found(&mut client, &any, true).await, [default, a]);
+    assert_eq!(matching_quotas(&mut client, &any, true).await, [default, a]);
     let pair = [("user", SPECIFIED, None), ("client-id", EXACT, Some("c"))];
-    assert_eq!(found(&mut client, &pair, true).await, [of_both]);
-    let all = found(&mut client, &[], false).await;
-    assert_eq!(all, [of_ip, of_client, default, a, of_both]);
-    assert!(found(&mut client, &[], true).await.is_empty());
+    assert_eq!(
+        matching_quotas(&mut client, &pair, true).await,
+        [user_and_client_quota]
+    );
+    let all = matching_quotas(&mut client, &[], false).await;
+    assert_eq!(
+        all,
+        [ip_quota, client_quota, default, a, user_and_client_quota]
+    );
+    assert!(matching_quotas(&mut client, &[], true).await.is_empty());
     set(&mut client, &[("user", Some("a"))], rate, None).await;
-    assert!(found(&mut client, &exact, true).await.is_empty());
+    assert!(matching_quotas(&mut client, &exact, true).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_entity_is_changed_or_refused_as_a_whole() {
+async fn each_entity_is_altered_atomically() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let rate = "producer_byte_rate";
@@ -152,22 +167,22 @@ async fn each_entity_is_changed_or_refused_as_a_whole() {
         alteration(&[("user", Some("good"))], &[(rate, Some(9.0))]),
         alteration(&[("user", Some("gone"))], &[("nothing", None)]),
     ];
-    let told = alter(&mut client, entries, false).await;
-    let refused = |words: &str| (ErrorCode::InvalidRequest, words.to_owned());
+    let results = alter(&mut client, entries, false).await;
+    let rejected = |message: &str| (ErrorCode::InvalidRequest, message.to_owned());
     assert_eq!(
-        told,
+        results,
         [
-            refused("Ignoring duplicate entity ClientQuotaEntity(entries={user=good})"),
-            refused("Invalid configuration key nothing"),
+            rejected("Ignoring duplicate entity ClientQuotaEntity(entries={user=good})"),
+            rejected("Invalid configuration key nothing"),
             (ErrorCode::None, String::new()),
         ]
     );
-    let all = found(&mut client, &[], false).await;
+    let all = matching_quotas(&mut client, &[], false).await;
     assert_eq!(all, ["user=good: producer_byte_rate=1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_only_checked_is_not_set() {
+async fn validate_only_changes_nothing() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let entry = || {
@@ -176,13 +191,13 @@ async fn what_is_only_checked_is_not_set() {
             &[("request_percentage", Some(5.0))],
         )]
     };
-    let told = alter(&mut client, entry(), true).await;
-    assert_eq!(told, [(ErrorCode::None, String::new())]);
-    assert!(found(&mut client, &[], false).await.is_empty());
+    let results = alter(&mut client, entry(), true).await;
+    assert_eq!(results, [(ErrorCode::None, String::new())]);
+    assert!(matching_quotas(&mut client, &[], false).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_filter_that_cannot_be_is_refused_in_kafkas_words() {
+async fn invalid_filters_are_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let invalid = ErrorCode::InvalidRequest;
@@ -219,10 +234,10 @@ async fn a_filter_that_cannot_be_is_refused_in_kafkas_words() {
             "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
         ),
     ];
-    for (components, code, words) in cases {
+    for (components, code, message) in cases {
         let response = describe(&mut client, components, false).await;
         assert_eq!(error(response.error_code), code);
-        assert_eq!(response.error_message.as_deref(), Some(words));
+        assert_eq!(response.error_message.as_deref(), Some(message));
         assert_eq!(response.entries, None);
     }
 }

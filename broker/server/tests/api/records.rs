@@ -1,6 +1,6 @@
 //! DeleteRecords, ListOffsets, OffsetForLeaderEpoch.
 
-use crate::rig::{Broker, Client, TIMESTAMP_MS, error, list_offsets, name};
+use crate::harness::{Broker, Client, TIMESTAMP_MS, error, list_offsets, name};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use millrace_wire::messages::offset_for_leader_epoch_request::{
@@ -25,7 +25,7 @@ async fn delete(client: &mut Client, topic: &str, partition: i32, offset: i64) -
         .with_timeout_ms(30_000);
     let mut last = None;
     for version in 0..=2 {
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let result = &response.topics[0].partitions[0];
         last = Some((error(result.error_code), result.low_watermark));
     }
@@ -33,35 +33,37 @@ async fn delete(client: &mut Client, topic: &str, partition: i32, offset: i64) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_lies_below_a_deletion_is_gone() {
+async fn delete_records_advances_log_start_offset() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.fill("t", 0, 5).await;
+    client.create_topic("t", 1, &[]).await;
+    client.produce_records("t", 0, 5).await;
     assert_eq!(delete(&mut client, "t", 0, 3).await, (ErrorCode::None, 3));
-    assert_eq!(client.offset("t", 0, EARLIEST).await.offset, 3);
+    assert_eq!(client.list_offset("t", 0, EARLIEST).await.offset, 3);
     let code = client.fetch("t", 0, 2).await.error_code;
     assert_eq!(error(code), ErrorCode::OffsetOutOfRange);
     assert_eq!(client.values("t", 0, 3).await.len(), 2);
     assert_eq!(
         delete(&mut client, "t", 0, 1).await,
         (ErrorCode::None, 3),
-        "no way back"
+        "the log start offset never moves backward"
     );
     assert_eq!(delete(&mut client, "t", 0, -1).await, (ErrorCode::None, 5));
     assert!(client.values("t", 0, 5).await.is_empty());
-    client.fill("t", 0, 1).await;
-    assert_eq!(client.offset("t", 0, LATEST).await.offset, 6);
+    client.produce_records("t", 0, 1).await;
+    assert_eq!(client.list_offset("t", 0, LATEST).await.offset, 6);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deletion_that_cannot_be_is_refused() {
+async fn invalid_delete_records_is_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.topic("c", 1, &[("cleanup.policy", "compact")]).await;
-    client.fill("t", 0, 1).await;
-    client.fill("c", 0, 1).await;
+    client.create_topic("t", 1, &[]).await;
+    client
+        .create_topic("c", 1, &[("cleanup.policy", "compact")])
+        .await;
+    client.produce_records("t", 0, 1).await;
+    client.produce_records("c", 0, 1).await;
     let cases = [
         ("t", 0, 2, ErrorCode::OffsetOutOfRange),
         ("t", 0, -2, ErrorCode::OffsetOutOfRange),
@@ -70,17 +72,17 @@ async fn a_deletion_that_cannot_be_is_refused() {
         ("no", 0, 0, ErrorCode::UnknownTopicOrPartition),
     ];
     for (topic, partition, offset, code) in cases {
-        let refused = delete(&mut client, topic, partition, offset).await;
-        assert_eq!(refused, (code, -1), "{topic}-{partition} to {offset}");
+        let result = delete(&mut client, topic, partition, offset).await;
+        assert_eq!(result, (code, -1), "{topic}-{partition} to {offset}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_are_found_by_what_their_timestamps_stand_for() {
+async fn list_offsets_resolves_real_and_special_timestamps() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.fill("t", 0, 3).await;
+    client.create_topic("t", 1, &[]).await;
+    client.produce_records("t", 0, 3).await;
     let cases = [
         (LATEST, 3),
         (EARLIEST, 0),
@@ -90,24 +92,29 @@ async fn offsets_are_found_by_what_their_timestamps_stand_for() {
         (TIMESTAMP_MS + 1, -1),
     ];
     for (timestamp, offset) in cases {
-        let found = client.offset("t", 0, timestamp).await;
+        let found = client.list_offset("t", 0, timestamp).await;
         assert_eq!(error(found.error_code), ErrorCode::None);
         assert_eq!(found.offset, offset, "{timestamp}");
     }
-    let largest = client.offset("t", 0, MAX_TIMESTAMP).await;
+    let largest = client.list_offset("t", 0, MAX_TIMESTAMP).await;
     assert_eq!(largest.timestamp, TIMESTAMP_MS);
     for version in 1..=11 {
-        let found = client.ask(version, &list_offsets("t", 0, LATEST)).await;
+        let found = client.call(version, &list_offsets("t", 0, LATEST)).await;
         assert_eq!(found.topics[0].partitions[0].offset, 3, "version {version}");
     }
-    let early = client.ask(6, &list_offsets("t", 0, MAX_TIMESTAMP)).await;
-    let code = early.topics[0].partitions[0].error_code;
+    let old_version = client.call(6, &list_offsets("t", 0, MAX_TIMESTAMP)).await;
+    let code = old_version.topics[0].partitions[0].error_code;
     assert_eq!(error(code), ErrorCode::UnsupportedVersion);
-    let code = client.offset("t", 7, LATEST).await.error_code;
+    let code = client.list_offset("t", 7, LATEST).await.error_code;
     assert_eq!(error(code), ErrorCode::UnknownTopicOrPartition);
 }
 
-async fn end(client: &mut Client, version: i16, current: i32, epoch: i32) -> EpochEndOffset {
+async fn epoch_end_offset(
+    client: &mut Client,
+    version: i16,
+    current: i32,
+    epoch: i32,
+) -> EpochEndOffset {
     let partition = OffsetForLeaderPartition::default()
         .with_current_leader_epoch(current)
         .with_leader_epoch(epoch);
@@ -118,7 +125,7 @@ async fn end(client: &mut Client, version: i16, current: i32, epoch: i32) -> Epo
         .with_replica_id(BrokerId(-1))
         .with_topics(vec![topic]);
     client
-        .ask(version, &request)
+        .call(version, &request)
         .await
         .topics
         .remove(0)
@@ -127,32 +134,36 @@ async fn end(client: &mut Client, version: i16, current: i32, epoch: i32) -> Epo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_epoch_ends_where_the_next_begins_and_other_epochs_are_refused() {
+async fn epoch_ends_where_next_begins_and_wrong_current_epoch_is_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    client.topic("t", 1, &[]).await;
-    client.fill("t", 0, 3).await;
-    let first = client.led("t").await.partitions[0].leader_epoch;
+    client.create_topic("t", 1, &[]).await;
+    client.produce_records("t", 0, 3).await;
+    let first = client.wait_for_leaders("t").await.partitions[0].leader_epoch;
     assert_eq!(first, 0);
     for version in 2..=4 {
-        let found = end(&mut client, version, first, first).await;
+        let found = epoch_end_offset(&mut client, version, first, first).await;
         assert_eq!(error(found.error_code), ErrorCode::None);
         assert_eq!((found.leader_epoch, found.end_offset), (first, 3));
     }
-    let above = end(&mut client, 4, -1, first + 1).await;
+    let above = epoch_end_offset(&mut client, 4, -1, first + 1).await;
     assert_eq!((above.leader_epoch, above.end_offset), (-1, -1));
-    let code = end(&mut client, 4, first + 1, first).await.error_code;
+    let code = epoch_end_offset(&mut client, 4, first + 1, first)
+        .await
+        .error_code;
     assert_eq!(error(code), ErrorCode::UnknownLeaderEpoch);
 
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
-    let second = client.led("t").await.partitions[0].leader_epoch;
+    let second = client.wait_for_leaders("t").await.partitions[0].leader_epoch;
     assert_eq!(second, 1);
-    client.fill("t", 0, 2).await;
-    let old = end(&mut client, 4, second, first).await;
+    client.produce_records("t", 0, 2).await;
+    let old = epoch_end_offset(&mut client, 4, second, first).await;
     assert_eq!((old.leader_epoch, old.end_offset), (first, 3));
-    let new = end(&mut client, 4, second, second).await;
+    let new = epoch_end_offset(&mut client, 4, second, second).await;
     assert_eq!((new.leader_epoch, new.end_offset), (second, 5));
-    let code = end(&mut client, 4, first, first).await.error_code;
+    let code = epoch_end_offset(&mut client, 4, first, first)
+        .await
+        .error_code;
     assert_eq!(error(code), ErrorCode::FencedLeaderEpoch);
 }

@@ -1,7 +1,7 @@
-//! GetTelemetrySubscriptions, PushTelemetry, and the settings of client-metrics resources (KIP-714).
+//! GetTelemetrySubscriptions, PushTelemetry, and the configs of client metrics resources (KIP-714).
 
 use crate::configs::{DELETE, SET, alter, change, describe};
-use crate::rig::{Broker, Client, error, text};
+use crate::harness::{Broker, Client, error, text};
 use bytes::Bytes;
 use millrace_quota::telemetry::series::Series;
 use millrace_wire::compression::{Compression, compress};
@@ -14,25 +14,33 @@ use std::time::{Duration, Instant};
 
 const CLIENT_METRICS: i8 = 16;
 
-async fn set(client: &mut Client, of: &str, pairs: &[(&str, &str)]) -> (ErrorCode, String) {
+async fn set(
+    client: &mut Client,
+    resource_name: &str,
+    pairs: &[(&str, &str)],
+) -> (ErrorCode, String) {
     let changes: Vec<_> = pairs
         .iter()
         .map(|(name, value)| (SET, *name, Some(*value)))
         .collect();
-    let (code, words) = alter(client, vec![change(CLIENT_METRICS, of, &changes)]).await;
-    (code, words.unwrap_or_default())
+    let (code, message) = alter(
+        client,
+        vec![change(CLIENT_METRICS, resource_name, &changes)],
+    )
+    .await;
+    (code, message.unwrap_or_default())
 }
 
 async fn subscription(client: &mut Client, id: Uuid) -> GetTelemetrySubscriptionsResponse {
     let request = GetTelemetrySubscriptionsRequest::default().with_client_instance_id(id);
-    client.ask(0, &request).await
+    client.call(0, &request).await
 }
 
 async fn push(client: &mut Client, request: &PushTelemetryRequest) -> ErrorCode {
-    error(client.ask(0, request).await.error_code)
+    error(client.call(0, request).await.error_code)
 }
 
-/// A delta of a counter, as OTLP.
+/// Encodes a counter delta as OTLP.
 fn delta(name: &str, value: i64) -> Bytes {
     let field = |number: u8, data: &[u8]| [&[number << 3 | 2, data.len() as u8], data].concat();
     let attribute = [field(1, b"topic"), field(2, &field(1, b"t"))].concat();
@@ -44,30 +52,35 @@ fn delta(name: &str, value: i64) -> Bytes {
     field(1, &field(2, &field(2, &metric))).into()
 }
 
-fn shown(broker: &Broker) -> Vec<Series> {
-    broker.server.broker.telemetry.shown(Instant::now()).series
+fn exported_series(broker: &Broker) -> Vec<Series> {
+    broker
+        .server
+        .broker
+        .telemetry
+        .snapshot(Instant::now())
+        .series
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_clients_are_asked_for_is_set_and_told() {
+async fn subscriptions_can_be_altered_and_described() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let defaults = describe(&mut client, CLIENT_METRICS, "s", &[])
         .await
         .configs;
-    let told: Vec<(&str, Option<&str>, i8, i8)> = defaults
+    let described: Vec<(&str, Option<&str>, i8, i8)> = defaults
         .iter()
-        .map(|one| {
+        .map(|config| {
             (
-                &*one.name,
-                one.value.as_deref(),
-                one.config_source,
-                one.config_type,
+                &*config.name,
+                config.value.as_deref(),
+                config.config_source,
+                config.config_type,
             )
         })
         .collect();
     assert_eq!(
-        told,
+        described,
         [
             ("interval.ms", Some("300000"), 5, 3),
             ("match", Some(""), 5, 7),
@@ -117,10 +130,10 @@ async fn what_clients_are_asked_for_is_set_and_told() {
             "Subscription name can't be empty",
         ),
     ];
-    for (of, name, value, code, words) in cases {
+    for (resource_name, name, value, code, message) in cases {
         assert_eq!(
-            set(&mut client, of, &[(name, value)]).await,
-            (code, words.to_owned())
+            set(&mut client, resource_name, &[(name, value)]).await,
+            (code, message.to_owned())
         );
     }
     let broker = broker.restart().await;
@@ -134,24 +147,27 @@ async fn what_clients_are_asked_for_is_set_and_told() {
     );
     assert_eq!((own[0].config_source, own[0].synonyms.len()), (7, 1));
     let list = ListConfigResourcesRequest::default();
-    let listed = client.ask(0, &list).await.config_resources;
+    let listed = client.call(0, &list).await.config_resources;
     assert_eq!(listed.len(), 1);
     assert_eq!(&*listed[0].resource_name, "s");
     let delete = [(DELETE, "interval.ms", None), (DELETE, "match", None)];
-    let answer = alter(&mut client, vec![change(CLIENT_METRICS, "s", &delete)]).await;
-    assert_eq!(answer, (ErrorCode::None, None));
-    assert!(client.ask(0, &list).await.config_resources.is_empty());
+    let result = alter(&mut client, vec![change(CLIENT_METRICS, "s", &delete)]).await;
+    assert_eq!(result, (ErrorCode::None, None));
+    assert!(client.call(0, &list).await.config_resources.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
+async fn requested_metrics_are_accepted_and_exported() {
     let broker = Broker::start(&["telemetry.max.bytes=200"]).await;
     let mut client = broker.connect().await;
-    let nothing = subscription(&mut client, Uuid::nil()).await;
-    assert_eq!(error(nothing.error_code), ErrorCode::None);
-    assert!(!nothing.client_instance_id.is_nil(), "it is given an id");
-    assert!(nothing.requested_metrics.is_empty());
-    assert_eq!(nothing.push_interval_ms, 300_000);
+    let unsubscribed = subscription(&mut client, Uuid::nil()).await;
+    assert_eq!(error(unsubscribed.error_code), ErrorCode::None);
+    assert!(
+        !unsubscribed.client_instance_id.is_nil(),
+        "the broker assigns an instance ID"
+    );
+    assert!(unsubscribed.requested_metrics.is_empty());
+    assert_eq!(unsubscribed.push_interval_ms, 300_000);
     let pairs = [
         ("interval.ms", "100"),
         ("metrics", "org.a"),
@@ -161,17 +177,17 @@ async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
     let named = ApiVersionsRequest::default()
         .with_client_software_name(text("mine"))
         .with_client_software_version(text("1.0"));
-    client.ask(3, &named).await;
+    client.call(3, &named).await;
     let id = uuid::random();
-    let told = subscription(&mut client, id).await;
-    assert_eq!(told.client_instance_id, id);
+    let subscribed = subscription(&mut client, id).await;
+    assert_eq!(subscribed.client_instance_id, id);
     assert_eq!(
-        (told.push_interval_ms, told.telemetry_max_bytes),
+        (subscribed.push_interval_ms, subscribed.telemetry_max_bytes),
         (100, 200)
     );
-    assert_eq!(told.accepted_compression_types, [4, 3, 1, 2]);
-    assert_eq!(told.requested_metrics, [text("org.a")]);
-    assert!(told.delta_temporality);
+    assert_eq!(subscribed.accepted_compression_types, [4, 3, 1, 2]);
+    assert_eq!(subscribed.requested_metrics, [text("org.a")]);
+    assert!(subscribed.delta_temporality);
     let pause = || tokio::time::sleep(Duration::from_millis(110));
     let codecs = [
         Compression::None,
@@ -182,7 +198,7 @@ async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
     ];
     let request = PushTelemetryRequest::default()
         .with_client_instance_id(id)
-        .with_subscription_id(told.subscription_id);
+        .with_subscription_id(subscribed.subscription_id);
     for codec in codecs {
         let metrics = compress(codec, &delta("org.a.b", 2)).unwrap();
         let request = request
@@ -196,9 +212,9 @@ async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
         );
         pause().await;
     }
-    let unwanted = request.clone().with_metrics(delta("org.b", 2));
-    assert_eq!(push(&mut client, &unwanted).await, ErrorCode::None);
-    let of_one = Series {
+    let unrequested = request.clone().with_metrics(delta("org.b", 2));
+    assert_eq!(push(&mut client, &unrequested).await, ErrorCode::None);
+    let expected = Series {
         metric: "org.a.b".to_owned(),
         client_id: "test".to_owned(),
         instance: id,
@@ -206,7 +222,7 @@ async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
         is_counter: true,
         value: 10.0,
     };
-    assert_eq!(shown(&broker), [of_one]);
+    assert_eq!(exported_series(&broker), [expected]);
     pause().await;
     let bad = request.clone().with_metrics(Bytes::from_static(&[0xff; 4]));
     assert_eq!(push(&mut client, &bad).await, ErrorCode::InvalidRecord);
@@ -228,12 +244,15 @@ async fn a_client_pushes_what_it_is_asked_for_and_it_is_shown() {
     let last = request.clone().with_terminating(true);
     assert_eq!(push(&mut client, &last).await, ErrorCode::None);
     assert_eq!(push(&mut client, &last).await, ErrorCode::InvalidRequest);
-    let nobody = request.with_client_instance_id(Uuid::nil());
-    assert_eq!(push(&mut client, &nobody).await, ErrorCode::InvalidRequest);
+    let nil_instance = request.with_client_instance_id(Uuid::nil());
+    assert_eq!(
+        push(&mut client, &nil_instance).await,
+        ErrorCode::InvalidRequest
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_comes_too_soon_is_throttled() {
+async fn requests_before_push_interval_are_throttled() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     assert_eq!(
@@ -241,12 +260,12 @@ async fn a_client_that_comes_too_soon_is_throttled() {
         ErrorCode::None
     );
     let id = uuid::random();
-    let told = subscription(&mut client, id).await;
+    let subscribed = subscription(&mut client, id).await;
     let again = subscription(&mut client, id).await;
     assert_eq!(error(again.error_code), ErrorCode::ThrottlingQuotaExceeded);
     let request = PushTelemetryRequest::default()
         .with_client_instance_id(id)
-        .with_subscription_id(told.subscription_id)
+        .with_subscription_id(subscribed.subscription_id)
         .with_metrics(delta("a", 1));
     assert_eq!(push(&mut client, &request).await, ErrorCode::None);
     assert_eq!(
@@ -261,6 +280,10 @@ async fn a_client_that_comes_too_soon_is_throttled() {
         push(&mut client, &request).await,
         ErrorCode::UnknownSubscriptionId
     );
-    let told = subscription(&mut client, id).await;
-    assert_eq!(told.requested_metrics, [text("b")], "at once");
+    let subscribed = subscription(&mut client, id).await;
+    assert_eq!(
+        subscribed.requested_metrics,
+        [text("b")],
+        "a changed subscription is returned without throttling"
+    );
 }

@@ -1,11 +1,12 @@
-//! `millrace dump-log` on the files of a real broker: Kafka's lines, damage named with its place, and nothing changed.
+//! Runs `millrace dump-log` on the files of a real broker. The output must match Kafka's format,
+//! corruption must be reported with its position, and no file may be modified.
 
 use bytes::Bytes;
 use expect_test::{Expect, expect};
-use millrace_config::{BrokerConfig, Sources};
-use millrace_metadata::{Command, NewTopic, Placement};
-use millrace_partition::Role;
 use millrace_common::ports::Ack;
+use millrace_config::{BrokerConfig, ConfigSources};
+use millrace_metadata::{MetadataCommand, NewTopic, Placement};
+use millrace_partition::Role;
 use millrace_server::server::Server;
 use millrace_wire::record::{Headers, Record};
 use millrace_wire::uuid::Uuid;
@@ -16,17 +17,17 @@ use std::process::Output;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A directory that a broker has written to: topic `t` with two partitions.
-struct Written {
+/// A log directory written by a real broker. It contains topic `t` with two partitions.
+struct Fixture {
     dir: TempDir,
     server: Option<Server>,
 }
 
-impl Written {
-    async fn new() -> Written {
-        let dir = tempfile::tempdir().expect("a folder");
+impl Fixture {
+    async fn new() -> Fixture {
+        let dir = tempfile::tempdir().expect("create temporary directory");
         let overrides = [
             "node.id=1".to_owned(),
             "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
@@ -34,12 +35,12 @@ impl Written {
             "millrace.control.listener=".to_owned(),
             format!("log.dirs={}", dir.path().display()),
         ];
-        let sources = Sources {
+        let sources = ConfigSources {
             overrides: overrides.to_vec(),
-            ..Sources::default()
+            ..ConfigSources::default()
         };
-        let loaded = BrokerConfig::load(&sources).expect("the settings are right");
-        let server = Server::start(loaded.config).await.expect("it starts");
+        let loaded = BrokerConfig::load(&sources).expect("valid settings");
+        let server = Server::start(loaded.config).await.expect("start broker");
         let new = NewTopic {
             name: "t".to_owned(),
             id: Uuid::from_u128(7),
@@ -47,34 +48,41 @@ impl Written {
             placement: Placement::automatic(1, 0),
             configs: BTreeMap::new(),
         };
-        let made = server.broker.metadata.submit(Command::CreateTopic(new));
-        made.await.expect("the topic is made");
+        let created = server
+            .broker
+            .metadata
+            .submit(MetadataCommand::CreateTopic(new));
+        created.await.expect("create topic");
         let version = server.broker.metadata.image().version;
         let caught_up = server.broker.replicas.caught_up(version);
-        let caught_up = tokio::time::timeout(DEADLINE, caught_up);
-        caught_up.await.expect("replicas are made in time");
+        let caught_up = tokio::time::timeout(TIMEOUT, caught_up);
+        caught_up.await.expect("replicas are created in time");
         let server = Some(server);
-        Written { dir, server }
+        Fixture { dir, server }
     }
 
     async fn append(&self, partition: usize, batch: Bytes) {
-        let server = self.server.as_ref().expect("it runs");
-        let hosting = server.broker.replicas.hosting();
-        let topic = hosting.topic("t").expect("the topic is there");
-        let handle = topic.partitions[partition].clone().expect("it is served");
-        let leads = async {
+        let server = self.server.as_ref().expect("the broker is running");
+        let hosting = server.broker.replicas.hosted();
+        let topic = hosting.topic("t").expect("the topic exists");
+        let handle = topic.partitions[partition]
+            .clone()
+            .expect("the partition is online");
+        let became_leader = async {
             while handle.positions().role != Role::Leader {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let leads = tokio::time::timeout(DEADLINE, leads);
-        leads.await.expect("it leads in time");
+        let became_leader = tokio::time::timeout(TIMEOUT, became_leader);
+        became_leader
+            .await
+            .expect("the replica becomes leader in time");
         let appended = handle.append(batch, 1_000, Ack::Committed { voters: 1 });
-        appended.await.expect("appended");
+        appended.await.expect("append batch");
     }
 
     async fn stop(&mut self) {
-        let server = self.server.take().expect("it runs");
+        let server = self.server.take().expect("the broker is running");
         server.stop().await;
     }
 
@@ -86,33 +94,38 @@ impl Written {
         dump(file, options)
     }
 
-    /// What is printed for `file`, and behind it what is said and the exit code when there is either. How many bytes of the
-    /// metadata and of raft lie before a batch is chance, and the epoch is raft's.
+    /// Compares the dump of `file` with a snapshot. Stderr and the exit status are appended if
+    /// there is error output or the tool fails. Byte positions and raft state vary between runs, so
+    /// they are masked.
     fn check(&self, file: &Path, options: &[&str], expected: Expect) {
         let output = self.dump(file, options);
-        let mut shown = String::from_utf8(output.stdout).expect("text");
-        let said = String::from_utf8(output.stderr).expect("text");
-        if !said.is_empty() || !output.status.success() {
-            shown += &format!("{said}{}\n", output.status);
+        let mut stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");
+        let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
+        if !stderr.is_empty() || !output.status.success() {
+            stdout += &format!("{stderr}{}\n", output.status);
         }
-        check_positions(file, &shown);
-        let root = self.dir.path().canonicalize().expect("it is there");
-        let mut shown = shown.replace(&root.display().to_string(), "DIR");
+        check_positions(file, &stdout);
+        let root = self
+            .dir
+            .path()
+            .canonicalize()
+            .expect("canonicalize directory");
+        let mut stdout = stdout.replace(&root.display().to_string(), "DIR");
         for name in ["position", "partitionLeaderEpoch", "vote", "commit", "term"] {
-            shown = masked(&shown, name);
+            stdout = mask_field(&stdout, name);
         }
-        expected.assert_eq(&shown);
+        expected.assert_eq(&stdout);
     }
 }
 
-/// The number behind `name: `.
-fn number(line: &str, name: &str) -> Option<usize> {
+/// Returns the number after `name: `.
+fn field_value(line: &str, name: &str) -> Option<usize> {
     let (_, rest) = line.split_once(&format!("{name}: "))?;
     rest.split(' ').next()?.parse().ok()
 }
 
-/// With an N for each number behind `name: `.
-fn masked(text: &str, name: &str) -> String {
+/// Replaces each number after `name: ` with `N`.
+fn mask_field(text: &str, name: &str) -> String {
     let label = format!(" {name}: ");
     let mut parts = text.split(&label);
     let mut out = parts.next().unwrap_or_default().to_owned();
@@ -123,17 +136,17 @@ fn masked(text: &str, name: &str) -> String {
     out
 }
 
-/// Each batch is where its line says.
-fn check_positions(file: &Path, shown: &str) {
-    let bytes = std::fs::read(file).expect("a file");
-    for line in shown.lines().filter(|line| line.starts_with("baseOffset")) {
-        let position = number(line, "position").expect("a position");
-        let header = BatchHeader::decode(&bytes[position..]).expect("a batch");
+/// Checks that each batch is at the file position reported for it.
+fn check_positions(file: &Path, stdout: &str) {
+    let bytes = std::fs::read(file).expect("read file");
+    for line in stdout.lines().filter(|line| line.starts_with("baseOffset")) {
+        let position = field_value(line, "position").expect("line has a position");
+        let header = BatchHeader::decode(&bytes[position..]).expect("decode batch header");
         assert_eq!(
-            number(line, "baseOffset"),
+            field_value(line, "baseOffset"),
             Some(header.base_offset as usize)
         );
-        assert_eq!(number(line, "size"), Some(header.size_bytes));
+        assert_eq!(field_value(line, "size"), Some(header.size_bytes));
     }
 }
 
@@ -143,10 +156,10 @@ fn dump(file: &Path, options: &[&str]) -> Output {
         .arg(file)
         .args(options)
         .output()
-        .expect("the program runs")
+        .expect("run millrace")
 }
 
-fn plain(values: &[&str]) -> Bytes {
+fn plain_batch(values: &[&str]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchSettings::default());
     for (n, value) in values.iter().enumerate() {
         builder.push(100 + n as i64, None, Some(value.as_bytes()));
@@ -154,8 +167,8 @@ fn plain(values: &[&str]) -> Bytes {
     builder.build().expect("a valid batch")
 }
 
-/// With a key, headers and a tombstone, compressed, of an idempotent producer.
-fn rich() -> Bytes {
+/// Builds a compressed batch from an idempotent producer, with a key, headers and a tombstone.
+fn rich_batch() -> Bytes {
     let mut builder = BatchBuilder::new(BatchSettings {
         compression: Compression::Gzip,
         producer_id: 5,
@@ -175,15 +188,15 @@ fn rich() -> Bytes {
     builder.build().expect("a valid batch")
 }
 
-/// Names, lengths and checksums of all files below `dir`.
-fn contents(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
+/// Returns the length and checksum of every file under `dir`, by path.
+fn file_checksums(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
     let mut found = BTreeMap::new();
-    for entry in std::fs::read_dir(dir).expect("a folder") {
-        let path = entry.expect("an entry").path();
+    for entry in std::fs::read_dir(dir).expect("read directory") {
+        let path = entry.expect("read directory entry").path();
         match path.is_dir() {
-            true => found.extend(contents(&path)),
+            true => found.extend(file_checksums(&path)),
             false => {
-                let bytes = std::fs::read(&path).expect("a file");
+                let bytes = std::fs::read(&path).expect("read file");
                 found.insert(path, (bytes.len(), crc32c::crc32c(&bytes)));
             }
         }
@@ -191,30 +204,30 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
     found
 }
 
-fn position(file: &Path, needle: &str) -> usize {
-    let bytes = std::fs::read(file).expect("a file");
+fn find_position(file: &Path, needle: &str) -> usize {
+    let bytes = std::fs::read(file).expect("read file");
     let mut windows = bytes.windows(needle.len());
     let found = windows.position(|window| window == needle.as_bytes());
-    found.expect("it was written")
+    found.expect("the file contains the value")
 }
 
 fn flip_bit(file: &Path, at: usize) {
-    let mut bytes = std::fs::read(file).expect("a file");
+    let mut bytes = std::fs::read(file).expect("read file");
     bytes[at] ^= 4;
-    std::fs::write(file, bytes).expect("written");
+    std::fs::write(file, bytes).expect("write file");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
-    let mut written = Written::new().await;
-    written.append(0, plain(&["hello", "world"])).await;
-    written.append(1, rich()).await;
-    written.append(0, plain(&["again"])).await;
-    written.stop().await;
-    let before = contents(written.dir.path());
-    let segment = written.segment();
+async fn segment_is_dumped_per_partition_in_kafka_format() {
+    let mut fixture = Fixture::new().await;
+    fixture.append(0, plain_batch(&["hello", "world"])).await;
+    fixture.append(1, rich_batch()).await;
+    fixture.append(0, plain_batch(&["again"])).await;
+    fixture.stop().await;
+    let before = file_checksums(fixture.dir.path());
+    let segment = fixture.segment();
     let records = ["--topic-partition", "t-0,t-1"];
-    written.check(&segment, &records, expect![[r#"
+    fixture.check(&segment, &records, expect![[r#"
         Dumping DIR/log/00000000000000000001.log
         Topic partition: t-0
         Log starting offset: 0
@@ -225,7 +238,7 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
         Log starting offset: 0
         baseOffset: 0 lastOffset: 1 count: 2 baseSequence: 0 lastSequence: 1 producerId: 5 producerEpoch: 0 partitionLeaderEpoch: N isTransactional: false isControl: false deleteHorizonMs: OptionalLong.empty position: N CreateTime: 201 size: 109 magic: 2 compresscodec: gzip crc: 163535424 isvalid: true
     "#]]);
-    written.check(
+    fixture.check(
         &segment,
         &["--topic-partition", "t-0", "--print-data-log"],
         expect![[r#"
@@ -239,7 +252,7 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
             | offset: 2 CreateTime: 100 keySize: -1 valueSize: 5 sequence: -1 headerKeys: [] payload: again
         "#]],
     );
-    written.check(
+    fixture.check(
         &segment,
         &[
             "--topic-partition=t-1",
@@ -257,7 +270,7 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
             | key: k
         "#]],
     );
-    written.check(
+    fixture.check(
         &segment,
         &["--topic-partition", "t-0", "--max-bytes", "1"],
         expect![[r#"
@@ -267,7 +280,7 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
             baseOffset: 0 lastOffset: 1 count: 2 baseSequence: -1 lastSequence: -1 producerId: -1 producerEpoch: -1 partitionLeaderEpoch: N isTransactional: false isControl: false deleteHorizonMs: OptionalLong.empty position: N CreateTime: 101 size: 85 magic: 2 compresscodec: none crc: 2701005466 isvalid: true
         "#]],
     );
-    written.check(
+    fixture.check(
         &segment,
         &["--topic-partition", "t-0", "--print-raft"],
         expect![[r#"
@@ -282,8 +295,8 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
             baseOffset: 2 lastOffset: 2 count: 1 baseSequence: -1 lastSequence: -1 producerId: -1 producerEpoch: -1 partitionLeaderEpoch: N isTransactional: false isControl: false deleteHorizonMs: OptionalLong.empty position: N CreateTime: 100 size: 73 magic: 2 compresscodec: none crc: 4214800521 isvalid: true
         "#]],
     );
-    written.check(&segment, &["--verify-index-only"], expect![""]);
-    written.check(
+    fixture.check(&segment, &["--verify-index-only"], expect![""]);
+    fixture.check(
         &segment,
         &["--index-sanity-check"],
         expect![[r#"
@@ -291,55 +304,55 @@ async fn a_segment_is_shown_in_kafkas_lines_partition_by_partition() {
     "#]],
     );
     assert_eq!(
-        contents(written.dir.path()),
+        file_checksums(fixture.dir.path()),
         before,
         "dumping changes nothing"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_metadata_is_shown_as_json() {
-    let mut written = Written::new().await;
-    written.stop().await;
-    let output = written.dump(&written.segment(), &["--cluster-metadata-decoder"]);
-    let shown = String::from_utf8(output.stdout).expect("text");
-    let topic = shown.lines().find(|line| line.contains("TopicCreated"));
+async fn metadata_is_dumped_as_json() {
+    let mut fixture = Fixture::new().await;
+    fixture.stop().await;
+    let output = fixture.dump(&fixture.segment(), &["--cluster-metadata-decoder"]);
+    let stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");
+    let topic = stdout.lines().find(|line| line.contains("TopicCreated"));
     let (_, json) = topic
-        .expect("it is in the log")
+        .expect("the log contains the TopicCreated record")
         .split_once("payload: ")
-        .expect("decoded");
+        .expect("the record is decoded");
     assert_eq!(
         json,
         r#"{"data":{"configs":{},"name":"t","partitions":[{"adding":[],"group":1,"made":[],"peers":[1],"removing":[],"replicas":[1]},{"adding":[],"group":2,"made":[],"peers":[1],"removing":[],"replicas":[1]}],"topicId":"AAAAAAAAAAAAAAAAAAAABw"},"type":"TopicCreated"}"#
     );
     assert!(
-        shown
+        stdout
             .lines()
             .any(|line| line.contains(r#""type":"BrokerRegistered""#)),
-        "{shown}"
+        "{stdout}"
     );
     assert!(
-        shown.contains("Topic partition: __cluster_metadata-0"),
-        "{shown}"
+        stdout.contains("Topic partition: __cluster_metadata-0"),
+        "{stdout}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_is_shown_also_while_a_broker_runs_on_it() {
-    let mut written = Written::new().await;
-    written.append(0, plain(&["sealed"])).await;
-    written
+async fn directory_can_be_dumped_while_broker_is_running() {
+    let mut fixture = Fixture::new().await;
+    fixture.append(0, plain_batch(&["sealed"])).await;
+    fixture
         .server
         .as_ref()
-        .expect("it runs")
+        .expect("the broker is running")
         .broker
         .replicas
         .engine()
         .seal_all();
-    written.append(0, plain(&["fresh"])).await;
+    fixture.append(0, plain_batch(&["fresh"])).await;
     let options = ["--topic-partition", "t-0", "--print-data-log"];
-    let shown = |output: Output| String::from_utf8(output.stdout).expect("text");
-    let running = shown(written.dump(written.dir.path(), &options));
+    let stdout_of = |output: Output| String::from_utf8(output.stdout).expect("stdout is UTF-8");
+    let running = stdout_of(fixture.dump(fixture.dir.path(), &options));
     let lines: Vec<&str> = running
         .lines()
         .filter(|line| line.contains("payload"))
@@ -352,12 +365,15 @@ async fn a_directory_is_shown_also_while_a_broker_runs_on_it() {
         running.contains("families (sealed offsets 0 to 0)"),
         "{running}"
     );
-    assert_eq!(shown(written.dump(written.dir.path(), &options)), running);
+    assert_eq!(
+        stdout_of(fixture.dump(fixture.dir.path(), &options)),
+        running
+    );
 
-    written.append(0, plain(&["more"])).await;
-    written.stop().await;
-    let before = contents(written.dir.path());
-    let stopped = shown(written.dump(written.dir.path(), &options));
+    fixture.append(0, plain_batch(&["more"])).await;
+    fixture.stop().await;
+    let before = file_checksums(fixture.dir.path());
+    let stopped = stdout_of(fixture.dump(fixture.dir.path(), &options));
     assert_eq!(
         stopped
             .lines()
@@ -372,117 +388,117 @@ async fn a_directory_is_shown_also_while_a_broker_runs_on_it() {
         .collect();
     let from_tables: Vec<String> = tables
         .iter()
-        .map(|table| shown(written.dump(table, &options)))
+        .map(|table| stdout_of(fixture.dump(table, &options)))
         .collect();
-    let held: Vec<&String> = from_tables
+    let matching: Vec<&String> = from_tables
         .iter()
-        .filter(|shown| shown.contains("payload: sealed"))
+        .filter(|stdout| stdout.contains("payload: sealed"))
         .collect();
-    assert_eq!(held.len(), 1, "{from_tables:?}");
+    assert_eq!(matching.len(), 1, "{from_tables:?}");
     assert_eq!(
-        contents(written.dir.path()),
+        file_checksums(fixture.dir.path()),
         before,
         "dumping changes nothing"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_is_named_and_what_lies_behind_it_is_shown() {
-    let mut written = Written::new().await;
+async fn corruption_is_reported_and_later_records_are_dumped() {
+    let mut fixture = Fixture::new().await;
     for value in ["first", "second", "third"] {
-        written.append(0, plain(&[value])).await;
+        fixture.append(0, plain_batch(&[value])).await;
     }
-    written.stop().await;
-    let segment = written.segment();
-    let at = position(&segment, "second");
+    fixture.stop().await;
+    let segment = fixture.segment();
+    let at = find_position(&segment, "second");
     flip_bit(&segment, at);
-    let output = written.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
-    let shown = String::from_utf8(output.stdout).expect("text");
-    let payloads: Vec<&str> = shown
+    let output = fixture.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
+    let stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");
+    let payloads: Vec<&str> = stdout
         .lines()
         .filter_map(|line| line.split_once("payload: "))
         .map(|(_, payload)| payload)
         .collect();
-    assert_eq!(payloads, ["first", "third"], "{shown}");
-    let said = String::from_utf8(output.stderr).expect("text");
-    let position: usize = said
+    assert_eq!(payloads, ["first", "third"], "{stdout}");
+    let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
+    let position: usize = stderr
         .split_once("damaged at position ")
         .and_then(|(_, rest)| rest.split(':').next()?.parse().ok())
-        .unwrap_or_else(|| panic!("no position in {said}"));
+        .unwrap_or_else(|| panic!("no position in {stderr}"));
     assert!(
         (at - 200..at).contains(&position),
-        "{said}, the bit is at {at}"
+        "{stderr}; the flipped bit is at {at}"
     );
     assert!(
-        said.contains("00000000000000000001.log") && said.contains("checksum"),
-        "{said}"
+        stderr.contains("00000000000000000001.log") && stderr.contains("checksum"),
+        "{stderr}"
     );
     assert_eq!(output.status.code(), Some(1));
 
-    // Without its header the file still says which segment it is.
+    // Even with a corrupt header, the segment can still be identified and read.
     flip_bit(&segment, at);
     flip_bit(&segment, 3);
-    let output = written.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
-    let shown = String::from_utf8(output.stdout).expect("text");
+    let output = fixture.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
+    let stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");
     assert_eq!(
-        shown
+        stdout
             .lines()
             .filter(|line| line.contains("payload"))
             .count(),
         3,
-        "{shown}"
+        "{stdout}"
     );
-    let said = String::from_utf8(output.stderr).expect("text");
+    let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
     assert!(
-        said.contains("is damaged at position 0: the segment's header is invalid"),
-        "{said}"
+        stderr.contains("is damaged at position 0: the segment's header is invalid"),
+        "{stderr}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_tail_is_no_damage() {
-    let mut written = Written::new().await;
-    written.append(0, plain(&["first"])).await;
-    written.append(0, plain(&["last"])).await;
-    written.stop().await;
-    let segment = written.segment();
-    let at = position(&segment, "last");
-    let bytes = std::fs::read(&segment).expect("a file");
-    std::fs::write(&segment, &bytes[..at + 2]).expect("cut");
-    let before = contents(written.dir.path());
-    let output = written.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
-    let shown = String::from_utf8(output.stdout).expect("text");
+async fn torn_tail_is_not_corruption() {
+    let mut fixture = Fixture::new().await;
+    fixture.append(0, plain_batch(&["first"])).await;
+    fixture.append(0, plain_batch(&["last"])).await;
+    fixture.stop().await;
+    let segment = fixture.segment();
+    let at = find_position(&segment, "last");
+    let bytes = std::fs::read(&segment).expect("read file");
+    std::fs::write(&segment, &bytes[..at + 2]).expect("truncate file");
+    let before = file_checksums(fixture.dir.path());
+    let output = fixture.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
+    let stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");
     assert_eq!(
-        shown
+        stdout
             .lines()
             .filter(|line| line.contains("payload"))
             .count(),
         1,
-        "{shown}"
+        "{stdout}"
     );
     assert!(
-        shown.contains("invalid bytes at the end of 00000000000000000001.log"),
-        "{shown}"
+        stdout.contains("invalid bytes at the end of 00000000000000000001.log"),
+        "{stdout}"
     );
     assert!(output.status.success() && output.stderr.is_empty());
     assert_eq!(
-        contents(written.dir.path()),
+        file_checksums(fixture.dir.path()),
         before,
         "dumping changes nothing"
     );
 }
 
 #[test]
-fn what_is_no_file_of_a_broker_is_refused_by_name() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let root = dir.path().canonicalize().expect("it is there");
+fn unrecognized_files_are_rejected_by_name() {
+    let dir = tempfile::tempdir().expect("create temporary directory");
+    let root = dir.path().canonicalize().expect("canonicalize directory");
     let check = |name: &str, bytes: &[u8], expected: Expect| {
         let path = root.join(name);
-        std::fs::write(&path, bytes).expect("written");
+        std::fs::write(&path, bytes).expect("write file");
         let output = dump(&path, &[]);
         assert_eq!(output.status.code(), Some(1));
-        let said = String::from_utf8(output.stderr).expect("text");
-        expected.assert_eq(&said.replace(&root.display().to_string(), "DIR"));
+        let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
+        expected.assert_eq(&stderr.replace(&root.display().to_string(), "DIR"));
     };
     check(
         "00000000000000000000.log",
@@ -510,13 +526,16 @@ fn what_is_no_file_of_a_broker_is_refused_by_name() {
     );
     let missing = dump(&root.join("none"), &[]);
     assert_eq!(missing.status.code(), Some(1));
-    let folder = dump(&root, &[]);
-    let said = String::from_utf8(folder.stderr).expect("text");
-    assert!(said.contains("has the folders log and families"), "{said}");
-    let offsets = dump(&root, &["--offsets-decoder"]);
-    let said = String::from_utf8(offsets.stderr).expect("text");
+    let directory = dump(&root, &[]);
+    let stderr = String::from_utf8(directory.stderr).expect("stderr is UTF-8");
     assert!(
-        said.contains("this release keeps no __consumer_offsets"),
-        "{said}"
+        stderr.contains("has the folders log and families"),
+        "{stderr}"
+    );
+    let offsets = dump(&root, &["--offsets-decoder"]);
+    let stderr = String::from_utf8(offsets.stderr).expect("stderr is UTF-8");
+    assert!(
+        stderr.contains("this release keeps no __consumer_offsets"),
+        "{stderr}"
     );
 }

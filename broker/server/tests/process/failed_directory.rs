@@ -1,6 +1,7 @@
-//! A directory that fails while the broker runs: one of partitions takes these offline, that of the metadata ends the broker.
+//! Log directory failures at runtime. If a directory with only partitions fails, those partitions
+//! go offline. If the metadata directory fails, the broker shuts down.
 //!
-//! Writes fail because the running process may write no files any more (RLIMIT_FSIZE), from the moment on that the test says so.
+//! The test makes writes fail by lowering the running process's RLIMIT_FSIZE to zero.
 
 use crate::support::wait;
 
@@ -24,7 +25,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wait::wait_until;
 
-/// A broker in a process of its own, and what it logs.
+/// A broker process and its captured log.
 struct Broker {
     child: Child,
     log: Arc<Mutex<Vec<String>>>,
@@ -32,7 +33,7 @@ struct Broker {
 
 impl Broker {
     fn start(settings: &Path) -> Broker {
-        // A write beyond the limit raises a signal as well, which would end the process.
+        // Ignore SIGXFSZ, which a write beyond the limit raises and which would kill the process.
         let mut child = Command::new("sh")
             .args(["-c", r#"trap '' XFSZ; exec "$0" server "$1""#])
             .arg(env!("CARGO_BIN_EXE_millrace"))
@@ -40,20 +41,20 @@ impl Broker {
             .stderr(Stdio::piped())
             .spawn()
             .expect("the broker starts");
-        let stderr = BufReader::new(child.stderr.take().expect("it is piped"));
+        let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
         let log = Arc::new(Mutex::new(Vec::new()));
         let lines = log.clone();
         std::thread::spawn(move || {
             for line in stderr.lines().map_while(Result::ok) {
-                lines.lock().expect("no holder panics").push(line);
+                lines.lock().expect("lock is not poisoned").push(line);
             }
         });
         Broker { child, log }
     }
 
-    fn lines_with(&self, what: &str) -> Vec<String> {
-        let lines = self.log.lock().expect("no holder panics");
-        let found = lines.iter().filter(|line| line.contains(what));
+    fn lines_with(&self, text: &str) -> Vec<String> {
+        let lines = self.log.lock().expect("lock is not poisoned");
+        let found = lines.iter().filter(|line| line.contains(text));
         found.cloned().collect()
     }
 
@@ -64,16 +65,16 @@ impl Broker {
         let line = self.lines_with("\"listening\"").remove(0);
         let (_, rest) = line
             .split_once(r#""address":""#)
-            .expect("it says where it listens");
-        let (address, _) = rest.split_once('"').expect("a text");
-        let stream = TcpStream::connect(address).expect("it listens");
+            .expect("the log contains the listener address");
+        let (address, _) = rest.split_once('"').expect("the address is quoted");
+        let stream = TcpStream::connect(address).expect("connect to broker");
         stream
             .set_read_timeout(Some(Duration::from_secs(30)))
-            .expect("a limit");
+            .expect("set read timeout");
         Client { stream }
     }
 
-    /// From now on every write to a file fails.
+    /// Makes every subsequent file write by the broker fail.
     fn forbid_writes(&self) {
         let maximum = getrlimit(Resource::Fsize).maximum;
         let limit = Rlimit {
@@ -81,16 +82,16 @@ impl Broker {
             maximum,
         };
         let pid = Pid::from_child(&self.child);
-        prlimit(Some(pid), Resource::Fsize, limit).expect("limits can be lowered");
+        prlimit(Some(pid), Resource::Fsize, limit).expect("lower RLIMIT_FSIZE");
     }
 
     fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("it is our child").is_none()
+        self.child.try_wait().expect("poll child process").is_none()
     }
 
-    fn ended(&mut self) -> ExitStatus {
-        wait_until("the broker to end", || !self.is_running());
-        self.child.wait().expect("it is our child")
+    fn wait_for_exit(&mut self) -> ExitStatus {
+        wait_until("the broker to exit", || !self.is_running());
+        self.child.wait().expect("wait for child process")
     }
 }
 
@@ -108,29 +109,35 @@ struct Client {
 impl Client {
     fn send<R: Request>(&mut self, version: i16, request: &R) {
         let frame = encode_request(1, Some("test"), version, request);
-        let frame = frame.expect("the request can be written");
-        self.stream.write_all(&frame).expect("it is read");
+        let frame = frame.expect("encode request");
+        self.stream.write_all(&frame).expect("write request");
     }
 
-    fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+    fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.send(version, request);
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length).expect("an answer");
-        let length = usize::try_from(i32::from_be_bytes(length)).expect("a length");
+        self.stream
+            .read_exact(&mut length)
+            .expect("read response length");
+        let length =
+            usize::try_from(i32::from_be_bytes(length)).expect("non-negative frame length");
         let mut frame = vec![0; length];
-        self.stream.read_exact(&mut frame).expect("all of it");
+        self.stream.read_exact(&mut frame).expect("read response");
         let mut frame = bytes::Bytes::from(frame);
-        let api = ApiKey::try_from(R::KEY).expect("a known api");
-        decode_response_header(&mut frame, api, version).expect("a header");
-        decode_response::<R>(&mut frame, version).expect("it can be read")
+        let api = ApiKey::try_from(R::KEY).expect("known API key");
+        decode_response_header(&mut frame, api, version).expect("decode response header");
+        decode_response::<R>(&mut frame, version).expect("decode response")
     }
 
-    fn is_led(&mut self, topic: &str) -> bool {
-        let mut asked = MetadataRequestTopic::default();
-        asked.name = Some(name(topic));
-        let request = MetadataRequest::default().with_topics(Some(vec![asked]));
-        let topic = self.ask(12, &request).topics.remove(0);
-        topic.partitions.iter().all(|one| one.error_code == 0)
+    fn has_leader(&mut self, topic: &str) -> bool {
+        let mut requested = MetadataRequestTopic::default();
+        requested.name = Some(name(topic));
+        let request = MetadataRequest::default().with_topics(Some(vec![requested]));
+        let topic = self.call(12, &request).topics.remove(0);
+        topic
+            .partitions
+            .iter()
+            .all(|partition| partition.error_code == 0)
     }
 
     fn produce(&mut self, topic: &str) -> ErrorCode {
@@ -145,7 +152,7 @@ impl Client {
             .with_acks(-1)
             .with_timeout_ms(10_000)
             .with_topic_data(vec![topic]);
-        let mut response = self.ask(9, &request);
+        let mut response = self.call(9, &request);
         let partition = response.responses.remove(0).partition_responses.remove(0);
         ErrorCode::from(partition.error_code)
     }
@@ -164,8 +171,8 @@ fn new_topic(topic: &str) -> CreateTopicsRequest {
 }
 
 #[test]
-fn a_broker_goes_on_without_a_directory_but_not_without_that_of_the_metadata() {
-    let dir = tempfile::tempdir().expect("a folder");
+fn broker_survives_directory_failure_unless_it_holds_metadata() {
+    let dir = tempfile::tempdir().expect("create temporary directory");
     let directories = ["metadata", "partitions"].map(|name| dir.path().join(name));
     let [metadata, partitions] = directories
         .each_ref()
@@ -175,32 +182,33 @@ fn a_broker_goes_on_without_a_directory_but_not_without_that_of_the_metadata() {
         "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:0\nlog.dirs={metadata},{partitions}\n\
          millrace.metrics.listener=\nmillrace.control.listener=\nmillrace.min.free.bytes=0\n"
     );
-    std::fs::write(&settings, text).expect("settings can be written");
+    std::fs::write(&settings, text).expect("write settings file");
     let mut broker = Broker::start(&settings);
     let mut client = broker.connect();
 
-    // The directory that holds the fewest groups gets it: not that of the metadata, which is one.
-    let made = client.ask(7, &new_topic("t")).topics.remove(0);
-    assert_eq!(ErrorCode::from(made.error_code), ErrorCode::None);
-    wait_until("a leader", || client.is_led("t"));
+    // The partition goes to the directory with the fewest raft groups. The metadata directory
+    // already has one, so it is not chosen.
+    let created = client.call(7, &new_topic("t")).topics.remove(0);
+    assert_eq!(ErrorCode::from(created.error_code), ErrorCode::None);
+    wait_until("a leader", || client.has_leader("t"));
     assert_eq!(client.produce("t"), ErrorCode::None);
 
     broker.forbid_writes();
     assert_eq!(client.produce("t"), ErrorCode::KafkaStorageError);
-    let failed = "log shard failed";
-    wait_until("the failed directory to be named", || {
-        !broker.lines_with(failed).is_empty()
+    let failure_message = "log shard failed";
+    wait_until("the directory failure to be logged", || {
+        !broker.lines_with(failure_message).is_empty()
     });
-    assert!(broker.lines_with(failed)[0].contains(&partitions));
-    wait_until("it to be offline", || !client.is_led("t"));
+    assert!(broker.lines_with(failure_message)[0].contains(&partitions));
+    wait_until("the partition to go offline", || !client.has_leader("t"));
     assert!(broker.is_running());
 
     client.send(7, &new_topic("u"));
-    assert_eq!(broker.ended().code(), Some(1));
-    let said = || broker.lines_with("the directory of the metadata");
-    wait_until("its last lines", || !said().is_empty());
-    let said = said();
-    assert_eq!(said.len(), 1, "{said:?}");
-    assert!(said[0].contains(&metadata), "{said:?}");
-    assert!(said[0].contains("ERROR"), "{said:?}");
+    assert_eq!(broker.wait_for_exit().code(), Some(1));
+    let find_errors = || broker.lines_with("the directory of the metadata");
+    wait_until("the final log lines", || !find_errors().is_empty());
+    let errors = find_errors();
+    assert_eq!(errors.len(), 1, "{errors:?}");
+    assert!(errors[0].contains(&metadata), "{errors:?}");
+    assert!(errors[0].contains("ERROR"), "{errors:?}");
 }

@@ -1,16 +1,17 @@
-//! A file system that is really full: a small one of its own, mounted for the life of this process where that is permitted.
-//! Where it is not, the same rules are held against the in-memory disk's capacity, and the output says so.
+//! Tests a really full file system: a small tmpfs, mounted for the lifetime of a child process. If
+//! mounting is not permitted, the same rules are checked on the fake disk, and the output reports
+//! that.
 
 use crate::support::contents;
 use crate::support::wait;
 
 use bytes::Bytes;
 use contents::contents;
-use millrace_replica::{AppendError, Engine, EngineOptions, Handle};
-use millrace_partition::{Role, TopicConfig};
-use millrace_raft::Failure;
-use millrace_common::ports::{Ack, GroupId};
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Ack, GroupId};
+use millrace_partition::{Role, TopicConfig};
+use millrace_raft::RaftError;
+use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle};
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::path::Path;
@@ -18,29 +19,29 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 use wait::wait_until;
 
-/// The folder on which the file system is mounted, in a process that may.
-const MOUNTED: &str = "MILLRACE_FULL_DISK_DIR";
+/// The environment variable that passes the mount point to the child process.
+const MOUNT_DIR_ENV: &str = "MILLRACE_FULL_DISK_DIR";
 
-const THIS: &str = "a_full_disk_refuses_appends_and_nothing_else";
+const THIS_TEST: &str = "full_disk::full_disk_rejects_only_appends";
 
 const DISK_BYTES: u64 = 64 << 20;
 const MIN_FREE_BYTES: u64 = 16 << 20;
 
-const ALL: Ack = Ack::Committed { voters: 1 };
+const ACKS_ALL: Ack = Ack::Committed { voters: 1 };
 
 fn options(dir: &Path) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
-    options.shard.log = LogOptions {
+    options.log_dir.log = LogOptions {
         segment_bytes: 1 << 20,
         spare_segments: 1,
-        kept_bytes: 0,
+        max_retained_bytes: 0,
     };
-    options.shard.log_budget_bytes = 4 << 20;
-    options.shard.log_limit_bytes = 6 << 20;
-    options.shard.cache_bytes = 1 << 20;
-    options.shard.run_bytes = 1 << 20;
-    options.shard.packed_below_bytes = 64 << 10;
-    options.shard.min_free_bytes = MIN_FREE_BYTES;
+    options.log_dir.log_budget_bytes = 4 << 20;
+    options.log_dir.log_limit_bytes = 6 << 20;
+    options.log_dir.cache_bytes = 1 << 20;
+    options.log_dir.max_run_bytes = 1 << 20;
+    options.log_dir.packed_below_bytes = 64 << 10;
+    options.log_dir.min_free_bytes = MIN_FREE_BYTES;
     options
 }
 
@@ -69,23 +70,26 @@ fn runtime() -> tokio::runtime::Runtime {
         .expect("a runtime")
 }
 
-fn append(handle: &Handle, n: u64) -> Result<Offset, AppendError> {
-    let appended = runtime().block_on(handle.append(batch(n), 1_000, ALL))?;
+fn append(handle: &PartitionHandle, n: u64) -> Result<Offset, AppendError> {
+    let appended = runtime().block_on(handle.append(batch(n), 1_000, ACKS_ALL))?;
     Ok(appended.base_offset)
 }
 
-/// Appends until that is refused; how many were taken.
-fn fill(handle: &Handle) -> u64 {
+/// Appends until the disk is full, and returns the number of appends before the rejection.
+fn fill(handle: &PartitionHandle) -> u64 {
     let deadline = Instant::now() + Duration::from_secs(60);
     for n in 0.. {
-        assert!(Instant::now() < deadline, "the disk does not fill up");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the disk to fill up"
+        );
         match append(handle, n) {
             Ok(_) => {}
             Err(AppendError::DiskFull { min_free_bytes }) => {
                 assert_eq!(min_free_bytes, MIN_FREE_BYTES);
                 return n;
             }
-            Err(AppendError::Failed(Failure::Overloaded)) => {
+            Err(AppendError::Failed(RaftError::Overloaded)) => {
                 std::thread::sleep(Duration::from_millis(1));
             }
             Err(error) => panic!("append {n}: {error}"),
@@ -94,13 +98,13 @@ fn fill(handle: &Handle) -> u64 {
     unreachable!("the loop has no end")
 }
 
-fn appends_again(handle: &Handle) {
-    wait_until("room for appends", || append(handle, 0).is_ok());
+fn wait_until_appends_succeed(handle: &PartitionHandle) {
+    wait_until("free space for appends", || append(handle, 0).is_ok());
 }
 
-fn check_contents(handle: &Handle, taken: u64) {
-    let found = contents(handle).expect("reads go on");
-    assert_eq!(found.len() as u64, taken);
+fn check_contents(handle: &PartitionHandle, accepted: u64) {
+    let found = contents(handle).expect("reads still work");
+    assert_eq!(found.len() as u64, accepted);
     for (n, record) in found.iter().enumerate() {
         let expected = format!("{n}:");
         assert!(record.offset == n as i64 && record.key.is_none());
@@ -108,7 +112,7 @@ fn check_contents(handle: &Handle, taken: u64) {
     }
 }
 
-fn ready(handle: &Handle, records: i64) {
+fn wait_until_ready(handle: &PartitionHandle, records: i64) {
     wait_until("a leader", || {
         let positions = handle.positions();
         positions.role == Role::Leader && positions.high_watermark >= Offset(records)
@@ -116,18 +120,21 @@ fn ready(handle: &Handle, records: i64) {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_nothing_else() {
-    if let Some(mounted) = std::env::var_os(MOUNTED) {
+fn full_disk_rejects_only_appends() {
+    if let Some(mounted) = std::env::var_os(MOUNT_DIR_ENV) {
         return on_a_small_disk(Path::new(&mounted));
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("create a temp directory");
     let mount = format!(
-        r#"mount -t tmpfs -o size={DISK_BYTES} millrace "$0" || exit 77; exec "$1" {THIS} --exact --nocapture"#
+        r#"mount -t tmpfs -o size={DISK_BYTES} millrace "$0" || exit 77; exec "$1" {THIS_TEST} --exact --nocapture"#
     );
     let mounted = Command::new("unshare")
         .args(["--mount", "sh", "-c", &mount])
-        .args([dir.path(), &std::env::current_exe().expect("this program")])
-        .env(MOUNTED, dir.path())
+        .args([
+            dir.path(),
+            &std::env::current_exe().expect("the path of the test binary"),
+        ])
+        .env(MOUNT_DIR_ENV, dir.path())
         .output();
     match mounted {
         Ok(output) if output.status.success() => {
@@ -139,13 +146,16 @@ fn a_full_disk_refuses_appends_and_nothing_else() {
             String::from_utf8_lossy(&output.stderr)
         ),
         _ => {
-            println!("mounting a small file system is not permitted here: on the in-memory disk");
-            twin::refuses_and_goes_on();
+            println!(
+                "mounting a small file system is not permitted here; using the in-memory disk"
+            );
+            fake::check_rejects_and_recovers();
         }
     }
 }
 
-/// The test began: what failed then is no lack of permission.
+/// Returns true if the child started its test, so that a failure was not caused by missing
+/// permissions.
 fn was_permitted(output: &Output) -> bool {
     String::from_utf8_lossy(&output.stdout).contains("running 1 test")
 }
@@ -153,46 +163,52 @@ fn was_permitted(output: &Output) -> bool {
 fn on_a_small_disk(mounted: &Path) {
     let dir = mounted.join("data");
     let engine = open(&dir);
-    let made = engine.create(&[1, 2, 3].map(|id| (GroupId(id), config())));
-    let mut handles = made.expect("partitions are created");
-    handles.iter().for_each(|handle| ready(handle, 0));
-    append(&handles[1], 0).expect("there is room");
+    let created = engine.create(&[1, 2, 3].map(|id| (GroupId(id), config())));
+    let mut handles = created.expect("partitions are created");
+    handles
+        .iter()
+        .for_each(|handle| wait_until_ready(handle, 0));
+    append(&handles[1], 0).expect("the disk has free space");
 
-    // Refused before the disk is full, with room for what goes on.
-    let taken = fill(&handles[0]);
+    // Appends are rejected before the disk is completely full, which leaves space for other
+    // operations.
+    let accepted = fill(&handles[0]);
     let free = free_bytes(mounted);
-    assert!(taken > 100, "{taken} of 100 kB were taken");
+    assert!(
+        accepted > 100,
+        "only {accepted} appends of 100 kB were accepted"
+    );
     assert!(free > MIN_FREE_BYTES / 4, "{free} bytes are left");
     assert!(matches!(
         append(&handles[1], 1),
         Err(AppendError::DiskFull { .. })
     ));
 
-    // Reads go on.
-    check_contents(&handles[0], taken);
-    // So do new partitions, sealing, and a restart.
-    let visitor = engine.create(&[(GroupId(4), config())]).expect("created");
-    ready(&visitor[0], 0);
+    // Reads still work.
+    check_contents(&handles[0], accepted);
+    // Creating partitions, sealing and restarting also work.
+    let new_partition = engine.create(&[(GroupId(4), config())]).expect("created");
+    wait_until_ready(&new_partition[0], 0);
     engine.seal_all();
-    drop((visitor, handles, engine));
+    drop((new_partition, handles, engine));
     let engine = open(&dir);
     handles = [1, 2, 3, 4]
-        .map(|id| engine.partition(GroupId(id)).expect("it is there"))
+        .map(|id| engine.partition(GroupId(id)).expect("the partition exists"))
         .into();
-    ready(&handles[0], taken as i64);
-    check_contents(&handles[0], taken);
-    // What sealing gave back is used up first.
-    let taken = taken + fill(&handles[0]);
+    wait_until_ready(&handles[0], accepted as i64);
+    check_contents(&handles[0], accepted);
+    // Use up the space that sealing freed.
+    let accepted = accepted + fill(&handles[0]);
 
-    // DeleteRecords gives space back, and appends are taken.
-    let keep = taken as i64 - 50;
+    // DeleteRecords frees space, so appends are accepted again.
+    let keep = accepted as i64 - 50;
     let moved = runtime().block_on(handles[0].delete_records(Some(Offset(keep))));
     assert_eq!(moved.expect("records can be deleted"), Offset(keep));
     engine.run_retention();
-    appends_again(&handles[0]);
+    wait_until_appends_succeed(&handles[0]);
     assert!(contents(&handles[0]).expect("read").len() >= 51);
 
-    // So does retention by size.
+    // Retention by size also frees space.
     fill(&handles[1]);
     engine.set_config(
         GroupId(2),
@@ -206,43 +222,43 @@ fn on_a_small_disk(mounted: &Path) {
         append(&handles[1], 0).is_ok()
     });
 
-    // So does the deletion of a topic.
+    // Deleting a topic also frees space.
     engine.set_config(GroupId(2), config());
     fill(&handles[1]);
     engine.delete(GroupId(2)).expect("deleted");
-    appends_again(&handles[0]);
+    wait_until_appends_succeed(&handles[0]);
 
-    // Somebody else takes the last byte: nothing fails for good.
+    // If another process uses up all remaining space, nothing fails permanently.
     for n in 0..10 {
-        append(&handles[0], n).expect("there is room");
+        append(&handles[0], n).expect("the disk has free space");
     }
     let end = handles[0].positions().high_watermark;
-    let others = mounted.join("others");
-    fill_with_a_file(&others);
-    wait_until("the refusal", || {
+    let filler = mounted.join("others");
+    fill_with_a_file(&filler);
+    wait_until("appends to be rejected", || {
         matches!(append(&handles[2], 0), Err(AppendError::DiskFull { .. }))
     });
     let log_bytes = || engine.disk_bytes().expect("sizes").0;
     let before = log_bytes();
     engine.seal_all();
-    assert_eq!(log_bytes(), before, "there is no room for sealing");
-    assert!(contents(&handles[0]).is_ok(), "reads need no room");
+    assert_eq!(log_bytes(), before, "sealing has no space to run");
+    assert!(contents(&handles[0]).is_ok(), "reads need no free space");
     let start = Offset(end.0 - 2);
     let moved = runtime().block_on(handles[0].delete_records(Some(start)));
-    assert_eq!(moved.expect("a log start needs no room"), start);
+    assert_eq!(moved.expect("DeleteRecords needs no free space"), start);
     engine.run_retention();
-    std::fs::remove_file(&others).expect("room again");
-    appends_again(&handles[0]);
-    appends_again(&handles[2]);
+    std::fs::remove_file(&filler).expect("remove the filler file");
+    wait_until_appends_succeed(&handles[0]);
+    wait_until_appends_succeed(&handles[2]);
     engine.seal_all();
     engine.seal_all();
-    assert!(log_bytes() < before, "sealing goes on");
+    assert!(log_bytes() < before, "sealing resumes");
     let end = handles[0].positions().high_watermark;
     drop((handles, engine));
     let engine = open(&dir);
-    let handle = engine.partition(GroupId(1)).expect("it is there");
-    ready(&handle, end.0);
-    appends_again(&handle);
+    let handle = engine.partition(GroupId(1)).expect("the partition exists");
+    wait_until_ready(&handle, end.0);
+    wait_until_appends_succeed(&handle);
 }
 
 fn fill_with_a_file(path: &Path) {
@@ -254,30 +270,30 @@ fn fill_with_a_file(path: &Path) {
 
 fn free_bytes(path: &Path) -> u64 {
     use millrace_storage::disk::{Disk as _, OsDisk};
-    let disk = OsDisk::open(path.join("data/log")).expect("the log's folder");
-    disk.free_bytes().expect("the file system says")
+    let disk = OsDisk::open(path.join("data/log")).expect("open the log's directory");
+    disk.free_bytes().expect("read the free space")
 }
 
-/// The same rules without a file system: what the shard does when its disk has so many bytes.
-mod twin {
+/// Checks the same rules without a real file system, on a fake disk with limited capacity.
+mod fake {
     use super::MIN_FREE_BYTES;
     use bytes::Bytes;
-    use millrace_common::ports::{GroupId, GroupLog as _, Write};
-    use millrace_storage::disk::TwinDisk;
     use millrace_common::entry::{EntryHeader, EntryKind};
-    use millrace_storage::families::twin::TwinFamilies;
+    use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+    use millrace_storage::column_families::fake::FakeColumnFamilies;
+    use millrace_storage::disk::FakeDisk;
     use millrace_storage::log::LogOptions;
-    use millrace_storage::shard::{Shard, ShardOptions};
+    use millrace_storage::log_dir::{LogDir, LogDirOptions};
     use millrace_storage::{Error, log};
     use raft::eraftpb::Entry;
     use std::sync::Arc;
 
-    fn append(shard: &Shard) -> Result<(), Error> {
-        let mut log = shard.start(GroupId(1))?.log;
+    fn append(log_dir: &LogDir) -> Result<(), Error> {
+        let mut log = log_dir.start_state(GroupId(1))?.log;
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset: log.log_end(),
-            offsets: 1,
+            offset_count: 1,
             max_timestamp_ms: 0,
         };
         let entry = Entry {
@@ -287,55 +303,59 @@ mod twin {
             data: Bytes::from(vec![0; 100_000]),
             ..Entry::default()
         };
-        let write = Write {
+        let write = GroupWrite {
             entries: vec![entry],
-            ..Write::default()
+            ..GroupWrite::default()
         };
         log.stage(&write);
-        shard.append(&[(GroupId(1), write)])?;
-        shard.sync()
+        log_dir.append(&[(GroupId(1), write)])?;
+        log_dir.sync()
     }
 
-    pub fn refuses_and_goes_on() {
-        let disk = TwinDisk::new();
+    pub fn check_rejects_and_recovers() {
+        let disk = FakeDisk::new();
         disk.set_capacity(Some(super::DISK_BYTES));
-        let options = ShardOptions {
+        let options = LogDirOptions {
             log: LogOptions {
                 segment_bytes: 1 << 20,
                 spare_segments: 1,
-                kept_bytes: 0,
+                max_retained_bytes: 0,
             },
             min_free_bytes: MIN_FREE_BYTES,
-            ..ShardOptions::default()
+            ..LogDirOptions::default()
         };
-        let families = Arc::new(TwinFamilies::new());
-        let shard = Shard::open(Arc::new(disk.clone()), families, options, 1).expect("it opens");
-        shard.create(&[(GroupId(1), vec![1])]).expect("a group");
-        let mut taken = 0;
-        while shard.has_room() {
-            append(&shard).expect("there is room");
-            shard.refresh_room();
-            taken += 1;
+        let families = Arc::new(FakeColumnFamilies::new());
+        let log_dir = LogDir::open(Arc::new(disk.clone()), families, options, 1).expect("open");
+        log_dir.create(&[(GroupId(1), vec![1])]).expect("a group");
+        let mut accepted = 0;
+        while log_dir.has_free_space() {
+            append(&log_dir).expect("the disk has free space");
+            log_dir.refresh_free_space();
+            accepted += 1;
         }
-        assert!(taken > 100, "{taken} of 100 kB were taken");
-        // What may not be refused still goes in, until nothing does, and that is no failure.
-        let refused = loop {
-            if let Err(error) = append(&shard) {
+        assert!(
+            accepted > 100,
+            "only {accepted} appends of 100 kB were accepted"
+        );
+        // Writes that cannot be rejected still succeed until the disk is completely full, and even
+        // that does not fail the directory.
+        let rejected = loop {
+            if let Err(error) = append(&log_dir) {
                 break error;
             }
         };
         assert!(
-            matches!(refused, Error::Log(log::Error::Full { .. })),
-            "{refused}"
+            matches!(rejected, Error::Log(log::Error::Full { .. })),
+            "{rejected}"
         );
         disk.set_capacity(None);
-        shard.refresh_room();
-        assert!(shard.has_room());
-        append(&shard).expect("there is room again");
+        log_dir.refresh_free_space();
+        assert!(log_dir.has_free_space());
+        append(&log_dir).expect("the disk has free space again");
     }
 }
 
 #[test]
-fn the_in_memory_disk_refuses_and_goes_on_too() {
-    twin::refuses_and_goes_on();
+fn full_fake_disk_rejects_appends_and_recovers() {
+    fake::check_rejects_and_recovers();
 }

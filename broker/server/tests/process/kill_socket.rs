@@ -1,12 +1,13 @@
-//! `kill -9` of the broker under an idempotent producer that reaches it through a socket: nothing acknowledged is lost,
-//! nothing is there twice, and order is kept. `MILLRACE_TEST_FULL=1` makes it 200 rounds.
+//! Kills the broker with `kill -9` while an idempotent producer writes to it over a socket. No
+//! acknowledged record may be lost, duplicated or reordered. With `MILLRACE_TEST_FULL=1`, the test
+//! runs 200 rounds.
 
 use crate::support::server;
 
 use bytes::Bytes;
 use millrace_client::address::Address;
 use millrace_client::admin::NewTopic;
-use millrace_client::consumer::{Consumer, ConsumerConfig, Start};
+use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use rand::rngs::StdRng;
@@ -24,21 +25,22 @@ const ROUNDS_FULL: usize = 200;
 const TOPIC: &str = "killed";
 const PARTITIONS: i32 = 3;
 
-/// What takes longer has failed: deliveries wait for the broker to come back, not for the producer to give up.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The deadline for progress. Deliveries should wait only for the broker's restart, not for the
+/// producer's own timeout.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What was acknowledged: by partition and offset, the number of the record.
+/// The number carried by each acknowledged record, by partition and offset.
 type Acknowledged = Arc<Mutex<BTreeMap<(i32, i64), u64>>>;
 
-/// The settings of a broker by itself.
-fn alone(port: u16) -> String {
+/// Returns the config of a single-node broker.
+fn single_node_config(port: u16) -> String {
     format!("node.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\n")
 }
 
 fn client(address: SocketAddr) -> Client {
     let address = Address::new(address.ip().to_string(), address.port());
     let mut config = ClientConfig::new(vec![address]);
-    // The broker is back within a moment.
+    // The broker restarts quickly.
     config.retry_backoff = Duration::from_millis(5);
     config.retry_backoff_max = Duration::from_millis(50);
     Client::new(config)
@@ -52,11 +54,15 @@ async fn create_topic(client: &Client) {
         assignment: Vec::new(),
         configs: Vec::new(),
     };
-    let made = client.create_topics(&[topic], false).await;
-    made.expect("an answer").remove(0).expect("a topic");
+    let created = client.create_topics(&[topic], false).await;
+    created
+        .expect("a response")
+        .remove(0)
+        .expect("the topic is created");
 }
 
-/// Sends numbers, one after another, to the partitions in turn, until told to stop; returns how many. Each must be acknowledged.
+/// Sends consecutive numbers to the partitions round-robin until `stop` is set, and returns the
+/// count. Every record must be acknowledged.
 async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBool>) -> u64 {
     let config = ProducerConfig {
         linger: Duration::from_millis(1),
@@ -69,38 +75,43 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
         let partition = (number % PARTITIONS as u64) as i32;
         let mut record = ProducerRecord::new(TOPIC, Bytes::from(number.to_string()));
         record.partition = Some(partition);
-        let delivery = producer.send(record).await.expect("it is taken");
+        let delivery = producer
+            .send(record)
+            .await
+            .expect("the producer accepts the record");
         let acknowledged = acknowledged.clone();
         deliveries.spawn(async move {
             let at = delivery.wait().await;
-            let at = at.unwrap_or_else(|error| panic!("record {number} is given up: {error}"));
+            let at =
+                at.unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
             assert_eq!(at.partition.partition, partition);
-            // All that was sent before to this partition is there before it.
+            // All records sent earlier to this partition must precede this one.
             let expected = (number / PARTITIONS as u64) as i64;
             assert_eq!(
                 at.offset, expected,
                 "record {number} of partition {partition}"
             );
-            let mut acknowledged = acknowledged.lock().expect("nobody panicked");
+            let mut acknowledged = acknowledged.lock().expect("lock poisoned");
             acknowledged.insert((partition, at.offset), number);
         });
         number += 1;
         while let Some(done) = deliveries.try_join_next() {
-            done.expect("it was delivered");
+            done.expect("the record is delivered");
         }
-        // Many requests, and few records: it is requests that are torn.
+        // Send many small requests, because a kill interrupts requests, not records.
         if number.is_multiple_of(20) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
     producer.close().await;
     while let Some(done) = deliveries.join_next().await {
-        done.expect("it was delivered");
+        done.expect("the record is delivered");
     }
     number
 }
 
-/// Reads on, and checks that offsets are dense and each partition's numbers ascend, none left out.
+/// Reads incrementally, and checks that offsets have no gaps and that each partition's numbers
+/// ascend with none missing.
 struct Reader {
     next_offset: [i64; PARTITIONS as usize],
     next_number: [u64; PARTITIONS as usize],
@@ -114,7 +125,7 @@ impl Reader {
         }
     }
 
-    /// Reads until `upto` (by partition, the offset behind the last) is there, checking each record.
+    /// Reads and verifies records until each partition reaches its end offset in `upto`.
     async fn read(
         &mut self,
         client: &Client,
@@ -123,15 +134,15 @@ impl Reader {
     ) {
         let mut consumer = Consumer::new(client.clone(), ConsumerConfig::default());
         let from = (0..PARTITIONS).map(|partition| {
-            let start = Start::Offset(self.next_offset[partition as usize]);
+            let start = StartPosition::Offset(self.next_offset[partition as usize]);
             (TopicPartition::new(TOPIC, partition), start)
         });
         consumer.assign(from.collect::<Vec<_>>());
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + PROGRESS_TIMEOUT;
         while (0..upto.len()).any(|at| self.next_offset[at] < upto[at]) {
             assert!(
                 Instant::now() < deadline,
-                "waited {PATIENCE:?} to read up to {upto:?}, and came to {:?}",
+                "timed out after {PROGRESS_TIMEOUT:?} reading up to {upto:?}; reached {:?}",
                 self.next_offset
             );
             for record in consumer
@@ -145,18 +156,21 @@ impl Reader {
                     .ok()
                     .and_then(|text| text.parse().ok())
                     .expect("a number");
-                let place = format!("partition {at} offset {}", record.offset);
+                let position = format!("partition {at} offset {}", record.offset);
                 assert_eq!(
                     record.offset, self.next_offset[at],
-                    "{place}: offsets are dense"
+                    "{position}: gap in offsets"
                 );
                 assert_eq!(
                     number, self.next_number[at],
-                    "{place}: nothing lost, twice or moved"
+                    "{position}: a record was lost, duplicated or reordered"
                 );
-                let known = known.lock().expect("nobody panicked");
+                let known = known.lock().expect("lock poisoned");
                 if let Some(acknowledged) = known.get(&(record.partition, record.offset)) {
-                    assert_eq!(*acknowledged, number, "{place} was acknowledged as another");
+                    assert_eq!(
+                        *acknowledged, number,
+                        "{position} was acknowledged for a different record"
+                    );
                 }
                 self.next_offset[at] += 1;
                 self.next_number[at] += PARTITIONS as u64;
@@ -165,18 +179,18 @@ impl Reader {
     }
 }
 
-/// By partition, the offset behind the last that was acknowledged.
-fn ends(acknowledged: &Acknowledged) -> [i64; PARTITIONS as usize] {
-    let mut ends = [0; PARTITIONS as usize];
-    for (partition, offset) in acknowledged.lock().expect("nobody panicked").keys() {
-        let end = &mut ends[*partition as usize];
+/// Returns the offset after the last acknowledged record of each partition.
+fn acknowledged_end_offsets(acknowledged: &Acknowledged) -> [i64; PARTITIONS as usize] {
+    let mut acknowledged_end_offsets = [0; PARTITIONS as usize];
+    for (partition, offset) in acknowledged.lock().expect("lock poisoned").keys() {
+        let end = &mut acknowledged_end_offsets[*partition as usize];
         *end = (*end).max(offset + 1);
     }
-    ends
+    acknowledged_end_offsets
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_before_a_kill_is_there_once_and_in_order() {
+async fn acknowledged_records_survive_a_kill_exactly_once_and_in_order() {
     let seed = match std::env::var("MILLRACE_SEED") {
         Ok(seed) => seed.parse().expect("a number"),
         Err(_) => rand::random(),
@@ -187,8 +201,8 @@ async fn what_was_acknowledged_before_a_kill_is_there_once_and_in_order() {
     };
     println!("{rounds} rounds of seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    let directory = tempfile::tempdir().expect("a folder");
-    let mut server = ServerProcess::start(directory.path(), &alone(0));
+    let directory = tempfile::tempdir().expect("create a temp directory");
+    let mut server = ServerProcess::start(directory.path(), &single_node_config(0));
     let port = server.address.port();
     let client = client(server.address);
     create_topic(&client).await;
@@ -198,39 +212,45 @@ async fn what_was_acknowledged_before_a_kill_is_there_once_and_in_order() {
     let producing = tokio::spawn(produce(client.clone(), acknowledged.clone(), stop.clone()));
     let mut reader = Reader::new();
     for round in 0..rounds {
-        let before = acknowledged.lock().expect("nobody panicked").len();
+        let before = acknowledged.lock().expect("lock poisoned").len();
         // A round in which nothing is acknowledged would prove nothing.
-        let deadline = Instant::now() + PATIENCE;
-        while acknowledged.lock().expect("nobody panicked").len() < before + 50 {
+        let deadline = Instant::now() + PROGRESS_TIMEOUT;
+        while acknowledged.lock().expect("lock poisoned").len() < before + 50 {
             assert!(
                 Instant::now() < deadline && !producing.is_finished(),
-                "round {round}: waited for 50 acknowledgements more than {before}: {}",
+                "round {round}: timed out waiting for 50 more acknowledgments after {before}: {}",
                 server.log()
             );
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         tokio::time::sleep(Duration::from_micros(random.random_range(0..50_000))).await;
         drop(server);
-        let promised = ends(&acknowledged);
+        let acked_ends = acknowledged_end_offsets(&acknowledged);
         let path = directory.path().to_owned();
-        let start = move || ServerProcess::start(&path, &alone(port));
-        server = tokio::task::spawn_blocking(start).await.expect("it starts");
-        reader.read(&client, promised, &acknowledged).await;
+        let start = move || ServerProcess::start(&path, &single_node_config(port));
+        server = tokio::task::spawn_blocking(start)
+            .await
+            .expect("the broker starts");
+        reader.read(&client, acked_ends, &acknowledged).await;
     }
     stop.store(true, Ordering::Relaxed);
     let sent = producing.await.expect("everything is delivered");
-    let all = acknowledged.lock().expect("nobody panicked").len() as u64;
-    assert_eq!(all, sent, "what was sent was acknowledged");
-    // Once more from the beginning: the tail of a round is not all that a kill may take.
+    let all = acknowledged.lock().expect("lock poisoned").len() as u64;
+    assert_eq!(all, sent, "every sent record is acknowledged");
+    // Read again from the beginning, because a kill could also lose records from earlier rounds.
     let mut again = Reader::new();
     again
-        .read(&client, ends(&acknowledged), &acknowledged)
+        .read(
+            &client,
+            acknowledged_end_offsets(&acknowledged),
+            &acknowledged,
+        )
         .await;
     assert_eq!(
         again.next_offset.iter().sum::<i64>() as u64,
         sent,
-        "and nothing more"
+        "the topic holds exactly the sent records"
     );
-    println!("{rounds} kills, {sent} records acknowledged, each there once and in order");
+    println!("{rounds} kills, {sent} records acknowledged, each stored once and in order");
     assert!(server.terminate().success());
 }

@@ -1,8 +1,8 @@
-//! A directory whose contents are lost takes its partitions offline. They are not made anew: that would begin again at offset 0
-//! where clients were promised records.
+//! If a log directory loses its contents, its partitions go offline. They are not recreated,
+//! because that would restart them at offset 0 after records were acknowledged.
 
-use millrace_config::{BrokerConfig, Sources};
-use millrace_metadata::{Command, NewTopic, Placement};
+use millrace_config::{BrokerConfig, ConfigSources};
+use millrace_metadata::{MetadataCommand, NewTopic, Placement};
 use millrace_server::server::Server;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use uuid::Uuid;
 const PARTITIONS: u32 = 8;
 
 async fn start(directories: &[&Path]) -> Server {
-    let shown: Vec<_> = directories
+    let paths: Vec<_> = directories
         .iter()
         .map(|path| path.display().to_string())
         .collect();
@@ -21,29 +21,32 @@ async fn start(directories: &[&Path]) -> Server {
         "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
         "millrace.metrics.listener=".to_owned(),
         "millrace.control.listener=".to_owned(),
-        format!("log.dirs={}", shown.join(",")),
+        format!("log.dirs={}", paths.join(",")),
     ];
-    let sources = Sources {
+    let sources = ConfigSources {
         overrides: overrides.to_vec(),
-        ..Sources::default()
+        ..ConfigSources::default()
     };
-    let loaded = BrokerConfig::load(&sources).expect("the settings are right");
+    let loaded = BrokerConfig::load(&sources).expect("valid settings");
     Server::start(loaded.config)
         .await
         .expect("the broker starts")
 }
 
-/// Which partitions are served, by index.
+/// Returns whether each partition is online, by index.
 fn served(server: &Server) -> Vec<bool> {
-    let hosting = server.broker.replicas.hosting();
-    let topic = hosting.topic("t").expect("the topic is there");
+    let hosting = server.broker.replicas.hosted();
+    let topic = hosting.topic("t").expect("the topic exists");
     topic.partitions.iter().map(Option::is_some).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_directory_takes_its_partitions_offline() {
     let (first, second) = (tempfile::tempdir(), tempfile::tempdir());
-    let (metadata, lost) = (first.expect("a directory"), second.expect("a directory"));
+    let (metadata, lost) = (
+        first.expect("create temporary directory"),
+        second.expect("create temporary directory"),
+    );
     let directories = [metadata.path(), lost.path()];
     let server = start(&directories).await;
     let new = NewTopic {
@@ -53,22 +56,22 @@ async fn a_lost_directory_takes_its_partitions_offline() {
         placement: Placement::automatic(1, 0),
         configs: BTreeMap::new(),
     };
-    let made = server
+    let created = server
         .broker
         .metadata
-        .submit(Command::CreateTopic(new))
+        .submit(MetadataCommand::CreateTopic(new))
         .await;
-    made.expect("the topic is made");
+    created.expect("create topic");
     let version = server.broker.metadata.image().version;
     let caught_up = server.broker.replicas.caught_up(version);
     tokio::time::timeout(Duration::from_secs(20), caught_up)
         .await
-        .expect("replicas are made within 20 s");
+        .expect("replicas are created within 20 s");
     assert_eq!(served(&server), [true; PARTITIONS as usize]);
     server.stop().await;
 
-    for folder in ["log", "families"] {
-        std::fs::remove_dir_all(lost.path().join(folder)).expect("it was there");
+    for subdir in ["log", "families"] {
+        std::fs::remove_dir_all(lost.path().join(subdir)).expect("remove directory");
     }
     for _ in 0..2 {
         let server = start(&directories).await;

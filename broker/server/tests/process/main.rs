@@ -2,7 +2,7 @@
 //! them, corrupt their data or fill their disks.
 
 mod cluster;
-mod damage;
+mod corruption;
 mod dump_log;
 mod failed_directory;
 mod full_disk;
@@ -11,6 +11,6 @@ mod joining;
 mod kill;
 mod kill_socket;
 mod lost_directory;
+mod rebuild;
 mod recover;
-mod reseed;
 mod support;

@@ -1,24 +1,25 @@
-//! One broker: a disk and column families that outlive it, and while it runs a shard, a worker and what lies between them.
+//! A simulated broker. Its disk and column families survive restarts. Its log directory, raft
+//! worker and the queues between them exist only while it is running.
 
-use crate::cluster::Process;
-use crate::families::SimFamilies;
-use crate::machine::{Machine, State, Tap};
-use crate::plan::{Plan, Planted};
+use crate::cluster::ProcessState;
+use crate::column_families::SimColumnFamilies;
+use crate::plan::{InjectedBug, Plan};
+use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, GroupWrite, LogStore, PeerId, StateMachine as _, Transport};
 use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionView, Positions, TopicConfig};
-use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine as _, Transport, Write};
-use millrace_raft::{GroupConfig, Role, Settings, Worker};
+use millrace_raft::{GroupConfig, RaftRole, RaftSettings, Worker};
 use millrace_storage::Error;
-use millrace_storage::disk::{TwinDisk, Unsynced};
-use millrace_storage::families;
-use millrace_storage::families::twin::TwinFamilies;
+use millrace_storage::column_families;
+use millrace_storage::column_families::fake::FakeColumnFamilies;
+use millrace_storage::disk::{FakeDisk, UnsyncedWrites};
 use millrace_storage::group_log::GroupLog;
-use millrace_common::ids::Offset;
 use millrace_storage::log;
-use millrace_storage::read::Range;
+use millrace_storage::log_dir::LogDir;
+use millrace_storage::read::ReadRange;
 use millrace_storage::seal::Checkpoint;
-use millrace_storage::shard::Shard;
 use raft::eraftpb::Message;
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -27,26 +28,26 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub struct Batch {
+pub struct WriteBatch {
     pub token: u64,
-    pub writes: Vec<(GroupId, Write)>,
+    pub writes: Vec<(GroupId, GroupWrite)>,
 }
 
-type Queue = Rc<RefCell<VecDeque<Batch>>>;
-type Out = Rc<RefCell<Vec<(GroupId, Message)>>>;
-/// The replicas on brokers that this one sees.
-type Sight = Rc<RefCell<BTreeSet<(GroupId, PeerId)>>>;
+type WriteQueue = Rc<RefCell<VecDeque<WriteBatch>>>;
+type OutgoingMessages = Rc<RefCell<Vec<(GroupId, Message)>>>;
+/// The replicas on brokers that this broker considers alive.
+type VisiblePeers = Rc<RefCell<BTreeSet<(GroupId, PeerId)>>>;
 
-/// The log as a worker sees it: batches wait here until the disk takes them.
+/// The log as seen by the raft worker. Batches wait in the queue until they are written to disk.
 pub struct SimLog {
-    queue: Queue,
+    queue: WriteQueue,
     forgets_votes: bool,
 }
 
 impl LogStore for SimLog {
     type Log = GroupLog;
 
-    fn submit(&mut self, token: u64, mut writes: Vec<(GroupId, Write)>) {
+    fn submit(&mut self, token: u64, mut writes: Vec<(GroupId, GroupWrite)>) {
         if self.forgets_votes {
             for state in writes
                 .iter_mut()
@@ -55,11 +56,13 @@ impl LogStore for SimLog {
                 state.vote = 0;
             }
         }
-        self.queue.borrow_mut().push_back(Batch { token, writes });
+        self.queue
+            .borrow_mut()
+            .push_back(WriteBatch { token, writes });
     }
 }
 
-pub struct Outbox(Out, Sight);
+pub struct Outbox(OutgoingMessages, VisiblePeers);
 
 impl Transport for Outbox {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
@@ -72,104 +75,105 @@ impl Transport for Outbox {
     }
 }
 
-pub struct Running {
-    pub shard: Arc<Shard>,
-    pub worker: Worker<SimLog, Machine, Outbox>,
-    pub queue: Queue,
-    /// Appended, not synced.
-    pub written: Vec<Batch>,
-    pub out: Out,
-    pub sight: Sight,
-    pub tap: Tap,
-    /// Where its replicas were when they were last looked at.
+pub struct RunningBroker {
+    pub log_dir: Arc<LogDir>,
+    pub worker: Worker<SimLog, ObservedStateMachine, Outbox>,
+    pub queue: WriteQueue,
+    /// Batches that have been appended but not yet synced.
+    pub written: Vec<WriteBatch>,
+    pub outgoing: OutgoingMessages,
+    pub visible_peers: VisiblePeers,
+    pub tap: Observations,
+    /// Each replica's positions at the previous check.
     pub positions: BTreeMap<GroupId, Positions>,
-    /// Some replica has gone offline.
+    /// Set when any replica goes offline.
     has_faults: Rc<Cell<bool>>,
-    /// Of a whole cluster.
-    pub process: Process,
+    /// Cluster-level state, used only in full-cluster mode.
+    pub process: ProcessState,
 }
 
 pub struct Broker {
-    pub disk: TwinDisk,
-    pub families: SimFamilies,
-    /// How often it was opened: which of its processes runs.
-    pub openings: u64,
-    /// Which replica of each group lives here; in a whole cluster, and runs.
-    pub local: BTreeMap<GroupId, PeerId>,
-    /// What was made here and not deleted, running or not, in a whole cluster.
-    pub promised: BTreeMap<GroupId, PeerId>,
-    /// What its replica of the metadata is called there. Its volume knows it.
+    pub disk: FakeDisk,
+    pub column_families: SimColumnFamilies,
+    /// The number of times the broker has been started. Identifies its current process.
+    pub incarnation: u64,
+    /// The peer ID of each group's replica on this broker. In full-cluster mode, only running
+    /// replicas are included.
+    pub local_replicas: BTreeMap<GroupId, PeerId>,
+    /// Full-cluster mode: the replicas created here and not yet deleted, whether running or not.
+    pub created_replicas: BTreeMap<GroupId, PeerId>,
+    /// The peer ID of this broker's metadata replica, which is stored on its volume.
     pub metadata_replica: PeerId,
-    pub running: Option<Running>,
-    /// The operations of disk and families behind which everything fails.
-    pub armed: Option<(u64, u64)>,
-    /// Bits were turned in its log, or in what it has sealed.
-    pub is_flipped: bool,
-    /// Syncs of its log fail.
+    pub running: Option<RunningBroker>,
+    /// The operation counts of the disk and the column families after which every operation fails.
+    pub fail_after_ops: Option<(u64, u64)>,
+    /// Whether its log or sealed data has been corrupted.
+    pub is_corrupted: bool,
+    /// Whether syncs of its log fail.
     pub fails_syncs: bool,
-    /// Its disk is full, or nearly.
+    /// Whether its disk is full or nearly full.
     pub is_full: bool,
-    /// Up to which step it is stopped, and knows nothing of it.
+    /// The step until which the process is paused. The process is unaware of the pause.
     pub paused_until: usize,
-    /// Up to which step its disk takes nothing, and says nothing either.
-    pub hangs_until: usize,
-    /// How far its clock is ahead of that of its clients.
+    /// The step until which its disk stalls, neither completing nor failing writes.
+    pub stalled_until: usize,
+    /// How far its clock is ahead of the clients' clock.
     pub skew_ms: i64,
-    /// The step in which it ends, since it was asked to.
-    pub ends_at: Option<usize>,
+    /// The step at which it exits, if a shutdown was requested.
+    pub shutdown_at: Option<usize>,
 }
 
-/// Why a broker does not start.
-pub enum OpenFailure {
-    Shard(Error),
+/// The reason a broker failed to start.
+pub enum OpenError {
+    LogDir(Error),
     Group(String),
 }
 
 impl Broker {
     pub fn new(metadata_replica: PeerId) -> Broker {
         Broker {
-            disk: TwinDisk::new(),
-            families: SimFamilies::new(TwinFamilies::new()),
-            openings: 0,
-            local: BTreeMap::new(),
-            promised: BTreeMap::new(),
+            disk: FakeDisk::new(),
+            column_families: SimColumnFamilies::new(FakeColumnFamilies::new()),
+            incarnation: 0,
+            local_replicas: BTreeMap::new(),
+            created_replicas: BTreeMap::new(),
             metadata_replica,
             running: None,
-            armed: None,
-            is_flipped: false,
+            fail_after_ops: None,
+            is_corrupted: false,
             fails_syncs: false,
             is_full: false,
             paused_until: 0,
-            hangs_until: 0,
+            stalled_until: 0,
             skew_ms: 0,
-            ends_at: None,
+            shutdown_at: None,
         }
     }
 
-    /// An empty volume in place of the old one, formatted for that replica of the metadata.
+    /// Replaces the volume with an empty one, formatted with the given metadata peer ID.
     pub fn lose_volume(&mut self, metadata_replica: PeerId) {
-        let openings = self.openings;
+        let incarnation = self.incarnation;
         *self = Broker::new(metadata_replica);
-        self.openings = openings;
+        self.incarnation = incarnation;
     }
 
-    /// The power goes, or only the process. What was not synced survives by chance.
+    /// Simulates a power loss or a process kill. Whether unsynced data survives is random.
     pub fn crash(&mut self, rng: &mut SmallRng) {
         self.running = None;
-        self.ends_at = None;
+        self.shutdown_at = None;
         let mode = rng.random_range(0..5);
         let mut pick = |below: usize| rng.random_range(0..below);
         self.disk = match mode {
             0 => self.disk.kill(),
-            1 => self.disk.crash(Unsynced::Lost),
-            2 => self.disk.crash(Unsynced::Kept),
-            _ => self.disk.crash(Unsynced::Torn(&mut pick)),
+            1 => self.disk.crash(UnsyncedWrites::Lost),
+            2 => self.disk.crash(UnsyncedWrites::Kept),
+            _ => self.disk.crash(UnsyncedWrites::Torn(&mut pick)),
         };
-        // A killed disk keeps the failures that were set.
+        // Clear the injected failures, which the disk retains after a process kill.
         self.disk.fail_after_ops(u64::MAX);
         self.disk.fail_syncs(false);
-        self.families.twin = self.families.twin.crash(&mut pick);
-        self.armed = None;
+        self.column_families.fake = self.column_families.fake.crash(&mut pick);
+        self.fail_after_ops = None;
         self.fails_syncs = false;
     }
 
@@ -178,99 +182,120 @@ impl Broker {
         plan: &Plan,
         configs: &BTreeMap<GroupId, TopicConfig>,
         seed: u64,
-    ) -> Result<(), OpenFailure> {
-        self.openings += 1;
-        let shard = Shard::open(
+    ) -> Result<(), OpenError> {
+        self.incarnation += 1;
+        let log_dir = LogDir::open(
             Arc::new(self.disk.clone()),
-            Arc::new(self.families.clone()),
-            plan.shard.clone(),
-            self.openings,
+            Arc::new(self.column_families.clone()),
+            plan.log_dir.clone(),
+            self.incarnation,
         )
-        .map_err(OpenFailure::Shard)?;
-        if let Some((group, error)) = shard.damaged().first_key_value() {
-            return Err(OpenFailure::Group(format!(
-                "group {group} is damaged: {error}"
+        .map_err(OpenError::LogDir)?;
+        if let Some((group, error)) = log_dir.corrupt_groups().first_key_value() {
+            return Err(OpenError::Group(format!(
+                "group {group} is corrupt: {error}"
             )));
         }
-        let queue = Queue::default();
-        let out = Out::default();
-        let sight = Sight::default();
+        let queue = WriteQueue::default();
+        let outgoing = OutgoingMessages::default();
+        let visible_peers = VisiblePeers::default();
         let log = SimLog {
             queue: queue.clone(),
-            forgets_votes: plan.is(Planted::ForgottenVote),
+            forgets_votes: plan.has_bug(InjectedBug::ForgottenVote),
         };
-        let settings = Settings {
+        let settings = RaftSettings {
             max_batches_in_flight: plan.batches_in_flight,
             max_small_batches_in_flight: plan.small_batches_in_flight,
-            quiet_ticks: plan.quiet_ticks,
+            quiesce_after_ticks: plan.quiet_ticks,
             max_append_bytes: plan.append_bytes,
             max_apply_bytes: plan.append_bytes.max(2000),
-            ..Settings::default()
+            ..RaftSettings::default()
         };
         let has_faults = Rc::new(Cell::new(false));
-        let hears = has_faults.clone();
-        let running = Running {
-            shard: Arc::new(shard),
-            worker: Worker::new(settings, log, Outbox(out.clone(), sight.clone()))
-                .on_fault(move |_, _| hears.set(true)),
+        let fault_flag = has_faults.clone();
+        let running = RunningBroker {
+            log_dir: Arc::new(log_dir),
+            worker: Worker::new(
+                settings,
+                log,
+                Outbox(outgoing.clone(), visible_peers.clone()),
+            )
+            .on_fault(move |_, _| fault_flag.set(true)),
             queue,
             written: Vec::new(),
-            out,
-            sight,
-            tap: Tap::default(),
+            outgoing,
+            visible_peers,
+            tap: Observations::default(),
             positions: BTreeMap::new(),
             has_faults,
-            process: Process::default(),
+            process: ProcessState::default(),
         };
         self.running = Some(running);
-        let here: BTreeSet<GroupId> = self.running().shard.group_ids().into_iter().collect();
-        if plan.is_whole {
-            return self.wake(&here, seed);
+        let stored_groups: BTreeSet<GroupId> =
+            self.running().log_dir.group_ids().into_iter().collect();
+        if plan.is_full_cluster {
+            return self.start_metadata_replica(&stored_groups, seed);
         }
-        // Made or deleted in part when the broker died: nobody was told of them.
-        for group in here.iter().filter(|group| !self.local.contains_key(group)) {
-            let deleted = self.running().shard.delete(*group);
-            deleted.map_err(OpenFailure::Shard)?;
+        // These groups were partly created or deleted when the broker crashed, so no other
+        // component knows about them.
+        for group in stored_groups
+            .iter()
+            .filter(|group| !self.local_replicas.contains_key(group))
+        {
+            let deleted = self.running().log_dir.delete(*group);
+            deleted.map_err(OpenError::LogDir)?;
         }
-        for (group, peer) in self.local.clone() {
-            if !here.contains(&group) {
-                return Err(OpenFailure::Group(format!("group {group} is gone")));
+        for (group, peer) in self.local_replicas.clone() {
+            if !stored_groups.contains(&group) {
+                return Err(OpenError::Group(format!("group {group} is missing")));
             }
             self.add(group, peer, &configs[&group], seed)?;
         }
         Ok(())
     }
 
-    /// In a whole cluster only the metadata's replica begins by itself: whose the others are it tells.
-    fn wake(&mut self, here: &BTreeSet<GroupId>, seed: u64) -> Result<(), OpenFailure> {
-        if let Some(group) = self.promised.keys().find(|group| !here.contains(group)) {
-            return Err(OpenFailure::Group(format!("group {group} is gone")));
+    /// Starts the metadata replica. In full-cluster mode, it is the only replica that starts on its
+    /// own, because the metadata determines the identity of the others.
+    fn start_metadata_replica(
+        &mut self,
+        stored_groups: &BTreeSet<GroupId>,
+        seed: u64,
+    ) -> Result<(), OpenError> {
+        if let Some(group) = self
+            .created_replicas
+            .keys()
+            .find(|group| !stored_groups.contains(group))
+        {
+            return Err(OpenError::Group(format!("group {group} is missing")));
         }
-        self.local.clear();
-        if here.contains(&metadata::GROUP) {
+        self.local_replicas.clear();
+        if stored_groups.contains(&metadata::GROUP) {
             let replica = self.metadata_replica;
-            self.local.insert(metadata::GROUP, replica);
+            self.local_replicas.insert(metadata::GROUP, replica);
             self.add(metadata::GROUP, replica, &TopicConfig::default(), seed)?;
         }
         Ok(())
     }
 
-    /// The worker takes a replica that is in the shard.
+    /// Adds a replica that exists in the log directory to the raft worker.
     pub fn add(
         &mut self,
         group: GroupId,
         peer: PeerId,
         config: &TopicConfig,
         seed: u64,
-    ) -> Result<(), OpenFailure> {
-        let running = self.running.as_mut().expect("the broker runs");
-        let start = running.shard.start(group).map_err(OpenFailure::Shard)?;
-        let max_entry_bytes = running.shard.max_entry_bytes();
-        let fail = |error: String| OpenFailure::Group(format!("group {group}: {error}"));
-        let (row, config) = (&start.machine, config.clone());
+    ) -> Result<(), OpenError> {
+        let running = self.running.as_mut().expect("the broker is running");
+        let start = running
+            .log_dir
+            .start_state(group)
+            .map_err(OpenError::LogDir)?;
+        let max_entry_bytes = running.log_dir.max_entry_bytes();
+        let fail = |error: String| OpenError::Group(format!("group {group}: {error}"));
+        let (row, config) = (&start.state_machine, config.clone());
         let state = match (group, row.is_empty()) {
-            (metadata::GROUP, true) => State::Metadata(metadata::Machine::new()),
-            (metadata::GROUP, false) => metadata::Machine::from_snapshot_row(row)
+            (metadata::GROUP, true) => State::Metadata(metadata::MetadataStateMachine::new()),
+            (metadata::GROUP, false) => metadata::MetadataStateMachine::from_snapshot_row(row)
                 .map(State::Metadata)
                 .map_err(|error| fail(error.to_string()))?,
             (_, true) => State::Partition(Partition::new(config, max_entry_bytes)),
@@ -278,11 +303,11 @@ impl Broker {
                 .map(State::Partition)
                 .map_err(|error| fail(error.to_string()))?,
         };
-        let machine = Machine {
+        let machine = ObservedStateMachine {
             state,
             group,
             peer,
-            tap: running.tap.clone(),
+            observations: running.tap.clone(),
         };
         let config = GroupConfig {
             group,
@@ -297,8 +322,8 @@ impl Broker {
             .map_err(|error| fail(error.to_string()))
     }
 
-    pub fn running(&self) -> &Running {
-        self.running.as_ref().expect("the broker runs")
+    pub fn running(&self) -> &RunningBroker {
+        self.running.as_ref().expect("the broker is running")
     }
 
     pub fn is_up(&self) -> bool {
@@ -306,19 +331,19 @@ impl Broker {
     }
 }
 
-impl Running {
-    /// The disk takes some batches, oldest first; they are not synced. If it has no room for them they wait, as they do in the
-    /// log thread.
-    pub fn write(&mut self, at_most: usize) -> Result<Vec<u64>, Error> {
-        let count = at_most.min(self.queue.borrow().len());
-        let batches: Vec<Batch> = self.queue.borrow_mut().drain(..count).collect();
+impl RunningBroker {
+    /// Writes up to `max_batches` queued batches to disk, oldest first, without syncing. If the
+    /// disk is full, they stay queued, as in the real log thread.
+    pub fn write(&mut self, max_batches: usize) -> Result<Vec<u64>, Error> {
+        let count = max_batches.min(self.queue.borrow().len());
+        let batches: Vec<WriteBatch> = self.queue.borrow_mut().drain(..count).collect();
         let writes: Vec<_> = batches
             .iter()
             .flat_map(|batch| batch.writes.clone())
             .collect();
         let tokens = batches.iter().map(|batch| batch.token).collect();
-        let appended = self.shard.append(&writes);
-        self.shard.refresh_room();
+        let appended = self.log_dir.append(&writes);
+        self.log_dir.refresh_free_space();
         if appended.is_ok() {
             self.written.extend(batches);
             return Ok(tokens);
@@ -329,29 +354,31 @@ impl Running {
         }
         match appended {
             Err(
-                Error::Log(log::Error::Full { .. }) | Error::Families(families::Error::Full { .. }),
+                Error::Log(log::Error::Full { .. })
+                | Error::ColumnFamilies(column_families::Error::Full { .. }),
             ) => Ok(Vec::new()),
             appended => appended.map(|()| tokens),
         }
     }
 
-    /// What the log thread does when the log has failed: nobody's batch will ever be durable.
+    /// Fails all pending batches, as the log thread does after a log failure. None of them can
+    /// become durable.
     pub fn fail_all(&mut self, error: &Error) {
-        let queued: Vec<Batch> = self.queue.borrow_mut().drain(..).collect();
+        let queued: Vec<WriteBatch> = self.queue.borrow_mut().drain(..).collect();
         for batch in std::mem::take(&mut self.written).into_iter().chain(queued) {
             self.worker.persisted(batch.token, Err(error.clone()));
         }
     }
 
-    /// All that was written is durable, and the worker hears of it.
-    pub fn sync(&mut self, is_known_already: bool, believes: bool) -> Result<(), Error> {
-        let synced = self.shard.sync();
-        if !believes {
+    /// Syncs all written batches and notifies the raft worker.
+    pub fn sync(&mut self, already_acknowledged: bool, ignore_failure: bool) -> Result<(), Error> {
+        let synced = self.log_dir.sync();
+        if !ignore_failure {
             synced?;
         }
         for batch in std::mem::take(&mut self.written) {
-            self.shard.remember(&batch.writes);
-            if !is_known_already {
+            self.log_dir.cache_entries(&batch.writes);
+            if !already_acknowledged {
                 self.worker.persisted(batch.token, Ok::<(), Error>(()));
             }
         }
@@ -367,7 +394,7 @@ impl Running {
         Some(machine.partition()?.view().positions())
     }
 
-    /// The first fault of any replica.
+    /// Returns the first fault of any replica.
     pub fn fault(&self) -> Option<String> {
         if let Some(fault) = self.worker.fault() {
             return Some(fault.to_string());
@@ -378,20 +405,20 @@ impl Running {
         self.worker
             .groups()
             .find_map(|group| match self.worker.status(group)?.role {
-                Role::Offline(fault) => Some(format!("group {group}: {fault}")),
+                RaftRole::Offline(fault) => Some(format!("group {group}: {fault}")),
                 _ => None,
             })
     }
 
-    pub fn checkpoint(&mut self, group: GroupId, claims_too_much: bool) -> Option<Checkpoint> {
+    pub fn checkpoint(&mut self, group: GroupId, overstate_applied: bool) -> Option<Checkpoint> {
         let status = self.worker.status(group)?;
         let machine = self.worker.machine_mut(group)?.snapshot().ok()?;
-        let more = u64::from(claims_too_much && status.last_index > status.applied);
+        let extra = u64::from(overstate_applied && status.last_index > status.applied);
         Some(Checkpoint {
             group,
-            applied: status.applied + more,
+            applied: status.applied + extra,
             conf_state: status.membership,
-            machine,
+            state_machine: machine,
         })
     }
 
@@ -402,11 +429,11 @@ impl Running {
         upto: Offset,
         max_bytes: u64,
     ) -> Result<Bytes, Error> {
-        let range = Range {
+        let range = ReadRange {
             from,
             upto,
             max_bytes,
         };
-        self.shard.read(group, range)
+        self.log_dir.read(group, range)
     }
 }

@@ -1,29 +1,30 @@
-//! Producers: idempotent and transactional ones that retry until they know, and plain ones that ask once.
+//! Simulated producers. Idempotent and transactional producers retry until they get a definite
+//! result. Plain producers send each batch once.
 
-use crate::machine::{self, of_partition};
+use crate::state_machine::{self, into_partition_result};
 use bytes::Bytes;
-use millrace_partition::{Output, PartitionView, Refusal};
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_raft::{Failure, Reply};
+use millrace_partition::{Output, PartitionRejection, PartitionView};
+use millrace_raft::{RaftError, Reply};
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
-pub type Answer = Result<Output, Failure<Refusal>>;
-type Answers = Arc<Mutex<Vec<(u64, Answer)>>>;
+pub type Response = Result<Output, RaftError<PartitionRejection>>;
+type ResponseQueue = Arc<Mutex<Vec<(u64, Response)>>>;
 
-/// What a client may have in flight, as Kafka's does.
+/// Maximum number of in-flight batches per producer, as in Kafka's client.
 pub const MAX_OUTSTANDING: usize = 5;
 
-/// So few that log compaction always finds something to do.
-const KEYS: u64 = 7;
+/// The key space is small so that log compaction always has records to remove.
+const KEY_COUNT: u64 = 7;
 
-pub struct Outstanding {
+pub struct OutstandingBatch {
     pub sequence: i32,
     pub bytes: Bytes,
     pub crc: u32,
-    /// The request that is under way.
+    /// ID of the in-flight request.
     pub request: Option<u64>,
 }
 
@@ -32,31 +33,31 @@ pub struct Producer {
     pub epoch: i16,
     pub group: GroupId,
     pub next_sequence: i32,
-    pub outstanding: VecDeque<Outstanding>,
-    /// `None`: idempotent only.
-    pub transactions: Option<Transactions>,
+    pub outstanding: VecDeque<OutstandingBatch>,
+    /// `None` if the producer is idempotent but not transactional.
+    pub transactions: Option<TransactionState>,
 }
 
-/// A producer's transactions in one partition, and their coordinator.
-pub struct Transactions {
-    /// From 2 on the coordinator raises the producer's epoch with each marker (KIP-890).
+/// A producer's transaction state in one partition. Also models the transaction coordinator.
+pub struct TransactionState {
+    /// From version 2, the coordinator bumps the producer epoch with each marker (KIP-890).
     pub version: u8,
-    /// The open one has records, or may have.
+    /// Whether the current transaction may contain records.
     pub is_open: bool,
-    pub ending: Option<Ending>,
+    pub pending_marker: Option<PendingMarker>,
 }
 
-/// A marker that the coordinator writes until it knows that it is there.
+/// A transaction marker that the coordinator retries until the write is acknowledged.
 #[derive(Clone, Copy)]
-pub struct Ending {
+pub struct PendingMarker {
     pub is_commit: bool,
     pub epoch: i16,
-    /// The request that is under way.
+    /// ID of the in-flight request.
     pub request: Option<u64>,
 }
 
 impl Producer {
-    pub fn new(id: i64, group: GroupId, transactions: Option<Transactions>) -> Producer {
+    pub fn new(id: i64, group: GroupId, transactions: Option<TransactionState>) -> Producer {
         Producer {
             id,
             epoch: 0,
@@ -67,18 +68,19 @@ impl Producer {
         }
     }
 
-    /// Commits when all it sent is acknowledged; aborts at any time, and never sends again what is not acknowledged then.
-    /// False when there is nothing to end.
+    /// Starts to commit or abort the open transaction. A commit requires all batches to be
+    /// acknowledged. An abort is possible at any time and discards unacknowledged batches. Returns
+    /// false if no transaction can be ended.
     pub fn end_transaction(&mut self, is_commit: bool) -> bool {
         let Some(transactions) = &mut self.transactions else {
             return false;
         };
         let is_ready = transactions.is_open
-            && transactions.ending.is_none()
+            && transactions.pending_marker.is_none()
             && (!is_commit || self.outstanding.is_empty());
         if is_ready {
             self.outstanding.clear();
-            transactions.ending = Some(Ending {
+            transactions.pending_marker = Some(PendingMarker {
                 is_commit,
                 epoch: self.epoch + i16::from(transactions.version >= 2),
                 request: None,
@@ -87,31 +89,32 @@ impl Producer {
         is_ready
     }
 
-    /// The marker is in the log.
-    pub fn ended(&mut self, ending: Ending) {
+    /// Completes the transaction once its marker is in the log.
+    pub fn on_marker_written(&mut self, pending_marker: PendingMarker) {
         let Some(transactions) = &mut self.transactions else {
             return;
         };
-        transactions.ending = None;
+        transactions.pending_marker = None;
         transactions.is_open = false;
-        // Which of an aborted transaction's records arrived is not known, so its sequence numbers are of no use.
-        let next = match ending.is_commit || transactions.version >= 2 {
-            true => ending.epoch,
-            false => ending.epoch + 1,
+        // It is unknown which records of an aborted transaction arrived, so its sequence numbers
+        // cannot be continued.
+        let next = match pending_marker.is_commit || transactions.version >= 2 {
+            true => pending_marker.epoch,
+            false => pending_marker.epoch + 1,
         };
         if next != self.epoch {
             (self.epoch, self.next_sequence) = (next, 0);
         }
     }
 
-    /// The marker that is to be written, if the transaction is being ended.
-    pub fn ending(&mut self) -> Option<&mut Ending> {
-        self.transactions.as_mut()?.ending.as_mut()
+    /// Returns the marker to write, if the transaction is being ended.
+    pub fn pending_marker(&mut self) -> Option<&mut PendingMarker> {
+        self.transactions.as_mut()?.pending_marker.as_mut()
     }
 
-    /// What its next batch says of it.
-    pub fn writer(&self) -> Writer {
-        Writer {
+    /// Returns the producer fields for the next batch's header.
+    pub fn batch_identity(&self) -> BatchIdentity {
+        BatchIdentity {
             id: self.id,
             epoch: self.epoch,
             sequence: self.next_sequence,
@@ -120,17 +123,17 @@ impl Producer {
     }
 
     fn is_done(&self) -> bool {
-        let is_ending = self
+        let has_pending_marker = self
             .transactions
             .as_ref()
-            .is_some_and(|transactions| transactions.ending.is_some());
-        self.outstanding.is_empty() && !is_ending
+            .is_some_and(|transactions| transactions.pending_marker.is_some());
+        self.outstanding.is_empty() && !has_pending_marker
     }
 }
 
-/// Whose batch it is, and where it stands among theirs.
+/// The producer and sequence number of a batch.
 #[derive(Clone, Copy)]
-pub struct Writer {
+pub struct BatchIdentity {
     pub id: i64,
     pub epoch: i16,
     pub sequence: i32,
@@ -148,7 +151,7 @@ pub enum Request {
     Marker {
         producer: usize,
     },
-    /// acks=all, or acks=1 of this replica.
+    /// A non-idempotent produce request: acks=all, or acks=1 if `leader` is set.
     Plain {
         group: GroupId,
         crc: u32,
@@ -165,67 +168,71 @@ pub struct Clients {
     pub producers: Vec<Producer>,
     pub requests: BTreeMap<u64, Request>,
     next_request: u64,
-    made: u64,
-    answers: Answers,
-    /// Refusals that their producers have not heard of yet.
-    pub on_their_way: Vec<(u64, Answer)>,
+    records_created: u64,
+    responses: ResponseQueue,
+    /// Error responses that have not reached their producers yet.
+    pub delayed_responses: Vec<(u64, Response)>,
 }
 
 impl Clients {
-    pub fn request(&mut self, request: Request) -> (u64, Reply<machine::Output, machine::Refusal>) {
-        self.request_of(None, request)
+    pub fn request(
+        &mut self,
+        request: Request,
+    ) -> (u64, Reply<state_machine::Output, state_machine::Rejection>) {
+        self.request_for_partition(None, request)
     }
 
-    /// The same for records, of which the partition wants to know what their producer is told.
-    pub fn request_of(
+    /// Like `request`, but also reports the response to the partition, which tracks failed produce
+    /// requests.
+    pub fn request_for_partition(
         &mut self,
         partition: Option<PartitionView>,
         request: Request,
-    ) -> (u64, Reply<machine::Output, machine::Refusal>) {
+    ) -> (u64, Reply<state_machine::Output, state_machine::Rejection>) {
         self.next_request += 1;
         let id = self.next_request;
         self.requests.insert(id, request);
-        let answers = self.answers.clone();
-        let reply = Reply::new(move |answer| {
-            let answer = of_partition(answer);
+        let responses = self.responses.clone();
+        let reply = Reply::new(move |response| {
+            let response = into_partition_result(response);
             if let Some(partition) = partition {
-                partition.note_answer(&answer);
+                partition.record_result(&response);
             }
-            answers
+            responses
                 .lock()
-                .expect("nobody panics with this lock")
-                .push((id, answer));
+                .expect("lock is not poisoned")
+                .push((id, response));
         });
         (id, reply)
     }
 
-    pub fn answers(&self) -> Vec<(u64, Answer)> {
-        std::mem::take(&mut *self.answers.lock().expect("nobody panics with this lock"))
+    pub fn take_responses(&self) -> Vec<(u64, Response)> {
+        std::mem::take(&mut *self.responses.lock().expect("lock is not poisoned"))
     }
 
-    /// A batch like no other.
+    /// Builds a batch with unique contents and returns it with its CRC.
     pub fn batch(
         &mut self,
         records: usize,
         bytes: usize,
-        writer: Option<Writer>,
+        batch_identity: Option<BatchIdentity>,
         now_ms: i64,
     ) -> (Bytes, u32) {
         let mut settings = BatchSettings::default();
-        if let Some(writer) = writer {
-            settings.producer_id = writer.id;
-            settings.producer_epoch = writer.epoch;
-            settings.base_sequence = writer.sequence;
-            settings.is_transactional = writer.is_transactional;
+        if let Some(batch_identity) = batch_identity {
+            settings.producer_id = batch_identity.id;
+            settings.producer_epoch = batch_identity.epoch;
+            settings.base_sequence = batch_identity.sequence;
+            settings.is_transactional = batch_identity.is_transactional;
         }
         let mut builder = BatchBuilder::new(settings);
         for _ in 0..records {
-            self.made += 1;
-            let chance = (self.made.wrapping_mul(0x9e37_79b9_7f4a_7c15)) >> 40;
-            let key = format!("key {}", chance % KEYS);
-            let mut value = format!("{}:", self.made).into_bytes();
+            self.records_created += 1;
+            let hash = (self.records_created.wrapping_mul(0x9e37_79b9_7f4a_7c15)) >> 40;
+            let key = format!("key {}", hash % KEY_COUNT);
+            let mut value = format!("{}:", self.records_created).into_bytes();
             value.resize(value.len() + bytes, b'.');
-            let is_tombstone = (chance >> 8).is_multiple_of(6);
+            let is_tombstone = (hash >> 8).is_multiple_of(6);
             let value = (!is_tombstone).then_some(&value[..]);
             builder.push(now_ms, Some(key.as_bytes()), value);
         }
@@ -234,16 +241,16 @@ impl Clients {
         (batch, crc)
     }
 
-    /// The control batch that ends a producer's transaction.
-    pub fn marker(id: i64, ending: Ending, now_ms: i64) -> Bytes {
+    /// Builds the control batch that ends a producer's transaction.
+    pub fn marker(id: i64, pending_marker: PendingMarker, now_ms: i64) -> Bytes {
         let mut builder = BatchBuilder::new(BatchSettings {
             producer_id: id,
-            producer_epoch: ending.epoch,
+            producer_epoch: pending_marker.epoch,
             is_transactional: true,
             is_control: true,
             ..BatchSettings::default()
         });
-        let control = match ending.is_commit {
+        let control = match pending_marker.is_commit {
             true => ControlType::Commit,
             false => ControlType::Abort,
         };
@@ -254,7 +261,7 @@ impl Clients {
         builder.build().expect("the marker is valid")
     }
 
-    /// Everybody has heard that everything is stored.
+    /// Returns whether all batches and markers have been acknowledged.
     pub fn are_done(&self) -> bool {
         self.producers.iter().all(Producer::is_done)
     }

@@ -1,7 +1,7 @@
-//! How messages leave a broker, get lost, and arrive.
+//! Sending, dropping and delivering raft messages.
 
-use crate::network::Flight;
-use crate::oracle::{Checked, violated};
+use crate::network::InFlightMessage;
+use crate::oracle::{CheckResult, violation};
 use crate::world::World;
 use millrace_common::ports::{GroupId, PeerId};
 use raft::SnapshotStatus;
@@ -10,26 +10,36 @@ use rand::Rng;
 use std::collections::BTreeSet;
 
 impl World {
-    pub fn send(&mut self, from: usize, group: GroupId, message: Message) -> Checked {
-        if self.gone.contains(&(group, message.from)) {
-            return violated(format!(
-                "peer {} of group {group} was lost with its volume, and says {:?}",
+    pub fn send(&mut self, from: usize, group: GroupId, message: Message) -> CheckResult {
+        if self.lost_peers.contains(&(group, message.from)) {
+            return violation(format!(
+                "peer {} of group {group} was lost with its volume, but sent {:?}",
                 message.from,
                 message.get_msg_type()
             ));
         }
-        let home = match self.plan.is_whole {
-            true => self.place(from, group, message.to),
-            false => self.homes.get(&message.to).map(|(_, home)| *home),
+        let destination = match self.plan.is_full_cluster {
+            true => self.locate_peer(from, group, message.to),
+            false => self
+                .peer_locations
+                .get(&message.to)
+                .map(|(_, destination)| *destination),
         };
-        let to = match home {
+        let to = match destination {
             Some(to) => to,
-            // Nobody knows yet where that is, or nobody any more.
-            None if self.plan.is_whole => return self.cannot_send(from, group, &message),
-            None => return violated(format!("a message to peer {}, which never was", message.to)),
+            // The sender does not know the peer's location yet, or no longer knows it.
+            None if self.plan.is_full_cluster => {
+                return self.report_unroutable(from, group, &message);
+            }
+            None => {
+                return violation(format!(
+                    "message sent to peer {}, which never existed",
+                    message.to
+                ));
+            }
         };
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-        let flight = Flight {
+        let in_flight = InFlightMessage {
             from,
             to,
             group,
@@ -37,25 +47,25 @@ impl World {
         };
         if !self.is_healed {
             if self.rng.random_range(0..1000) < self.plan.drop_permille {
-                return self.lost(flight);
+                return self.report_lost(in_flight);
             }
             if !is_snapshot && self.rng.random_range(0..1000) < self.plan.duplicate_permille {
-                let twin = Flight {
-                    message: flight.message.clone(),
-                    ..flight
+                let duplicate = InFlightMessage {
+                    message: in_flight.message.clone(),
+                    ..in_flight
                 };
-                if let Some(lost) = self.network.put(twin) {
-                    self.lost(lost)?;
+                if let Some(lost) = self.network.put(duplicate) {
+                    self.report_lost(lost)?;
                 }
             }
         }
-        match self.network.put(flight) {
-            Some(lost) => self.lost(lost),
+        match self.network.put(in_flight) {
+            Some(lost) => self.report_lost(lost),
             None => Ok(()),
         }
     }
 
-    fn cannot_send(&mut self, from: usize, group: GroupId, message: &Message) -> Checked {
+    fn report_unroutable(&mut self, from: usize, group: GroupId, message: &Message) -> CheckResult {
         if message.get_msg_type() == MessageType::MsgSnapshot {
             let worker = &mut self.running(from).worker;
             worker.report_snapshot(group, message.to, SnapshotStatus::Failure);
@@ -63,105 +73,111 @@ impl World {
         Ok(())
     }
 
-    /// Messages arrive, but for those to brokers that are stopped.
-    pub fn deliver_some(&mut self) -> Checked {
+    /// Delivers some messages. Messages to paused brokers are queued again.
+    pub fn deliver_some(&mut self) -> CheckResult {
         for _ in 0..self.plan.deliveries {
             match self.network.take(&mut self.rng, self.plan.reorder) {
-                Some(flight) if self.is_paused(flight.to) => {
-                    if let Some(lost) = self.network.put(flight) {
-                        self.lost(lost)?;
+                Some(in_flight) if self.is_paused(in_flight.to) => {
+                    if let Some(lost) = self.network.put(in_flight) {
+                        self.report_lost(lost)?;
                     }
                 }
-                Some(flight) => self.deliver(flight)?,
+                Some(in_flight) => self.deliver(in_flight)?,
                 None => return Ok(()),
             }
         }
         Ok(())
     }
 
-    /// The sender learns of a lost snapshot always, of other losses sometimes.
-    pub fn lost(&mut self, flight: Flight) -> Checked {
-        let Flight {
+    /// Reports a lost message to its sender: always for a snapshot, and at random for other
+    /// messages.
+    pub fn report_lost(&mut self, in_flight: InFlightMessage) -> CheckResult {
+        let InFlightMessage {
             from,
             group,
             message,
             ..
-        } = flight;
-        if self.brokers[from].local.get(&group) != Some(&message.from)
+        } = in_flight;
+        if self.brokers[from].local_replicas.get(&group) != Some(&message.from)
             || !self.brokers[from].is_up()
         {
             return Ok(());
         }
-        let tells = self.rng.random_bool(0.2);
+        let notifies_sender = self.rng.random_bool(0.2);
         let worker = &mut self.running(from).worker;
         if message.get_msg_type() == MessageType::MsgSnapshot {
             worker.report_snapshot(group, message.to, SnapshotStatus::Failure);
-        } else if tells {
+        } else if notifies_sender {
             worker.report_unreachable(group, message.to);
         }
         Ok(())
     }
 
-    pub fn deliver(&mut self, flight: Flight) -> Checked {
-        let (from, to, group) = (flight.from, flight.to, flight.group);
+    pub fn deliver(&mut self, in_flight: InFlightMessage) -> CheckResult {
+        let (from, to, group) = (in_flight.from, in_flight.to, in_flight.group);
         let is_blocked = self.network.blocked.contains(&(from, to));
-        let is_there = self.brokers[to].is_up()
-            && self.brokers[to].local.get(&group) == Some(&flight.message.to);
-        if is_blocked || !is_there {
-            self.lost(flight)?;
-            return self.pump(from);
+        let target_is_alive = self.brokers[to].is_up()
+            && self.brokers[to].local_replicas.get(&group) == Some(&in_flight.message.to);
+        if is_blocked || !target_is_alive {
+            self.report_lost(in_flight)?;
+            return self.drive_worker(from);
         }
-        let is_snapshot = flight.message.get_msg_type() == MessageType::MsgSnapshot;
-        if is_snapshot && !self.ship(&flight)? {
-            self.lost(flight)?;
-            return self.pump(from);
+        let is_snapshot = in_flight.message.get_msg_type() == MessageType::MsgSnapshot;
+        if is_snapshot && !self.transfer_snapshot_records(&in_flight)? {
+            self.report_lost(in_flight)?;
+            return self.drive_worker(from);
         }
         if !self.brokers[to].is_up() {
             return Ok(());
         }
-        let (sender, target) = (flight.message.from, flight.message.to);
-        self.running(to).worker.message(group, flight.message);
-        self.pump(to)?;
+        let (sender, target) = (in_flight.message.from, in_flight.message.to);
+        self.running(to).worker.message(group, in_flight.message);
+        self.drive_worker(to)?;
         if is_snapshot
             && self.brokers[from].is_up()
-            && self.brokers[from].local.get(&group) == Some(&sender)
+            && self.brokers[from].local_replicas.get(&group) == Some(&sender)
         {
             let worker = &mut self.running(from).worker;
             worker.report_snapshot(group, target, SnapshotStatus::Finish);
-            self.pump(from)?;
+            self.drive_worker(from)?;
         }
         Ok(())
     }
 
-    /// A broker learns who of the others is there; until it looks again that may be wrong.
-    pub fn look(&mut self, broker: usize) -> Checked {
-        let is_seen = |other: usize| {
-            let ways = [(broker, other), (other, broker)];
+    /// Refreshes a broker's view of which other brokers are alive. The view can be stale until the
+    /// next refresh.
+    pub fn refresh_liveness(&mut self, broker: usize) -> CheckResult {
+        let is_visible = |other: usize| {
+            let links = [(broker, other), (other, broker)];
             other != broker
                 && self.brokers[other].is_up()
-                && !ways.iter().any(|way| self.network.blocked.contains(way))
+                && !links.iter().any(|link| self.network.blocked.contains(link))
         };
-        let homes = self.homes.iter();
-        let seen = homes.filter(|(_, (_, home))| is_seen(*home));
-        let seen: BTreeSet<(GroupId, PeerId)> =
-            seen.map(|(peer, (group, _))| (*group, *peer)).collect();
-        let groups: Vec<GroupId> = self.brokers[broker].local.keys().copied().collect();
+        let locations = self.peer_locations.iter();
+        let visible = locations.filter(|(_, (_, destination))| is_visible(*destination));
+        let visible: BTreeSet<(GroupId, PeerId)> =
+            visible.map(|(peer, (group, _))| (*group, *peer)).collect();
+        let groups: Vec<GroupId> = self.brokers[broker]
+            .local_replicas
+            .keys()
+            .copied()
+            .collect();
         let running = self.running(broker);
-        let before = running.sight.replace(seen.clone());
-        if before == seen {
+        let before = running.visible_peers.replace(visible.clone());
+        if before == visible {
             return Ok(());
         }
-        running.worker.rouse(groups.clone());
-        for (group, lost) in before.difference(&seen) {
+        running.worker.wake(groups.clone());
+        for (group, lost) in before.difference(&visible) {
             running.worker.leader_lost(*group, *lost);
         }
-        self.pump(broker)
+        self.drive_worker(broker)
     }
 
-    pub fn cut(&mut self, broker: usize) {
+    pub fn partition_network(&mut self, broker: usize) {
         let other = self.rng.random_range(0..self.brokers.len());
         let kind = self.rng.random_range(0..3);
-        self.note(format!("network is cut at broker {broker}, kind {kind}"));
+        self.trace_event(format!("network partition at broker {broker}, kind {kind}"));
         for to in 0..self.brokers.len() {
             match kind {
                 0 => {

@@ -1,166 +1,180 @@
-//! What breaks: power, operations of disk and families, volumes, bits, and what becomes of a broker then.
+//! Injects faults (crashes, failing disk and column family operations, full disks, lost volumes)
+//! and checks how brokers react.
 
-use crate::broker::OpenFailure;
-use crate::oracle::{Checked, violated};
-use crate::plan::Planted;
+use crate::broker::OpenError;
+use crate::oracle::{CheckResult, violation};
+use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_metadata::GROUP;
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::GROUP;
 use millrace_storage::Error;
+use millrace_storage::column_families;
 use millrace_storage::disk::Disk as _;
-use millrace_storage::families;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 impl World {
-    /// A replica, or more, went offline.
-    pub fn fault(&mut self, broker: usize, fault: &str) -> Checked {
+    /// Handles one or more replicas going offline. This is a violation unless an injected fault
+    /// explains it.
+    pub fn fault(&mut self, broker: usize, fault: &str) -> CheckResult {
         if self.has_failed(broker) {
-            self.note(format!("broker {broker} dies: {fault}"));
+            self.trace_event(format!("broker {broker} crashes: {fault}"));
             self.crash(broker)
-        } else if self.brokers[broker].is_flipped {
-            self.note(format!("broker {broker} is damaged: {fault}"));
-            self.reseed(broker)
+        } else if self.brokers[broker].is_corrupted {
+            self.trace_event(format!("broker {broker} has corrupt data: {fault}"));
+            self.replace_volume(broker)
         } else {
-            violated(format!("broker {broker} went offline: {fault}"))
+            violation(format!("broker {broker} went offline: {fault}"))
         }
     }
 
-    /// An operation failed: as was asked for, or it is a bug.
-    pub fn failed(&mut self, broker: usize, doing: &str, error: &Error) -> Checked {
-        if self.is_refused_for_room(broker, error) {
-            self.note(format!("broker {broker} cannot {doing}: {error}"));
+    /// Handles a failed operation. Unless the failure was injected, it is a bug.
+    pub fn handle_error(&mut self, broker: usize, operation: &str, error: &Error) -> CheckResult {
+        if self.is_disk_full_error(broker, error) {
+            self.trace_event(format!("broker {broker} cannot {operation}: {error}"));
             return Ok(());
         }
-        self.fault(broker, &format!("{doing}: {error}"))
+        self.fault(broker, &format!("{operation}: {error}"))
     }
 
-    pub fn has_failure_to_come(&self, broker: usize) -> bool {
+    pub fn has_pending_failure(&self, broker: usize) -> bool {
         let broker = &self.brokers[broker];
-        broker.armed.is_some() || broker.fails_syncs
+        broker.fail_after_ops.is_some() || broker.fails_syncs
     }
 
     pub fn has_failed(&self, broker: usize) -> bool {
         let broker = &self.brokers[broker];
         broker.fails_syncs
-            || broker.armed.is_some_and(|(disk, families)| {
-                broker.disk.ops() > disk || broker.families.twin.ops() > families
+            || broker.fail_after_ops.is_some_and(|(disk, families)| {
+                broker.disk.ops() > disk || broker.column_families.fake.ops() > families
             })
     }
 
-    pub fn arm(&mut self, broker: usize) {
-        if self.brokers[broker].armed.is_some() {
+    /// Makes the broker's disk or column families fail after a random number of further operations.
+    pub fn schedule_failure(&mut self, broker: usize) {
+        if self.brokers[broker].fail_after_ops.is_some() {
             return;
         }
         let ops = self.rng.random_range(0..12);
         let in_disk = self.rng.random_bool(0.5);
         let broker = &mut self.brokers[broker];
-        let (disk, families) = (broker.disk.ops() + ops, broker.families.twin.ops() + ops);
+        let (disk, families) = (
+            broker.disk.ops() + ops,
+            broker.column_families.fake.ops() + ops,
+        );
         match in_disk {
             true => broker.disk.fail_after_ops(disk),
-            false => broker.families.twin.fail_after_ops(families),
+            false => broker.column_families.fake.fail_after_ops(families),
         }
-        broker.armed = Some(match in_disk {
+        broker.fail_after_ops = Some(match in_disk {
             true => (disk, u64::MAX),
             false => (u64::MAX, families),
         });
     }
 
-    /// The families changed nothing because the disk is full: whoever asked may ask again.
-    fn is_refused_for_room(&self, broker: usize, error: &Error) -> bool {
+    /// Returns whether the column families rejected a write because the disk is full. Nothing was
+    /// changed, so the caller may retry.
+    fn is_disk_full_error(&self, broker: usize, error: &Error) -> bool {
         self.brokers[broker].is_full
-            && matches!(error, Error::Families(families::Error::Full { .. }))
+            && matches!(
+                error,
+                Error::ColumnFamilies(column_families::Error::Full { .. })
+            )
     }
 
-    /// Somebody else takes the disk's space, but for a few segments of the log at most.
+    /// Simulates another process filling the disk, leaving space for at most a few log segments.
     pub fn fill_disk(&mut self, broker: usize) {
-        let segment_bytes = self.plan.shard.log.segment_bytes;
-        let left = self.rng.random_range(0..=3) * segment_bytes;
-        let are_families_full = self.rng.random_bool(0.5);
-        self.note(format!("broker {broker}: {left} bytes are left"));
+        let segment_bytes = self.plan.log_dir.log.segment_bytes;
+        let free_bytes = self.rng.random_range(0..=3) * segment_bytes;
+        let column_families_full = self.rng.random_bool(0.5);
+        self.trace_event(format!(
+            "broker {broker}: disk filled, {free_bytes} bytes free"
+        ));
         let broker = &mut self.brokers[broker];
         broker.is_full = true;
         broker.disk.set_capacity(Some(u64::MAX));
         let used = u64::MAX - broker.disk.free_bytes().unwrap_or(u64::MAX);
-        broker.disk.set_capacity(Some(used + left));
-        let full = &broker.families.full;
-        full.store(are_families_full, Ordering::Relaxed);
+        broker.disk.set_capacity(Some(used + free_bytes));
+        let full = &broker.column_families.full;
+        full.store(column_families_full, Ordering::Relaxed);
     }
 
     pub fn free_disk(&mut self, broker: usize) {
         if self.brokers[broker].is_full {
-            self.note(format!("broker {broker}: its disk has room again"));
+            self.trace_event(format!("broker {broker}: disk has free space again"));
         }
         let broker = &mut self.brokers[broker];
         broker.is_full = false;
         broker.disk.set_capacity(None);
-        broker.families.full.store(false, Ordering::Relaxed);
+        broker.column_families.full.store(false, Ordering::Relaxed);
     }
 
-    /// The log failed: nothing that was not synced may be acknowledged, and nothing is written any more.
-    pub fn stop(&mut self, broker: usize, error: &Error) -> Checked {
-        self.note(format!("broker {broker} stops: {error}"));
+    /// Handles a log failure. Unsynced data must not be acknowledged, and no further writes may
+    /// succeed.
+    pub fn handle_log_failure(&mut self, broker: usize, error: &Error) -> CheckResult {
+        self.trace_event(format!("broker {broker} stops: {error}"));
         let running = self.running(broker);
         running.fail_all(error);
         let is_log = matches!(error, Error::Log(_));
-        let goes_on =
-            running.worker.fault().is_none() || (is_log && running.shard.append(&[]).is_ok());
-        if goes_on && !self.plan.is(Planted::BelievedSync) {
-            return violated(format!("broker {broker} goes on although its log failed"));
+        let keeps_running =
+            running.worker.fault().is_none() || (is_log && running.log_dir.append(&[]).is_ok());
+        if keeps_running && !self.plan.has_bug(InjectedBug::IgnoredSyncFailure) {
+            return violation(format!("broker {broker} kept running after its log failed"));
         }
-        self.pump(broker)?;
+        self.drive_worker(broker)?;
         match self.brokers[broker].is_up() {
             true => self.fault(broker, &error.to_string()),
             false => Ok(()),
         }
     }
 
-    pub fn crash(&mut self, broker: usize) -> Checked {
-        self.stale.remove(&broker);
-        self.remember_applied(broker);
+    pub fn crash(&mut self, broker: usize) -> CheckResult {
+        self.stale_checkpoints.remove(&broker);
+        self.record_applied(broker);
         self.brokers[broker].crash(&mut self.rng);
-        self.answers()
+        self.process_responses()
     }
 
-    pub fn open(&mut self, broker: usize) -> Checked {
+    pub fn open(&mut self, broker: usize) -> CheckResult {
         let seed = self.seed ^ self.rng.random::<u64>();
         let opened = self.brokers[broker].open(&self.plan, &self.configs, seed);
         let fault = match opened {
             Ok(()) => {
-                self.note(format!("broker {broker} starts"));
-                return self.pump(broker);
+                self.trace_event(format!("broker {broker} starts"));
+                return self.drive_worker(broker);
             }
-            // It stays down until there is room.
-            Err(OpenFailure::Shard(error)) if self.is_refused_for_room(broker, &error) => {
+            // The broker stays down until the disk has free space.
+            Err(OpenError::LogDir(error)) if self.is_disk_full_error(broker, &error) => {
                 return self.crash(broker);
             }
-            Err(OpenFailure::Shard(error)) => error.to_string(),
-            Err(OpenFailure::Group(error)) => error,
+            Err(OpenError::LogDir(error)) => error.to_string(),
+            Err(OpenError::Group(error)) => error,
         };
         self.fault(broker, &format!("cannot start: {fault}"))
     }
 
-    /// What is on this broker is gone for good. It comes back empty and nobody votes under an old id.
-    pub fn reseed(&mut self, broker: usize) -> Checked {
-        self.stale.remove(&broker);
-        self.remember_applied(broker);
-        let local = self.brokers[broker].local.clone();
-        let voters: BTreeMap<GroupId, Vec<PeerId>> = local
+    /// Permanently discards the broker's data. The broker restarts empty, and its old peer IDs
+    /// never vote again.
+    pub fn replace_volume(&mut self, broker: usize) -> CheckResult {
+        self.stale_checkpoints.remove(&broker);
+        self.record_applied(broker);
+        let replicas = self.brokers[broker].local_replicas.clone();
+        let voters: BTreeMap<GroupId, Vec<PeerId>> = replicas
             .keys()
             .map(|group| (*group, self.members(*group).unwrap_or_default().voters))
             .collect();
-        let replica = self.peer(GROUP, broker);
-        if self.plan.is_whole {
-            let local = local.iter().map(|(group, peer)| (*group, *peer));
-            self.gone.extend(local);
+        let replica = self.new_peer_id(GROUP, broker);
+        if self.plan.is_full_cluster {
+            let replicas = replicas.iter().map(|(group, peer)| (*group, *peer));
+            self.lost_peers.extend(replicas);
         }
         self.brokers[broker].lose_volume(replica);
-        self.answers()?;
+        self.process_responses()?;
         self.open(broker)?;
-        if self.plan.is(Planted::EmptyVoter) {
-            for (group, peer) in local {
-                self.host(broker, group, peer, voters[&group].clone())?;
+        if self.plan.has_bug(InjectedBug::EmptyVoter) {
+            for (group, peer) in replicas {
+                self.create_replica(broker, group, peer, voters[&group].clone())?;
             }
         }
         Ok(())

@@ -1,34 +1,37 @@
-//! The end of a run: faults stop, and everything must come right within a bounded number of steps.
+//! The final phase of a run: faults stop, and the cluster must converge within a bounded number of
+//! steps.
 
-use crate::oracle::{Checked, violated};
+use crate::oracle::{CheckResult, violation};
 use crate::world::World;
-use millrace_raft::Role;
 use millrace_common::ports::GroupId;
+use millrace_raft::RaftRole;
 use rand::Rng;
 
-/// Ticks of every broker until all is well; a few dozen elections' worth.
-const ROUNDS: usize = 1500;
+/// Maximum number of rounds for the cluster to converge. Each round ticks every broker once, so
+/// this allows a few dozen elections.
+const MAX_ROUNDS: usize = 1500;
 
-/// Messages that one round delivers at most: a storm must not look like progress.
-const MESSAGES_PER_ROUND: usize = 5000;
+/// Maximum number of messages delivered per round, so that a message storm does not count as
+/// progress.
+const MAX_MESSAGES_PER_ROUND: usize = 5000;
 
 impl World {
-    pub fn finish(&mut self) -> Checked {
-        self.note("the end begins");
+    pub fn finish(&mut self) -> CheckResult {
+        self.trace_event("final phase starts");
         if self.rng.random_bool(0.3) {
-            // Everybody loses power at once.
+            // All brokers lose power at the same time.
             for broker in 0..self.brokers.len() {
                 self.crash(broker)?;
             }
         }
         self.heal()?;
-        self.settle("to come to rest")?;
-        self.last_words()?;
-        self.settle("after a fresh produce")?;
+        self.settle("after faults stopped")?;
+        self.produce_final_records()?;
+        self.settle("after the final produce")?;
         for producer in &mut self.clients.producers {
             producer.end_transaction(true);
         }
-        self.settle("after the last transactions")?;
+        self.settle("after the final transactions")?;
         for broker in 0..self.brokers.len() {
             self.check_contents(broker)?;
         }
@@ -36,19 +39,19 @@ impl World {
         self.check_metadata()
     }
 
-    /// Nothing fails any more, and everybody is there.
-    pub fn heal(&mut self) -> Checked {
+    /// Clears all faults and starts every broker.
+    pub fn heal(&mut self) -> CheckResult {
         self.is_healed = true;
         self.network.blocked.clear();
         for broker in 0..self.brokers.len() {
             self.free_disk(broker);
             let broker = &mut self.brokers[broker];
-            (broker.paused_until, broker.hangs_until, broker.skew_ms) = (0, 0, 0);
-            broker.ends_at = None;
+            (broker.paused_until, broker.stalled_until, broker.skew_ms) = (0, 0, 0);
+            broker.shutdown_at = None;
         }
         for broker in 0..self.brokers.len() {
-            // A failure that is still to come, or damage that nobody has met, comes out now.
-            let is_suspect = self.has_failure_to_come(broker) || self.brokers[broker].is_flipped;
+            // Restart the broker to expose pending failures and undetected corruption.
+            let is_suspect = self.has_pending_failure(broker) || self.brokers[broker].is_corrupted;
             if is_suspect && self.brokers[broker].is_up() {
                 self.crash(broker)?;
             }
@@ -57,59 +60,60 @@ impl World {
                     self.open(broker)?;
                 }
             }
-            // The log was read from end to end: what was turned in it is not needed. What is sealed is looked at when somebody reads it.
-            if self.brokers[broker].families.twin.is_damaged() {
-                self.note(format!("broker {broker} has damaged records"));
-                self.reseed(broker)?;
+            // Startup read the entire log, so any remaining corruption in it is in data that is no
+            // longer needed. Sealed data is only verified when it is read.
+            if self.brokers[broker].column_families.fake.has_corruption() {
+                self.trace_event(format!("broker {broker} has corrupt records"));
+                self.replace_volume(broker)?;
             }
-            self.brokers[broker].is_flipped = false;
+            self.brokers[broker].is_corrupted = false;
         }
         Ok(())
     }
 
-    pub fn settle(&mut self, what: &str) -> Checked {
-        for _ in 0..ROUNDS {
+    pub fn settle(&mut self, phase: &str) -> CheckResult {
+        for _ in 0..MAX_ROUNDS {
             self.step += 1;
             self.round()?;
             if self.is_settled() {
                 return Ok(());
             }
         }
-        violated(format!(
-            "{ROUNDS} ticks were not enough {what}: {}",
-            self.unsettled()
+        violation(format!(
+            "cluster did not converge within {MAX_ROUNDS} ticks {phase}: {}",
+            self.describe_unsettled()
         ))
     }
 
-    fn round(&mut self) -> Checked {
+    fn round(&mut self) -> CheckResult {
         for broker in 0..self.brokers.len() {
             if !self.brokers[broker].is_up() {
-                return violated(format!(
-                    "broker {broker} is down although nothing fails any more"
+                return violation(format!(
+                    "broker {broker} is down although faults have stopped"
                 ));
             }
-            match self.plan.is_whole {
-                true => self.look_around(broker)?,
-                false => self.look(broker)?,
+            match self.plan.is_full_cluster {
+                true => self.refresh_cluster_liveness(broker)?,
+                false => self.refresh_liveness(broker)?,
             }
             self.running(broker).worker.tick();
-            self.pump(broker)?;
+            self.drive_worker(broker)?;
         }
-        for _ in 0..MESSAGES_PER_ROUND {
+        for _ in 0..MAX_MESSAGES_PER_ROUND {
             for broker in 0..self.brokers.len() {
                 self.flush(broker)?;
             }
             match self.network.take_oldest() {
-                Some(flight) => self.deliver(flight)?,
+                Some(in_flight) => self.deliver(in_flight)?,
                 None => break,
             }
         }
         for producer in 0..self.clients.producers.len() {
             self.produce_more(producer, false)?;
         }
-        self.administrate(false)?;
-        if self.plan.is_whole {
-            return (0..self.brokers.len()).try_for_each(|broker| self.tend(broker));
+        self.run_admin_client(false)?;
+        if self.plan.is_full_cluster {
+            return (0..self.brokers.len()).try_for_each(|broker| self.run_cluster_tasks(broker));
         }
         for group in self.groups() {
             self.reconcile(group)?;
@@ -118,17 +122,18 @@ impl World {
     }
 
     pub fn groups(&self) -> Vec<GroupId> {
-        match self.plan.is_whole {
+        match self.plan.is_full_cluster {
             true => self.known_groups().into_iter().collect(),
             false => self.configs.keys().copied().collect(),
         }
     }
 
-    /// Every group has a leader whose log all members hold, clients have heard of all they sent.
+    /// Returns whether every group has a leader whose log is fully replicated, and all client
+    /// requests have completed.
     fn is_settled(&self) -> bool {
         self.network.len() == 0
             && self.clients.are_done()
-            && self.administrators.are_done()
+            && self.admin_clients.are_done()
             && self
                 .groups()
                 .into_iter()
@@ -140,31 +145,31 @@ impl World {
             return false;
         };
         let mut replicas = (0..self.brokers.len()).filter_map(|broker| self.status(broker, group));
-        self.is_quiet(group)
+        self.is_membership_stable(group)
             && leader.applied == leader.last_index
             && replicas.all(|replica| {
                 replica.applied == leader.applied
                     && replica.last_index == leader.last_index
-                    && (replica.role == Role::Leader) == (replica.peer == leader.peer)
+                    && (replica.role == RaftRole::Leader) == (replica.peer == leader.peer)
             })
     }
 
-    fn unsettled(&self) -> String {
+    fn describe_unsettled(&self) -> String {
         let mut text = format!(
-            "{} messages, clients done {}, administrators done {}",
+            "{} messages in flight, producers done: {}, admin clients done: {}",
             self.network.len(),
             self.clients.are_done(),
-            self.administrators.are_done()
+            self.admin_clients.are_done()
         );
         for producer in &self.clients.producers {
-            let waits: Vec<_> = producer
+            let pending: Vec<_> = producer
                 .outstanding
                 .iter()
                 .map(|batch| (batch.sequence, batch.request))
                 .collect();
-            if !waits.is_empty() {
+            if !pending.is_empty() {
                 let (id, group) = (producer.id, producer.group);
-                text += &format!("\n  producer {id} of group {group} waits for {waits:?}");
+                text += &format!("\n  producer {id} of group {group} waits for {pending:?}");
             }
         }
         for group in self.groups() {
@@ -179,43 +184,47 @@ impl World {
         text
     }
 
-    /// Each group still takes new records.
-    fn last_words(&mut self) -> Checked {
+    /// Checks that every group still accepts new records.
+    fn produce_final_records(&mut self) -> CheckResult {
         for producer in 0..self.clients.producers.len() {
             self.produce_more(producer, true)?;
             if self.clients.producers[producer].outstanding.is_empty() && self.plan.brokers > 1 {
                 let group = self.clients.producers[producer].group;
-                return violated(format!("group {group} answered before anybody wrote"));
+                return violation(format!(
+                    "group {group} acknowledged a batch before any replica wrote it"
+                ));
             }
         }
         Ok(())
     }
 
-    /// Replicas that applied the same have the same state.
-    fn check_converged(&mut self) -> Checked {
+    /// Checks that all replicas of a group have the same applied index and state.
+    fn check_converged(&mut self) -> CheckResult {
         for group in self.groups() {
             let mut first = None;
             for broker in 0..self.brokers.len() {
                 let Some(checkpoint) = self.running(broker).checkpoint(group, false) else {
                     continue;
                 };
-                let state = (checkpoint.applied, checkpoint.machine);
+                let state = (checkpoint.applied, checkpoint.state_machine);
                 match &first {
                     None => first = Some(state),
                     Some(first) if *first == state => {}
                     Some(first) => {
-                        return violated(format!(
-                            "group {group}: broker {broker} has another state at {} than the first at {}",
+                        return violation(format!(
+                            "group {group}: state of broker {broker} at index {} differs from the first replica's at index {}",
                             state.0, first.0
                         ));
                     }
                 }
             }
-            let end = self.oracle.truth(group).next_offset;
+            let end = self.oracle.model(group).next_offset;
             for broker in 0..self.brokers.len() {
                 let positions = self.running(broker).positions(group);
                 if positions.is_some_and(|positions| positions.high_watermark.0 != end) {
-                    return violated(format!("group {group}: broker {broker} stops before {end}"));
+                    return violation(format!(
+                        "group {group}: high watermark of broker {broker} did not reach {end}"
+                    ));
                 }
             }
         }

@@ -1,43 +1,58 @@
-//! The seeded simulation: 1, 3 and 5 replicas on the real worker, shard and partition, above a disk and families that lose what
-//! was not made durable, and a network that loses what it likes. One thread, one generator, no clock.
+//! Deterministic simulation of 1, 3 and 5 replicas. It runs the real raft worker, log directory and
+//! partition code on top of a fake disk and fake column families, which lose data that is not
+//! durable, and an unreliable network. Each run uses one thread, one seeded random number generator
+//! and no real clock.
 //!
-//! A failure prints its seed. `MILLRACE_SEED=n cargo test -p millrace-broker --test simulation replay` runs that one again, with
-//! `MILLRACE_WHOLE=1 MILLRACE_BROKERS=n` where it was a whole cluster. `MILLRACE_SEEDS=k` says how many seeds each test runs,
-//! `MILLRACE_TEST_FULL=1` makes that 10,000.
+//! In the default mode, the simulation itself places the replicas. In full-cluster mode, the
+//! brokers bootstrap a cluster and the cluster metadata determines the placement.
 //!
-//! - `world.rs`: the cluster and what can happen to it; `plan.rs`: what one seed lets happen, and the planted bugs.
-//! - `broker.rs`, `families.rs`, `network.rs`, `clients.rs`, `machine.rs`: its parts.
-//! - What happens: `produce.rs`, `reads.rs`, `delivery.rs`, `housekeeping.rs` (log, sealing, compaction), `control.rs`
-//!   (memberships), `metadata.rs` (topics and producer ids), `catch_up.rs` (records in bulk), `faults.rs` and `damage.rs`.
-//! - `cluster/`: whole clusters, in which the metadata says where replicas are.
-//! - `oracle/`: what must hold; its `history.rs` knows every record, key and transaction. `finish.rs`: that all comes right in
-//!   the end. `trace.rs`: the last events of a run.
+//! A failure prints its seed. To replay it:
+//!
+//! ```text
+//! MILLRACE_SEED=n cargo test -p millrace-server --test simulation replay
+//! ```
+//!
+//! Add `MILLRACE_FULL_CLUSTER=1 MILLRACE_BROKERS=n` for a full-cluster run. `MILLRACE_SEEDS=k` sets
+//! the number of seeds per test, and `MILLRACE_TEST_FULL=1` raises it to 10,000.
+//!
+//! - `world.rs` holds the cluster and the event loop. `plan.rs` derives the parameters of a run
+//!   from its seed and lists the injected bugs.
+//! - `broker.rs`, `column_families.rs`, `network.rs`, `clients.rs` and `state_machine.rs` are the
+//!   simulated components.
+//! - The events are in `produce.rs`, `reads.rs`, `delivery.rs`, `maintenance.rs` (log writes,
+//!   sealing, compaction), `control.rs` (membership), `metadata.rs` (topics and producer IDs),
+//!   `snapshot_transfer.rs`, `faults.rs` and `corruption.rs`.
+//! - `cluster/` implements full-cluster mode.
+//! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
+//!   transaction.
+//! - `finish.rs` checks that the cluster converges once faults stop.
+//! - `trace.rs` keeps the most recent events of a run.
 
 #![allow(clippy::unwrap_used)]
 
 mod broker;
-mod catch_up;
 mod clients;
 mod cluster;
+mod column_families;
 mod control;
-mod damage;
+mod corruption;
 mod delivery;
-mod families;
 mod faults;
 mod finish;
-mod housekeeping;
-mod machine;
+mod maintenance;
 mod metadata;
 mod network;
 mod oracle;
 mod plan;
 mod produce;
 mod reads;
+mod snapshot_transfer;
+mod state_machine;
 mod trace;
 mod world;
 
 use oracle::Violation;
-use plan::{Planted, Scene};
+use plan::{InjectedBug, Scenario};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,40 +60,40 @@ use std::time::Instant;
 use trace::Trace;
 use world::World;
 
-/// How many seeds each test runs in `make test`.
+/// Number of seeds per test in `make test`.
 const SEEDS: u64 = 500;
-const SEEDS_FULL: u64 = 10_000;
-/// A whole cluster does much more in each.
-const SEEDS_WHOLE: u64 = 10;
-/// A planted bug is found within so many seeds, or the simulation is blind.
-const SEEDS_PLANTED: u64 = 400;
+const SEEDS_EXHAUSTIVE: u64 = 10_000;
+/// A full-cluster run does much more work per seed, so it uses fewer seeds.
+const SEEDS_FULL_CLUSTER: u64 = 10;
+/// The simulation must detect each injected bug within this many seeds.
+const SEEDS_INJECTED_BUG: u64 = 400;
 
 const THREADS: usize = 2;
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-fn seeds(scene: Scene) -> u64 {
-    let is_full = std::env::var_os("MILLRACE_TEST_FULL").is_some();
-    number("MILLRACE_SEEDS").unwrap_or(match (is_full, scene.is_whole) {
-        (true, _) => SEEDS_FULL,
-        (false, true) => SEEDS_WHOLE,
+fn seed_count(scenario: Scenario) -> u64 {
+    let is_exhaustive = std::env::var_os("MILLRACE_TEST_FULL").is_some();
+    env_number("MILLRACE_SEEDS").unwrap_or(match (is_exhaustive, scenario.is_full_cluster) {
+        (true, _) => SEEDS_EXHAUSTIVE,
+        (false, true) => SEEDS_FULL_CLUSTER,
         (false, false) => SEEDS,
     })
 }
 
-/// What went wrong with one seed, if anything.
-fn run(seed: u64, scene: Scene) -> Result<(), (String, Trace)> {
+/// Runs one seed. On failure, returns the error message and the trace.
+fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
     let trace = Trace::default();
-    let ran = catch_unwind(AssertUnwindSafe(|| {
-        let mut world = World::new(seed, scene, trace.clone())?;
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        let mut world = World::new(seed, scenario, trace.clone())?;
         world.run()?;
         world.finish()
     }));
-    match ran {
+    match result {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(Violation(what))) => Err((what, trace)),
+        Ok(Err(Violation(message))) => Err((message, trace)),
         Err(panic) => {
             let text = panic
                 .downcast_ref::<String>()
@@ -90,8 +105,8 @@ fn run(seed: u64, scene: Scene) -> Result<(), (String, Trace)> {
     }
 }
 
-/// Runs seeds on all threads until one fails; the smallest that failed.
-fn first_failure(from: u64, count: u64, scene: Scene) -> Option<(u64, String, Trace)> {
+/// Runs seeds on all threads until one fails, and returns the lowest failing seed.
+fn first_failure(from: u64, count: u64, scenario: Scenario) -> Option<(u64, String, Trace)> {
     let next = AtomicU64::new(from);
     let failure: Mutex<Option<(u64, String, Trace)>> = Mutex::new(None);
     std::thread::scope(|scope| {
@@ -102,10 +117,10 @@ fn first_failure(from: u64, count: u64, scene: Scene) -> Option<(u64, String, Tr
                     if seed >= from + count {
                         return;
                     }
-                    if let Err((what, trace)) = run(seed, scene) {
+                    if let Err((message, trace)) = run(seed, scenario) {
                         let mut failure = failure.lock().unwrap();
                         if failure.as_ref().is_none_or(|(other, ..)| seed < *other) {
-                            *failure = Some((seed, what, trace));
+                            *failure = Some((seed, message, trace));
                         }
                     }
                 }
@@ -115,177 +130,186 @@ fn first_failure(from: u64, count: u64, scene: Scene) -> Option<(u64, String, Tr
     failure.into_inner().unwrap()
 }
 
-fn check(scene: Scene) {
-    let from = number("MILLRACE_FROM").unwrap_or(0);
+fn check(scenario: Scenario) {
+    let from = env_number("MILLRACE_FROM").unwrap_or(0);
     let started = Instant::now();
-    let count = seeds(scene);
-    if let Some((seed, what, trace)) = first_failure(from, count, scene) {
+    let count = seed_count(scenario);
+    if let Some((seed, message, trace)) = first_failure(from, count, scenario) {
         panic!(
-            "seed {seed} ({scene:?}): {what}\nits last events:\n{}",
+            "seed {seed} ({scenario:?}): {message}\nmost recent events:\n{}",
             trace.text()
         );
     }
     println!("{count} seeds in {:?}", started.elapsed());
 }
 
-/// Replicas are where the simulation says.
-fn given(brokers: Option<usize>) -> Scene {
-    Scene {
+/// Returns a scenario in which the simulation places the replicas.
+fn simulated_placement(brokers: Option<usize>) -> Scenario {
+    Scenario {
         brokers,
-        ..Scene::default()
+        ..Scenario::default()
     }
 }
 
-/// Replicas are where the cluster itself says.
-fn whole(brokers: usize) -> Scene {
-    Scene {
+/// Returns a scenario in which the cluster metadata places the replicas.
+fn full_cluster(brokers: usize) -> Scenario {
+    Scenario {
         brokers: Some(brokers),
-        is_whole: true,
-        planted: None,
+        is_full_cluster: true,
+        injected_bug: None,
     }
 }
 
 #[test]
-fn a_single_replica_keeps_what_it_acknowledged() {
-    check(given(Some(1)));
+fn single_replica_keeps_acknowledged_writes() {
+    check(simulated_placement(Some(1)));
 }
 
 #[test]
-fn three_replicas_keep_what_they_acknowledged() {
-    check(given(Some(3)));
+fn three_replicas_keep_acknowledged_writes() {
+    check(simulated_placement(Some(3)));
 }
 
 #[test]
-fn replicas_that_move_and_any_number_of_them_keep_what_they_acknowledged() {
-    check(given(None));
+fn random_cluster_sizes_with_reassignment_keep_acknowledged_writes() {
+    check(simulated_placement(None));
 }
 
 #[test]
-fn a_whole_cluster_of_three_brokers_keeps_what_it_acknowledged() {
-    check(whole(3));
+fn full_cluster_of_three_brokers_keeps_acknowledged_writes() {
+    check(full_cluster(3));
 }
 
 #[test]
-fn a_whole_cluster_of_five_brokers_keeps_what_it_acknowledged() {
-    check(whole(5));
+fn full_cluster_of_five_brokers_keeps_acknowledged_writes() {
+    check(full_cluster(5));
 }
 
-/// `MILLRACE_SEED`, with `MILLRACE_BROKERS` if the failure named them, and `MILLRACE_WHOLE` if it was a whole cluster; without it, some seeds
-/// twice with the same end.
+/// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
+/// `MILLRACE_FULL_CLUSTER` for a full-cluster run. Without a seed, checks determinism by running
+/// several seeds twice and comparing their traces.
 #[test]
 fn replay() {
-    let mut scene = given(number("MILLRACE_BROKERS").map(|brokers| brokers as usize));
-    scene.is_whole = number("MILLRACE_WHOLE").is_some();
-    match number("MILLRACE_SEED") {
+    let mut scenario =
+        simulated_placement(env_number("MILLRACE_BROKERS").map(|brokers| brokers as usize));
+    scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
+    match env_number("MILLRACE_SEED") {
         Some(seed) => {
-            if let Err((what, trace)) = run(seed, scene) {
-                panic!("seed {seed}: {what}\nits last events:\n{}", trace.text());
+            if let Err((message, trace)) = run(seed, scenario) {
+                panic!(
+                    "seed {seed}: {message}\nmost recent events:\n{}",
+                    trace.text()
+                );
             }
         }
         None => {
-            let scenes = (0..10).map(|seed| (seed, given(None)));
-            for (seed, scene) in scenes.chain([(0, whole(3)), (1, whole(5))]) {
+            let scenarios = (0..10).map(|seed| (seed, simulated_placement(None)));
+            for (seed, scenario) in scenarios.chain([(0, full_cluster(3)), (1, full_cluster(5))]) {
                 let trace = || {
                     let trace = Trace::default();
-                    let mut world = World::new(seed, scene, trace.clone())
-                        .unwrap_or_else(|Violation(what)| panic!("seed {seed}: {what}"));
+                    let mut world = World::new(seed, scenario, trace.clone())
+                        .unwrap_or_else(|Violation(message)| panic!("seed {seed}: {message}"));
                     let _ = world.run();
                     trace.text()
                 };
-                assert_eq!(trace(), trace(), "seed {seed} is not repeatable");
+                assert_eq!(trace(), trace(), "seed {seed} is not deterministic");
             }
         }
     }
 }
 
-fn is_caught(planted: Planted) {
-    let count = number("MILLRACE_SEEDS")
-        .unwrap_or(SEEDS_PLANTED)
-        .max(SEEDS_PLANTED);
-    let mut scene = match planted {
-        Planted::AckBeforeSync
-        | Planted::RowAheadOfLog
-        | Planted::BelievedSync
-        | Planted::LostValue
-        | Planted::ForgottenAborts
-        | Planted::HastyTombstones
-        | Planted::ReadAboveStable => given(None),
-        Planted::ReadAboveCommit | Planted::ForgottenVote | Planted::EmptyVoter => given(Some(3)),
-        Planted::KeptNumber | Planted::SecondCluster | Planted::HastyDeletion => whole(3),
+fn assert_detected(bug: InjectedBug) {
+    let count = env_number("MILLRACE_SEEDS")
+        .unwrap_or(SEEDS_INJECTED_BUG)
+        .max(SEEDS_INJECTED_BUG);
+    let mut scenario = match bug {
+        InjectedBug::AckBeforeSync
+        | InjectedBug::RowAheadOfLog
+        | InjectedBug::IgnoredSyncFailure
+        | InjectedBug::LostValue
+        | InjectedBug::ForgottenAborts
+        | InjectedBug::EarlyTombstoneRemoval
+        | InjectedBug::ReadAboveStable => simulated_placement(None),
+        InjectedBug::ReadAboveCommit | InjectedBug::ForgottenVote | InjectedBug::EmptyVoter => {
+            simulated_placement(Some(3))
+        }
+        InjectedBug::ReusedPeerId | InjectedBug::SecondCluster | InjectedBug::PrematureDeletion => {
+            full_cluster(3)
+        }
     };
-    scene.planted = Some(planted);
-    match first_failure(0, count, scene) {
-        Some((seed, what, _)) => {
+    scenario.injected_bug = Some(bug);
+    match first_failure(0, count, scenario) {
+        Some((seed, message, _)) => {
             println!(
-                "{planted:?} is caught after {} of {count} seeds: {what}",
+                "{bug:?} was detected after {} of {count} seeds: {message}",
                 seed + 1
             );
         }
-        None => panic!("{planted:?} is not caught by {count} seeds"),
+        None => panic!("{bug:?} was not detected in {count} seeds"),
     }
 }
 
 #[test]
-fn an_acknowledgement_before_the_sync_is_caught() {
-    is_caught(Planted::AckBeforeSync);
+fn detects_ack_before_sync() {
+    assert_detected(InjectedBug::AckBeforeSync);
 }
 
 #[test]
-fn a_read_above_the_commit_index_is_caught() {
-    is_caught(Planted::ReadAboveCommit);
+fn detects_read_above_commit_index() {
+    assert_detected(InjectedBug::ReadAboveCommit);
 }
 
 #[test]
-fn a_forgotten_vote_is_caught() {
-    is_caught(Planted::ForgottenVote);
+fn detects_forgotten_vote() {
+    assert_detected(InjectedBug::ForgottenVote);
 }
 
 #[test]
-fn a_row_ahead_of_its_log_is_caught() {
-    is_caught(Planted::RowAheadOfLog);
+fn detects_group_row_ahead_of_log() {
+    assert_detected(InjectedBug::RowAheadOfLog);
 }
 
 #[test]
-fn a_voter_that_comes_back_empty_is_caught() {
-    is_caught(Planted::EmptyVoter);
+fn detects_voter_restarting_with_empty_disk() {
+    assert_detected(InjectedBug::EmptyVoter);
 }
 
 #[test]
-fn a_failed_sync_that_is_believed_is_caught() {
-    is_caught(Planted::BelievedSync);
+fn detects_ignored_sync_failure() {
+    assert_detected(InjectedBug::IgnoredSyncFailure);
 }
 
 #[test]
-fn a_newest_value_lost_by_log_compaction_is_caught() {
-    is_caught(Planted::LostValue);
+fn detects_latest_value_lost_by_compaction() {
+    assert_detected(InjectedBug::LostValue);
 }
 
 #[test]
-fn log_compaction_that_forgets_aborted_transactions_is_caught() {
-    is_caught(Planted::ForgottenAborts);
+fn detects_compaction_ignoring_aborted_transactions() {
+    assert_detected(InjectedBug::ForgottenAborts);
 }
 
 #[test]
-fn a_tombstone_removed_too_early_is_caught() {
-    is_caught(Planted::HastyTombstones);
+fn detects_early_tombstone_removal() {
+    assert_detected(InjectedBug::EarlyTombstoneRemoval);
 }
 
 #[test]
-fn a_read_above_the_last_stable_offset_is_caught() {
-    is_caught(Planted::ReadAboveStable);
+fn detects_read_above_last_stable_offset() {
+    assert_detected(InjectedBug::ReadAboveStable);
 }
 
 #[test]
-fn a_lost_replica_that_keeps_its_number_is_caught() {
-    is_caught(Planted::KeptNumber);
+fn detects_lost_replica_reusing_its_peer_id() {
+    assert_detected(InjectedBug::ReusedPeerId);
 }
 
 #[test]
-fn a_second_cluster_beside_the_first_is_caught() {
-    is_caught(Planted::SecondCluster);
+fn detects_bootstrap_of_second_cluster() {
+    assert_detected(InjectedBug::SecondCluster);
 }
 
 #[test]
-fn a_broker_that_deletes_what_its_metadata_does_not_know_yet_is_caught() {
-    is_caught(Planted::HastyDeletion);
+fn detects_replica_deletion_based_on_stale_metadata() {
+    assert_detected(InjectedBug::PrematureDeletion);
 }

@@ -1,117 +1,140 @@
-//! Who changes the metadata, and what must come of it: what was acknowledged stays, and no block of producer ids is handed out twice.
+//! Simulated admin clients that change the metadata. Checks that acknowledged changes persist and
+//! that no producer ID block is allocated twice.
 
-use crate::machine::{self, Command as Asked, of_metadata};
-use crate::oracle::{Checked, violated};
+use crate::oracle::{CheckResult, violation};
+use crate::state_machine::{self, Command as SimCommand, into_metadata_result};
 use crate::world::World;
-use millrace_metadata::{self as metadata, Command, GROUP, NewTopic, Output, Placement, Refusal};
 use millrace_common::ports::Ack;
-use millrace_raft::{Failure, Reply, Role};
+use millrace_metadata::{
+    self as metadata, GROUP, MetadataCommand, MetadataOutput, MetadataRejection, NewTopic,
+    Placement,
+};
+use millrace_raft::{RaftError, RaftRole, Reply};
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use uuid::Uuid;
 
-const ADMINISTRATORS: usize = 3;
+const ADMIN_CLIENT_COUNT: usize = 3;
 
-/// The topic whose partitions clients write to, in a whole cluster. It is the first, so their groups are known.
-const MAIN: Uuid = Uuid::from_u128(u128::MAX);
+/// The topic that producers write to in full-cluster mode. It is created first, so its group IDs
+/// are known in advance.
+const MAIN_TOPIC_ID: Uuid = Uuid::from_u128(u128::MAX);
 
-type Answer = Result<Output, Failure<Refusal>>;
-type Answers = Arc<Mutex<Vec<(usize, u64, Answer)>>>;
+type Response = Result<MetadataOutput, RaftError<MetadataRejection>>;
+type ResponseQueue = Arc<Mutex<Vec<(usize, u64, Response)>>>;
 
-/// Asks for one thing at a time, until it knows that it is done.
+/// An admin client. It sends one command at a time and retries until it gets a definite result.
 #[derive(Default)]
-struct Administrator {
-    asks: Option<Command>,
-    /// The request that is under way.
+struct AdminClient {
+    pending_command: Option<MetadataCommand>,
+    /// ID of the in-flight request.
     request: Option<u64>,
-    /// Whether it was asked for before: then it may have been done.
-    is_repeated: bool,
+    /// Whether the command was sent before, in which case it may already have been applied.
+    is_retry: bool,
 }
 
 #[derive(Default)]
-pub struct Administrators {
-    all: [Administrator; ADMINISTRATORS],
-    answers: Answers,
+pub struct AdminClients {
+    all: [AdminClient; ADMIN_CLIENT_COUNT],
+    responses: ResponseQueue,
     requests: u64,
-    /// How many topics were asked for.
+    /// The number of topics requested so far.
     topics: u64,
-    /// Those that are there, and those that are not any more.
-    made: BTreeMap<Uuid, String>,
+    /// Topics known to exist. `deleted` holds the topics known to be deleted.
+    created: BTreeMap<Uuid, String>,
     deleted: BTreeSet<Uuid>,
-    /// Blocks of producer ids, by their firsts.
-    blocks: BTreeSet<i64>,
+    /// The first ID of each allocated producer ID block.
+    producer_id_blocks: BTreeSet<i64>,
 }
 
-impl Administrators {
+impl AdminClients {
     pub fn are_done(&self) -> bool {
-        self.all.iter().all(|one| one.asks.is_none())
+        self.all
+            .iter()
+            .all(|client| client.pending_command.is_none())
     }
 
-    fn request(&mut self, who: usize) -> Reply<machine::Output, machine::Refusal> {
+    fn request(
+        &mut self,
+        client_index: usize,
+    ) -> Reply<state_machine::Output, state_machine::Rejection> {
         self.requests += 1;
-        let (id, answers) = (self.requests, self.answers.clone());
-        self.all[who].request = Some(id);
-        Reply::new(move |answer| {
-            let mut answers = answers.lock().expect("nobody panics with this lock");
-            answers.push((who, id, of_metadata(answer)));
+        let (id, responses) = (self.requests, self.responses.clone());
+        self.all[client_index].request = Some(id);
+        Reply::new(move |response| {
+            let mut responses = responses.lock().expect("lock is not poisoned");
+            responses.push((client_index, id, into_metadata_result(response)));
         })
     }
 
-    fn take_answers(&self) -> Vec<(usize, u64, Answer)> {
-        std::mem::take(&mut *self.answers.lock().expect("nobody panics with this lock"))
+    fn take_responses(&self) -> Vec<(usize, u64, Response)> {
+        std::mem::take(&mut *self.responses.lock().expect("lock is not poisoned"))
     }
 }
 
 impl World {
-    /// One of them asks, again or for something new.
-    pub fn administrate(&mut self, new: bool) -> Checked {
-        let who = self.rng.random_range(0..ADMINISTRATORS);
+    /// Lets a random admin client retry its command or, if `new` is set, send a new one.
+    pub fn run_admin_client(&mut self, new: bool) -> CheckResult {
+        let client_index = self.rng.random_range(0..ADMIN_CLIENT_COUNT);
         if self.rng.random_bool(0.1) {
-            // It has waited for long enough.
-            let one = &mut self.administrators.all[who];
-            one.is_repeated |= one.request.take().is_some();
+            // The in-flight request times out.
+            let client = &mut self.admin_clients.all[client_index];
+            client.is_retry |= client.request.take().is_some();
         }
-        let lacks_main = self.plan.is_whole && !self.administrators.made.contains_key(&MAIN);
-        if (new || lacks_main) && self.administrators.all[who].asks.is_none() {
-            let asks = self.some_change();
-            self.administrators.all[who].asks = Some(asks);
-            self.administrators.all[who].is_repeated = false;
+        let lacks_main =
+            self.plan.is_full_cluster && !self.admin_clients.created.contains_key(&MAIN_TOPIC_ID);
+        if (new || lacks_main)
+            && self.admin_clients.all[client_index]
+                .pending_command
+                .is_none()
+        {
+            let pending_command = self.random_admin_command();
+            self.admin_clients.all[client_index].pending_command = Some(pending_command);
+            self.admin_clients.all[client_index].is_retry = false;
         }
-        let one = &self.administrators.all[who];
-        let Some(command) = one.asks.clone().filter(|_| one.request.is_none()) else {
+        let client = &self.admin_clients.all[client_index];
+        let Some(command) = client
+            .pending_command
+            .clone()
+            .filter(|_| client.request.is_none())
+        else {
             return Ok(());
         };
         let mut brokers = 0..self.brokers.len();
-        let leads = |broker: &usize| {
+        let is_leader = |broker: &usize| {
             let status = self.status(*broker, GROUP);
-            status.is_some_and(|status| status.role == Role::Leader)
+            status.is_some_and(|status| status.role == RaftRole::Leader)
         };
-        let leader = brokers.rfind(leads);
-        let Some(broker) = leader.or_else(|| self.some_broker(true)) else {
+        let leader = brokers.rfind(is_leader);
+        let Some(broker) = leader.or_else(|| self.random_broker(true)) else {
             return Ok(());
         };
-        let reply = self.administrators.request(who);
+        let reply = self.admin_clients.request(client_index);
         let ack = Ack::Committed { voters: 1 };
         let worker = &mut self.running(broker).worker;
-        worker.command(GROUP, Asked::Metadata(command), ack, reply);
-        self.pump(broker)
+        worker.command(GROUP, SimCommand::Metadata(command), ack, reply);
+        self.drive_worker(broker)
     }
 
-    fn some_change(&mut self) -> Command {
-        if self.plan.is_whole && !self.administrators.made.contains_key(&MAIN) {
-            return Command::CreateTopic(self.topic("main", MAIN, self.plan.groups as u32));
+    fn random_admin_command(&mut self) -> MetadataCommand {
+        if self.plan.is_full_cluster && !self.admin_clients.created.contains_key(&MAIN_TOPIC_ID) {
+            return MetadataCommand::CreateTopic(self.new_topic(
+                "main",
+                MAIN_TOPIC_ID,
+                self.plan.groups as u32,
+            ));
         }
         let brokers = self.brokers.len() as i32;
-        let mut made: Vec<Uuid> = self.administrators.made.keys().copied().collect();
-        made.retain(|id| *id != MAIN);
+        let mut created: Vec<Uuid> = self.admin_clients.created.keys().copied().collect();
+        created.retain(|id| *id != MAIN_TOPIC_ID);
         match self.rng.random_range(0..10) {
-            0..=1 if self.plan.is_whole => Command::Reassign {
-                id: MAIN,
+            0..=1 if self.plan.is_full_cluster => MetadataCommand::Reassign {
+                id: MAIN_TOPIC_ID,
                 partition: self.rng.random_range(0..self.plan.groups as u32),
-                replicas: Some(self.some_replicas()),
+                replicas: Some(self.random_assignment()),
             },
-            0..=1 => Command::RegisterBroker(metadata::Broker {
+            0..=1 => MetadataCommand::RegisterBroker(metadata::Broker {
                 id: self.rng.random_range(0..brokers),
                 endpoints: Vec::new(),
                 rack: None,
@@ -119,123 +142,132 @@ impl World {
                 metadata_replica: self.rng.random_range(1..4),
                 metadata_directory: Uuid::nil(),
             }),
-            2..=3 if !made.is_empty() => {
-                let id = made[self.rng.random_range(0..made.len())];
-                // From now on it may be gone.
-                self.administrators.made.remove(&id);
-                Command::DeleteTopic(id)
+            2..=3 if !created.is_empty() => {
+                let id = created[self.rng.random_range(0..created.len())];
+                // From now on, the topic may or may not exist.
+                self.admin_clients.created.remove(&id);
+                MetadataCommand::DeleteTopic(id)
             }
-            4..=5 => Command::AllocateProducerIds,
+            4..=5 => MetadataCommand::AllocateProducerIds,
             _ => {
-                self.administrators.topics += 1;
-                let number = self.administrators.topics;
+                self.admin_clients.topics += 1;
+                let number = self.admin_clients.topics;
                 let partitions = self.rng.random_range(1..=3);
                 let id = Uuid::from_u128(number.into());
-                Command::CreateTopic(self.topic(&format!("topic-{number}"), id, partitions))
+                MetadataCommand::CreateTopic(self.new_topic(
+                    &format!("topic-{number}"),
+                    id,
+                    partitions,
+                ))
             }
         }
     }
 
-    fn topic(&self, name: &str, id: Uuid, partitions: u32) -> NewTopic {
+    fn new_topic(&self, name: &str, id: Uuid, partitions: u32) -> NewTopic {
         NewTopic {
             name: name.to_owned(),
             id,
             partitions,
             placement: Placement::automatic(
-                // Elsewhere nobody makes them.
-                if self.plan.is_whole {
+                // Outside full-cluster mode, these replicas are never created.
+                if self.plan.is_full_cluster {
                     self.plan.replicas as u16
                 } else {
                     1
                 },
-                self.administrators.topics,
+                self.admin_clients.topics,
             ),
             configs: BTreeMap::new(),
         }
     }
 
-    pub fn administrators_answers(&mut self) -> Checked {
-        for (who, id, answer) in self.administrators.take_answers() {
-            self.administrator_is_told(who, id, answer)?;
+    pub fn process_admin_responses(&mut self) -> CheckResult {
+        for (client_index, id, response) in self.admin_clients.take_responses() {
+            self.handle_admin_response(client_index, id, response)?;
         }
         Ok(())
     }
 
-    fn administrator_is_told(&mut self, who: usize, id: u64, answer: Answer) -> Checked {
-        let known = &mut self.administrators;
-        // Also of a request that was given up: nobody else gets these.
-        if let Ok(Output::ProducerIds(first)) = &answer
-            && !known.blocks.insert(*first)
+    fn handle_admin_response(
+        &mut self,
+        client_index: usize,
+        id: u64,
+        response: Response,
+    ) -> CheckResult {
+        let admins = &mut self.admin_clients;
+        // A block must be unique even if its request has timed out.
+        if let Ok(MetadataOutput::ProducerIds(first)) = &response
+            && !admins.producer_id_blocks.insert(*first)
         {
-            return violated(format!(
-                "the producer ids from {first} on are handed out twice"
+            return violation(format!(
+                "producer ID block starting at {first} was allocated twice"
             ));
         }
-        let one = &mut known.all[who];
-        if one.request != Some(id) {
+        let client = &mut admins.all[client_index];
+        if client.request != Some(id) {
             return Ok(());
         }
-        one.request = None;
-        let Some(command) = one.asks.take() else {
-            return violated("nobody asked for what was answered");
+        client.request = None;
+        let Some(command) = client.pending_command.take() else {
+            return violation("received a response without a pending command");
         };
-        match (command, answer) {
-            (Command::CreateTopic(new), Ok(Output::Topic(topic))) => {
+        match (command, response) {
+            (MetadataCommand::CreateTopic(new), Ok(MetadataOutput::Topic(topic))) => {
                 if topic.id != new.id || topic.name != new.name {
-                    return violated(format!("{new:?} was answered with {topic:?}"));
+                    return violation(format!("request for {new:?} returned {topic:?}"));
                 }
-                known.made.insert(new.id, new.name);
+                admins.created.insert(new.id, new.name);
             }
-            (Command::DeleteTopic(id), Ok(Output::Topic(_))) => {
-                known.deleted.insert(id);
+            (MetadataCommand::DeleteTopic(id), Ok(MetadataOutput::Topic(_))) => {
+                admins.deleted.insert(id);
             }
-            (Command::DeleteTopic(id), Err(Failure::Refused(Refusal::UnknownTopic))) => {
-                if !one.is_repeated {
-                    return violated(format!("topic {id} was acknowledged, and is unknown"));
+            (MetadataCommand::DeleteTopic(id), Err(RaftError::Rejected(MetadataRejection::UnknownTopic))) => {
+                if !client.is_retry {
+                    return violation(format!("topic {id} is unknown although its creation was acknowledged"));
                 }
-                known.deleted.insert(id);
+                admins.deleted.insert(id);
             }
-            (Command::AllocateProducerIds, Ok(Output::ProducerIds(_)))
-            | (Command::RegisterBroker(_) | Command::Reassign { .. }, Ok(Output::Done))
-            | (Command::Reassign { .. }, Err(Failure::Refused(Refusal::NotMade(_))))
-            // Not all brokers were registered yet.
+            (MetadataCommand::AllocateProducerIds, Ok(MetadataOutput::ProducerIds(_)))
+            | (MetadataCommand::RegisterBroker(_) | MetadataCommand::Reassign { .. }, Ok(MetadataOutput::Done))
+            | (MetadataCommand::Reassign { .. }, Err(RaftError::Rejected(MetadataRejection::NotCreated(_))))
+            // Some brokers were not registered yet.
             | (
-                Command::CreateTopic(_) | Command::Reassign { .. },
-                Err(Failure::Refused(Refusal::Placement(_))),
+                MetadataCommand::CreateTopic(_) | MetadataCommand::Reassign { .. },
+                Err(RaftError::Rejected(MetadataRejection::Placement(_))),
             ) => {}
-            (_, Err(Failure::Refused(refusal))) if !matches!(refusal, Refusal::NotLeader { .. }) => {
-                return violated(format!("the metadata refused: {refusal}"));
+            (_, Err(RaftError::Rejected(rejection))) if !matches!(rejection, MetadataRejection::NotLeader { .. }) => {
+                return violation(format!("the controller rejected a command: {rejection}"));
             }
             (command, Err(_)) => {
-                one.asks = Some(command);
-                one.is_repeated = true;
+                client.pending_command = Some(command);
+                client.is_retry = true;
             }
             (command, Ok(output)) => {
-                return violated(format!("{command:?} was answered with {output:?}"));
+                return violation(format!("{command:?} returned unexpected output {output:?}"));
             }
         }
         Ok(())
     }
 
-    /// In the end all brokers agree on what was acknowledged.
-    pub fn check_metadata(&self) -> Checked {
+    /// Checks at the end of a run that every broker's metadata reflects all acknowledged changes.
+    pub fn check_metadata(&self) -> CheckResult {
         for (at, broker) in self.brokers.iter().enumerate() {
             let machine = broker.running().worker.machine(GROUP);
             let Some(metadata) = machine.and_then(|machine| machine.metadata()) else {
                 continue;
             };
             let image = metadata.watch().borrow().clone();
-            for (id, name) in &self.administrators.made {
+            for (id, name) in &self.admin_clients.created {
                 if image
                     .topic_by_id(id)
                     .is_none_or(|topic| topic.name != *name)
                 {
-                    return violated(format!("broker {at} does not know topic {name} ({id})"));
+                    return violation(format!("broker {at} is missing topic {name} ({id})"));
                 }
             }
-            for id in &self.administrators.deleted {
+            for id in &self.admin_clients.deleted {
                 if image.topic_by_id(id).is_some() {
-                    return violated(format!("broker {at} still has topic {id}"));
+                    return violation(format!("broker {at} still has deleted topic {id}"));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Messages on their way between brokers.
+//! The simulated network, which holds the messages in flight between brokers.
 
 use millrace_common::ports::GroupId;
 use raft::eraftpb::Message;
@@ -6,10 +6,11 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use std::collections::BTreeSet;
 
-/// More are on their way only when nobody delivers: then the oldest are lost.
+/// This limit is only reached when no messages are being delivered. The oldest messages are then
+/// dropped.
 const MAX_IN_FLIGHT: usize = 400;
 
-pub struct Flight {
+pub struct InFlightMessage {
     pub from: usize,
     pub to: usize,
     pub group: GroupId,
@@ -18,41 +19,42 @@ pub struct Flight {
 
 #[derive(Default)]
 pub struct Network {
-    flights: Vec<Flight>,
-    /// One-way: from, to.
+    messages: Vec<InFlightMessage>,
+    /// Blocked one-way links, as `(from, to)`.
     pub blocked: BTreeSet<(usize, usize)>,
 }
 
 impl Network {
-    /// What had to be lost to make room, if anything.
-    pub fn put(&mut self, flight: Flight) -> Option<Flight> {
-        self.flights.push(flight);
-        (self.flights.len() > MAX_IN_FLIGHT).then(|| self.flights.remove(0))
+    /// Queues a message. If the queue overflows, drops and returns the oldest message.
+    pub fn put(&mut self, in_flight: InFlightMessage) -> Option<InFlightMessage> {
+        self.messages.push(in_flight);
+        (self.messages.len() > MAX_IN_FLIGHT).then(|| self.messages.remove(0))
     }
 
-    /// Any message when `reorder`, otherwise the oldest of any link.
-    pub fn take(&mut self, rng: &mut SmallRng, reorder: bool) -> Option<Flight> {
-        if self.flights.is_empty() {
+    /// Takes a random message if `reorder` is set, and otherwise the oldest message of a random
+    /// link.
+    pub fn take(&mut self, rng: &mut SmallRng, reorder: bool) -> Option<InFlightMessage> {
+        if self.messages.is_empty() {
             return None;
         }
-        let any = rng.random_range(0..self.flights.len());
-        let link = (self.flights[any].from, self.flights[any].to);
+        let any = rng.random_range(0..self.messages.len());
+        let link = (self.messages[any].from, self.messages[any].to);
         let at = match reorder {
             true => any,
             false => self
-                .flights
+                .messages
                 .iter()
-                .position(|flight| (flight.from, flight.to) == link)
+                .position(|in_flight| (in_flight.from, in_flight.to) == link)
                 .unwrap_or(any),
         };
-        Some(self.flights.remove(at))
+        Some(self.messages.remove(at))
     }
 
-    pub fn take_oldest(&mut self) -> Option<Flight> {
-        (!self.flights.is_empty()).then(|| self.flights.remove(0))
+    pub fn take_oldest(&mut self) -> Option<InFlightMessage> {
+        (!self.messages.is_empty()).then(|| self.messages.remove(0))
     }
 
     pub fn len(&self) -> usize {
-        self.flights.len()
+        self.messages.len()
     }
 }

@@ -1,49 +1,51 @@
-//! What one seed does: how large the cluster is, which faults can happen and how often.
+//! The parameters of one run, derived from its seed: the cluster size, which faults can occur, and
+//! how often.
 
 use millrace_storage::log::LogOptions;
-use millrace_storage::shard::ShardOptions;
+use millrace_storage::log_dir::LogDirOptions;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
-/// A bug that is put in at the seams of the harness, to see that the simulation would find it.
+/// A bug that the harness injects around the real code, to verify that the simulation detects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Planted {
+pub enum InjectedBug {
     /// A batch is reported as persisted before it is synced.
     AckBeforeSync,
-    /// Readers get what is in the log, committed or not.
+    /// Reads return uncommitted entries.
     ReadAboveCommit,
-    /// The log forgets for whom a replica voted.
+    /// The log does not persist a replica's vote.
     ForgottenVote,
-    /// A group's row claims one entry more than its state has.
+    /// A group row's applied index is one higher than its stored state reflects.
     RowAheadOfLog,
-    /// A replica that lost its volume comes back as the voter it was.
+    /// A replica that lost its volume rejoins as the same voter.
     EmptyVoter,
-    /// A failed sync is taken for one that succeeded.
-    BelievedSync,
-    /// Log compaction loses the newest value of one key.
+    /// A failed sync is treated as successful.
+    IgnoredSyncFailure,
+    /// Log compaction loses the latest value of one key.
     LostValue,
-    /// Log compaction takes records of aborted transactions for committed ones.
+    /// Log compaction treats records of aborted transactions as committed.
     ForgottenAborts,
     /// Log compaction does not wait for `delete.retention.ms`.
-    HastyTombstones,
-    /// Consumers of committed transactions get what is committed or not.
+    EarlyTombstoneRemoval,
+    /// `read_committed` consumers read beyond the last stable offset.
     ReadAboveStable,
-    /// A replica that was lost is made anew under its old number.
-    KeptNumber,
-    /// The first broker begins a cluster, and asks nobody whether there is one.
+    /// A lost replica is recreated with its old peer ID.
+    ReusedPeerId,
+    /// The first broker bootstraps a cluster without checking whether one already exists.
     SecondCluster,
-    /// A broker that starts deletes what its metadata does not know yet.
-    HastyDeletion,
+    /// A starting broker deletes replicas that its stale metadata does not contain yet.
+    PrematureDeletion,
 }
 
-/// What is played.
+/// The parameters of a run that the test fixes, independently of the seed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Scene {
-    /// Any number, unless it is said.
+pub struct Scenario {
+    /// The number of brokers, or `None` for a random number.
     pub brokers: Option<usize>,
-    /// Whether brokers found and join a cluster whose metadata says where replicas are; else the simulation itself says it.
-    pub is_whole: bool,
-    pub planted: Option<Planted>,
+    /// Whether the brokers bootstrap and join a cluster whose metadata places the replicas.
+    /// Otherwise the simulation places them.
+    pub is_full_cluster: bool,
+    pub injected_bug: Option<InjectedBug>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,70 +60,73 @@ pub enum Event {
     Seal,
     Compact,
     Crash,
-    FailLater,
+    ScheduleFailure,
     Restart,
-    Cut,
+    PartitionNetwork,
     Heal,
-    /// A broker is stopped for a while.
+    /// A broker process is paused for a while.
     Pause,
-    /// Its disk is.
-    Hang,
-    /// Its clock jumps.
+    /// A broker's disk stalls for a while.
+    StallDisk,
+    /// A broker's clock jumps.
     ClockJump,
-    /// A broker looks who is there.
-    Look,
-    /// Somebody changes the metadata.
-    Administrate,
-    Transfer,
-    Admin,
-    Move,
+    /// A broker refreshes its view of which brokers are alive.
+    RefreshLiveness,
+    /// An admin client changes the metadata.
+    AdminRequest,
+    TransferLeadership,
+    Reconcile,
+    Reassign,
     LoseVolume,
     FlipBit,
     FailSyncs,
     FillDisk,
     FreeDisk,
     Check,
-    /// A process looks at what there is to do for it.
-    Tend,
-    /// A broker is asked to end.
+    /// A broker runs its cluster-level background tasks.
+    RunClusterTasks,
+    /// A broker starts a graceful shutdown.
     ShutDown,
 }
 
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub brokers: usize,
-    /// As in [`Scene`].
-    pub is_whole: bool,
-    /// How many of the brokers a whole cluster begins with.
+    /// See [`Scenario`].
+    pub is_full_cluster: bool,
+    /// The number of initial controllers in full-cluster mode.
     pub controllers: usize,
-    /// Whether faults wait until it has begun.
-    pub begins_calmly: bool,
-    /// How many messages arrive at once.
+    /// Whether faults are held back until the cluster has bootstrapped.
+    pub fault_free_bootstrap: bool,
+    /// The number of messages delivered per `Deliver` event.
     pub deliveries: usize,
     pub replicas: usize,
     pub groups: u64,
     pub steps: usize,
     pub weights: Vec<(Event, u32)>,
-    total: u32,
-    /// Of 1000 messages.
+    total_weight: u32,
+    /// Messages dropped per 1000 sent.
     pub drop_permille: u32,
     pub duplicate_permille: u32,
     pub reorder: bool,
-    pub shard: ShardOptions,
+    pub log_dir: LogDirOptions,
     pub batches_in_flight: usize,
     pub small_batches_in_flight: usize,
     pub quiet_ticks: u32,
     pub append_bytes: u64,
-    pub planted: Option<Planted>,
+    pub injected_bug: Option<InjectedBug>,
 }
 
 impl Plan {
-    /// Swarm testing: each seed has its own mix, with many faults switched off, so that the others get far.
-    pub fn draw(rng: &mut SmallRng, scene: Scene) -> Plan {
-        let Scene {
-            is_whole, planted, ..
-        } = scene;
-        let brokers = scene
+    /// Generates a plan using swarm testing: each seed gets its own event mix with many faults
+    /// disabled, so that the remaining ones can reach deep states.
+    pub fn generate(rng: &mut SmallRng, scenario: Scenario) -> Plan {
+        let Scenario {
+            is_full_cluster,
+            injected_bug,
+            ..
+        } = scenario;
+        let brokers = scenario
             .brokers
             .unwrap_or_else(|| match rng.random_range(0..10) {
                 0 | 1 => 1,
@@ -131,7 +136,7 @@ impl Plan {
             });
         let replicas = match brokers {
             4 => 3,
-            _ if is_whole => [3, 3, 2][rng.random_range(0..3)],
+            _ if is_full_cluster => [3, 3, 2][rng.random_range(0..3)],
             brokers => brokers,
         };
         let is_cluster = brokers > 1;
@@ -162,80 +167,88 @@ impl Plan {
         maybe(Event::Seal, true, 5, 60, 80);
         maybe(Event::Compact, true, 2, 20, 50);
         maybe(Event::Crash, true, 1, 8, 75);
-        maybe(Event::FailLater, true, 1, 8, 60);
-        maybe(Event::Cut, is_cluster, 1, 8, 50);
+        maybe(Event::ScheduleFailure, true, 1, 8, 60);
+        maybe(Event::PartitionNetwork, is_cluster, 1, 8, 50);
         maybe(Event::Heal, is_cluster, 2, 12, 100);
         maybe(Event::Pause, true, 1, 6, 40);
-        maybe(Event::Hang, true, 1, 6, 40);
+        maybe(Event::StallDisk, true, 1, 6, 40);
         maybe(Event::ClockJump, true, 1, 4, 30);
-        maybe(Event::Administrate, true, 5, 60, 80);
-        maybe(Event::Look, is_cluster, 5, 60, 70);
-        maybe(Event::Transfer, is_cluster, 1, 10, 40);
-        maybe(Event::Admin, is_cluster, 15, 60, 100);
-        maybe(Event::Move, brokers > replicas, 1, 6, 70);
+        maybe(Event::AdminRequest, true, 5, 60, 80);
+        maybe(Event::RefreshLiveness, is_cluster, 5, 60, 70);
+        maybe(Event::TransferLeadership, is_cluster, 1, 10, 40);
+        maybe(Event::Reconcile, is_cluster, 15, 60, 100);
+        maybe(Event::Reassign, brokers > replicas, 1, 6, 70);
         maybe(Event::LoseVolume, replicas >= 3, 1, 4, 40);
         maybe(Event::FlipBit, replicas >= 3, 1, 4, 30);
         maybe(Event::FailSyncs, true, 1, 4, 30);
         maybe(Event::FillDisk, true, 1, 6, 30);
         maybe(Event::FreeDisk, true, 2, 10, 100);
-        match planted {
-            Some(Planted::EmptyVoter) => {
+        match injected_bug {
+            Some(InjectedBug::EmptyVoter) => {
                 weights.retain(|(event, _)| *event != Event::LoseVolume);
                 weights.push((Event::LoseVolume, 8));
             }
-            Some(Planted::AckBeforeSync | Planted::ForgottenVote | Planted::RowAheadOfLog) => {
+            Some(
+                InjectedBug::AckBeforeSync
+                | InjectedBug::ForgottenVote
+                | InjectedBug::RowAheadOfLog,
+            ) => {
                 weights.retain(|(event, _)| *event != Event::Crash);
                 weights.push((Event::Crash, 8));
             }
-            Some(Planted::BelievedSync) => {
+            Some(InjectedBug::IgnoredSyncFailure) => {
                 weights.retain(|(event, _)| !matches!(event, Event::Crash | Event::FailSyncs));
                 weights.extend([(Event::Crash, 8), (Event::FailSyncs, 8)]);
             }
-            Some(Planted::LostValue | Planted::ForgottenAborts | Planted::HastyTombstones) => {
+            Some(
+                InjectedBug::LostValue
+                | InjectedBug::ForgottenAborts
+                | InjectedBug::EarlyTombstoneRemoval,
+            ) => {
                 weights.retain(|(event, _)| !matches!(event, Event::Seal | Event::Compact));
                 weights.extend([(Event::Seal, 40), (Event::Compact, 20)]);
             }
             Some(
-                Planted::ReadAboveCommit
-                | Planted::ReadAboveStable
-                | Planted::KeptNumber
-                | Planted::SecondCluster
-                | Planted::HastyDeletion,
+                InjectedBug::ReadAboveCommit
+                | InjectedBug::ReadAboveStable
+                | InjectedBug::ReusedPeerId
+                | InjectedBug::SecondCluster
+                | InjectedBug::PrematureDeletion,
             )
             | None => {}
         }
-        if is_whole {
-            let elsewhere = [
-                Event::Admin,
-                Event::Move,
+        if is_full_cluster {
+            let excluded = [
+                Event::Reconcile,
+                Event::Reassign,
                 Event::LoseVolume,
                 Event::FlipBit,
-                Event::Look,
+                Event::RefreshLiveness,
             ];
-            weights.retain(|(event, _)| !elsewhere.contains(event));
+            weights.retain(|(event, _)| !excluded.contains(event));
             weights.extend([
-                (Event::Tend, rng.random_range(60..200)),
-                (Event::Look, rng.random_range(20..80)),
+                (Event::RunClusterTasks, rng.random_range(60..200)),
+                (Event::RefreshLiveness, rng.random_range(20..80)),
                 (Event::LoseVolume, u32::from(rng.random_bool(0.6))),
                 (Event::FlipBit, u32::from(rng.random_bool(0.2))),
                 (Event::ShutDown, rng.random_range(0..3)),
             ]);
         }
-        let total = weights.iter().map(|(_, weight)| weight).sum();
+        let total_weight = weights.iter().map(|(_, weight)| weight).sum();
         let segment_kib = [12, 16, 24, 32][rng.random_range(0..4)];
         let run_kib = [2, 8, 64][rng.random_range(0..3)];
         Plan {
             brokers,
-            is_whole,
+            is_full_cluster,
             controllers: match rng.random_range(0..3) {
                 0 => 3.min(brokers),
                 _ => brokers,
             },
-            begins_calmly: rng.random_bool(0.7),
-            deliveries: if is_whole { 8 } else { 1 },
+            fault_free_bootstrap: rng.random_bool(0.7),
+            deliveries: if is_full_cluster { 8 } else { 1 },
             replicas,
             groups: match rng.random_range(0..12) {
-                _ if is_whole => [6, 20][rng.random_range(0..2)],
+                _ if is_full_cluster => [6, 20][rng.random_range(0..2)],
                 0 => 20,
                 _ => rng
                     .random_range(2..=6)
@@ -243,20 +256,20 @@ impl Plan {
             },
             steps: rng.random_range(600..2600),
             weights,
-            total,
+            total_weight,
             drop_permille: [0, 0, 10, 50, 150][rng.random_range(0..5)],
             duplicate_permille: [0, 20, 100][rng.random_range(0..3)],
             reorder: rng.random_bool(0.5),
-            shard: ShardOptions {
+            log_dir: LogDirOptions {
                 log: LogOptions {
                     segment_bytes: segment_kib << 10,
                     spare_segments: 1,
-                    kept_bytes: 0,
+                    max_retained_bytes: 0,
                 },
                 log_budget_bytes: 48 << 10,
                 log_limit_bytes: 1 << 20,
                 cache_bytes: [0, 4 << 10, 1 << 20][rng.random_range(0..3)],
-                run_bytes: run_kib << 10,
+                max_run_bytes: run_kib << 10,
                 packed_below_bytes: [0, 1 << 10, 1 << 20][rng.random_range(0..3)],
                 min_free_bytes: [0, 1, 2][rng.random_range(0..3)] * (segment_kib << 10),
             },
@@ -264,12 +277,12 @@ impl Plan {
             small_batches_in_flight: [0, 8][rng.random_range(0..2)],
             quiet_ticks: rng.random_range(1..=5),
             append_bytes: [600, 4 << 10, 1 << 20][rng.random_range(0..3)],
-            planted,
+            injected_bug,
         }
     }
 
-    pub fn event(&self, rng: &mut SmallRng) -> Event {
-        let mut at = rng.random_range(0..self.total);
+    pub fn random_event(&self, rng: &mut SmallRng) -> Event {
+        let mut at = rng.random_range(0..self.total_weight);
         for (event, weight) in &self.weights {
             if at < *weight {
                 return *event;
@@ -279,7 +292,7 @@ impl Plan {
         Event::Tick
     }
 
-    pub fn is(&self, planted: Planted) -> bool {
-        self.planted == Some(planted)
+    pub fn has_bug(&self, injected_bug: InjectedBug) -> bool {
+        self.injected_bug == Some(injected_bug)
     }
 }

@@ -1,18 +1,22 @@
-//! What clients ask of a partition, and what they may be told.
+//! Client requests to partitions, and checks on their responses.
 
-use crate::clients::{Answer, Clients, MAX_OUTSTANDING, Outstanding, Request};
-use crate::machine::Command as Asked;
-use crate::oracle::{Checked, violated};
+use crate::clients::{Clients, MAX_OUTSTANDING, OutstandingBatch, Request, Response};
+use crate::oracle::{CheckResult, violation};
+use crate::state_machine::Command as SimCommand;
 use crate::world::World;
-use millrace_partition::{Append, Command, Origin, Output, Refusal, Role as ViewRole, SetLogStart, TopicConfig};
-use millrace_raft::Failure;
-use millrace_common::ports::{Ack, GroupId};
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Ack, GroupId};
+use millrace_partition::{
+    Append, AppendOrigin, Command, Output, PartitionRejection, Role as ViewRole, SetLogStart,
+    TopicConfig,
+};
+use millrace_raft::RaftError;
 use rand::Rng;
 
 impl World {
-    /// A broker that says it leads, or any other.
-    pub fn target(&mut self, group: GroupId) -> Option<usize> {
+    /// Picks a broker that believes it leads the group or, occasionally or if there is none, any
+    /// running broker.
+    pub fn pick_broker(&mut self, group: GroupId) -> Option<usize> {
         let leaders: Vec<usize> = (0..self.brokers.len())
             .filter(|broker| {
                 let running = self.brokers[*broker].running.as_ref();
@@ -22,25 +26,25 @@ impl World {
             })
             .collect();
         if leaders.is_empty() || self.rng.random_bool(0.1) {
-            return self.some_broker(true);
+            return self.random_broker(true);
         }
         Some(leaders[self.rng.random_range(0..leaders.len())])
     }
 
-    pub fn produce(&mut self) -> Checked {
+    pub fn produce(&mut self) -> CheckResult {
         if self.rng.random_bool(0.3) {
-            let group = self.some_group();
+            let group = self.random_partition_group();
             return self.produce_plain(group);
         }
         let producer = self.rng.random_range(0..self.clients.producers.len());
         if self.rng.random_bool(0.05) {
-            // The client has waited long enough, and asks again.
+            // The client's requests time out, so it will retry them.
             let producer = &mut self.clients.producers[producer];
             for outstanding in &mut producer.outstanding {
                 outstanding.request = None;
             }
-            if let Some(ending) = producer.ending() {
-                ending.request = None;
+            if let Some(pending_marker) = producer.pending_marker() {
+                pending_marker.request = None;
             }
         }
         if self.rng.random_bool(0.2) {
@@ -50,59 +54,64 @@ impl World {
         self.produce_more(producer, true)
     }
 
-    /// How many are to have a record before it is acknowledged. Of two replicas one may be away for long: who waited for both would see later records
-    /// acknowledged first, which no client does.
-    fn some_voters(&mut self) -> usize {
+    /// Picks how many voters must store a record before it is acknowledged. With two replicas, one
+    /// may be down for a long time. A request that waited for both could then be acknowledged after
+    /// later requests, which never happens to a real client.
+    fn random_ack_count(&mut self) -> usize {
         match self.plan.replicas {
             2 => 1,
             replicas => self.rng.random_range(1..=replicas / 2 + 1),
         }
     }
 
-    /// Whether this broker takes records, as its handles ask before they pass any on.
-    fn takes_records(&mut self, broker: usize) -> bool {
-        self.running(broker).shard.has_room()
+    /// Returns whether the broker has space for new records. `PartitionHandle` makes the same check
+    /// before it submits a write.
+    fn accepts_records(&mut self, broker: usize) -> bool {
+        self.running(broker).log_dir.has_free_space()
     }
 
-    /// Sends what is not under way, in order, then something new.
-    pub fn produce_more(&mut self, producer: usize, new: bool) -> Checked {
-        if self.clients.producers[producer].ending().is_some() {
+    /// Resends the producer's outstanding batches that are not in flight, in order. If all are in
+    /// flight and `new` is set, sends a new batch.
+    pub fn produce_more(&mut self, producer: usize, new: bool) -> CheckResult {
+        if self.clients.producers[producer].pending_marker().is_some() {
             return self.write_marker(producer);
         }
         let group = self.clients.producers[producer].group;
-        let Some(broker) = self.target(group) else {
+        let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };
-        if !self.takes_records(broker) {
+        if !self.accepts_records(broker) {
             return Ok(());
         }
-        self.turn_to(broker, producer)?;
+        self.drain_other_brokers_responses(broker, producer)?;
         let now_ms = self.now_ms();
         let broker_ms = self.clock_ms(broker);
         let records = self.rng.random_range(1..=3);
         let bytes = self.rng.random_range(0..400);
-        let known = &self.clients.producers[producer];
-        let is_idle = known
+        let state = &self.clients.producers[producer];
+        let is_idle = state
             .outstanding
             .iter()
             .all(|batch| batch.request.is_some());
-        if new && is_idle && known.outstanding.len() < MAX_OUTSTANDING {
-            let writer = known.writer();
-            let sequence = writer.sequence;
-            let (bytes, crc) = self.clients.batch(records, bytes, Some(writer), now_ms);
+        if new && is_idle && state.outstanding.len() < MAX_OUTSTANDING {
+            let batch_identity = state.batch_identity();
+            let sequence = batch_identity.sequence;
+            let (bytes, crc) = self
+                .clients
+                .batch(records, bytes, Some(batch_identity), now_ms);
             let producer = &mut self.clients.producers[producer];
             if let Some(transactions) = &mut producer.transactions {
                 transactions.is_open = true;
             }
             producer.next_sequence += records as i32;
-            producer.outstanding.push_back(Outstanding {
+            producer.outstanding.push_back(OutstandingBatch {
                 sequence,
                 bytes,
                 crc,
                 request: None,
             });
         }
-        let voters = self.some_voters();
+        let voters = self.random_ack_count();
         for at in 0..self.clients.producers[producer].outstanding.len() {
             let outstanding = &self.clients.producers[producer].outstanding[at];
             if outstanding.request.is_some() {
@@ -117,25 +126,25 @@ impl World {
                 broker,
             };
             let partition = self.running(broker).view(group);
-            let (request, reply) = self.clients.request_of(partition, request);
+            let (request, reply) = self.clients.request_for_partition(partition, request);
             self.clients.producers[producer].outstanding[at].request = Some(request);
-            let command = append(batches, broker_ms, Origin::Client);
+            let command = append(batches, broker_ms, AppendOrigin::Client);
             let worker = &mut self.running(broker).worker;
             worker.command(
                 group,
-                Asked::Partition(command),
+                SimCommand::Partition(command),
                 Ack::Committed { voters },
                 reply,
             );
         }
-        self.pump(broker)
+        self.drive_worker(broker)
     }
 
-    pub fn produce_plain(&mut self, group: GroupId) -> Checked {
-        let Some(broker) = self.target(group) else {
+    pub fn produce_plain(&mut self, group: GroupId) -> CheckResult {
+        let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };
-        if !self.takes_records(broker) {
+        if !self.accepts_records(broker) {
             return Ok(());
         }
         let now_ms = self.now_ms();
@@ -143,8 +152,8 @@ impl World {
         let records = self.rng.random_range(1..=4);
         let bytes = self.rng.random_range(0..300);
         let (batches, crc) = self.clients.batch(records, bytes, None, now_ms);
-        let voters = self.some_voters();
-        let peer = self.brokers[broker].local.get(&group).copied();
+        let voters = self.random_ack_count();
+        let peer = self.brokers[broker].local_replicas.get(&group).copied();
         let (ack, leader) = match self.rng.random_range(0..4) {
             0 => (Ack::Proposed, None),
             1 => (Ack::Persisted, peer),
@@ -159,81 +168,91 @@ impl World {
             }
         };
         let worker = &mut self.running(broker).worker;
-        let command = append(batches, broker_ms, Origin::Client);
-        worker.command(group, Asked::Partition(command), ack, reply);
-        self.pump(broker)
+        let command = append(batches, broker_ms, AppendOrigin::Client);
+        worker.command(group, SimCommand::Partition(command), ack, reply);
+        self.drive_worker(broker)
     }
 
-    /// The coordinator ends a transaction, full disk or not.
-    fn write_marker(&mut self, producer: usize) -> Checked {
-        let known = &mut self.clients.producers[producer];
-        let (id, group) = (known.id, known.group);
-        let transaction_version = known.transactions.as_ref().map_or(0, |t| t.version);
-        let waiting = known.ending().filter(|ending| ending.request.is_none());
-        let Some(ending) = waiting.copied() else {
+    /// Writes a transaction marker on behalf of the coordinator. Markers are written even if the
+    /// disk is full.
+    fn write_marker(&mut self, producer: usize) -> CheckResult {
+        let state = &mut self.clients.producers[producer];
+        let (id, group) = (state.id, state.group);
+        let transaction_version = state.transactions.as_ref().map_or(0, |t| t.version);
+        let waiting = state
+            .pending_marker()
+            .filter(|pending_marker| pending_marker.request.is_none());
+        let Some(pending_marker) = waiting.copied() else {
             return Ok(());
         };
-        let Some(broker) = self.target(group) else {
+        let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };
         let now_ms = self.now_ms();
         let (request, reply) = self.clients.request(Request::Marker { producer });
-        if let Some(ending) = self.clients.producers[producer].ending() {
-            ending.request = Some(request);
+        if let Some(pending_marker) = self.clients.producers[producer].pending_marker() {
+            pending_marker.request = Some(request);
         }
-        let origin = Origin::TransactionMarkers {
+        let origin = AppendOrigin::TransactionMarkers {
             transaction_version,
         };
-        let command = append(Clients::marker(id, ending, now_ms), now_ms, origin);
+        let command = append(Clients::marker(id, pending_marker, now_ms), now_ms, origin);
         let ack = Ack::Committed { voters: 1 };
         let worker = &mut self.running(broker).worker;
-        worker.command(group, Asked::Partition(command), ack, reply);
-        self.pump(broker)
+        worker.command(group, SimCommand::Partition(command), ack, reply);
+        self.drive_worker(broker)
     }
 
-    fn answered_marker(&mut self, id: u64, producer: usize, answer: Answer) -> Checked {
+    fn handle_marker_response(
+        &mut self,
+        id: u64,
+        producer: usize,
+        response: Response,
+    ) -> CheckResult {
         let producer = &mut self.clients.producers[producer];
-        let ending = producer
-            .ending()
+        let pending_marker = producer
+            .pending_marker()
             .copied()
-            .filter(|ending| ending.request == Some(id));
-        match answer {
+            .filter(|pending_marker| pending_marker.request == Some(id));
+        match response {
             Ok(Output::Appended(appended)) => {
                 let base = appended.base_offset.0;
-                let truth = self.oracle.truth(producer.group).batches.get(&base);
-                let is_it = truth.is_some_and(|batch| {
+                let committed = self.oracle.model(producer.group).batches.get(&base);
+                let is_match = committed.is_some_and(|batch| {
                     batch.header.attributes.is_control() && batch.header.producer_id == producer.id
                 });
-                if !is_it {
-                    return violated(format!(
-                        "group {}: a marker of producer {} was acknowledged at {base}, where {truth:?} is",
+                if !is_match {
+                    return violation(format!(
+                        "group {}: marker of producer {} was acknowledged at offset {base}, but the committed batch there is {committed:?}",
                         producer.group, producer.id
                     ));
                 }
-                if let Some(ending) = ending {
-                    producer.ended(ending);
+                if let Some(pending_marker) = pending_marker {
+                    producer.on_marker_written(pending_marker);
                 }
                 Ok(())
             }
-            Ok(output) => violated(format!("a marker was answered with {output:?}")),
+            Ok(output) => violation(format!(
+                "marker write returned unexpected output {output:?}"
+            )),
             Err(failure) => {
-                if ending.is_some()
-                    && let Some(ending) = producer.ending()
+                if pending_marker.is_some()
+                    && let Some(pending_marker) = producer.pending_marker()
                 {
-                    ending.request = None;
+                    pending_marker.request = None;
                 }
-                acceptable(&failure)
+                check_acceptable(&failure)
             }
         }
     }
 
-    pub fn delete_records(&mut self) -> Checked {
-        let group = self.some_group();
-        let Some(broker) = self.target(group) else {
+    pub fn delete_records(&mut self) -> CheckResult {
+        let group = self.random_partition_group();
+        let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };
-        let truth = self.oracle.truth(group);
-        let (from, to) = (truth.log_start, truth.next_offset);
+        let model = self.oracle.model(group);
+        let (from, to) = (model.log_start, model.next_offset);
         let offset = match self.rng.random_bool(0.1) {
             true => None,
             false => Some(self.rng.random_range(from..=from + (to - from) / 2)),
@@ -243,56 +262,64 @@ impl World {
             offset: offset.map(Offset),
         });
         let worker = &mut self.running(broker).worker;
-        let command = Asked::Partition(command);
+        let command = SimCommand::Partition(command);
         worker.command(group, command, Ack::Committed { voters: 1 }, reply);
-        self.pump(broker)
+        self.drive_worker(broker)
     }
 
-    pub fn answers(&mut self) -> Checked {
-        self.administrators_answers()?;
-        self.brokers_answers()?;
-        let mut answers = std::mem::take(&mut self.clients.on_their_way);
-        answers.extend(self.clients.answers());
-        for (id, answer) in answers {
-            let may_take_long = match self.clients.requests.get(&id) {
-                // Who ends breaks its connections.
+    pub fn process_responses(&mut self) -> CheckResult {
+        self.process_admin_responses()?;
+        self.process_controller_responses()?;
+        let mut responses = std::mem::take(&mut self.clients.delayed_responses);
+        responses.extend(self.clients.take_responses());
+        for (id, response) in responses {
+            let may_be_delayed = match self.clients.requests.get(&id) {
+                // When a broker exits, its connections close, so its responses cannot be delayed.
                 Some(Request::Idempotent { broker, .. }) => self.brokers[*broker].is_up(),
                 _ => false,
             };
-            // Its producer sends more meanwhile.
-            if answer.is_err() && may_take_long && !self.is_healed && self.rng.random_bool(0.5) {
-                self.clients.on_their_way.push((id, answer));
+            // Delay the error, so that the producer sends more batches in the meantime.
+            if response.is_err() && may_be_delayed && !self.is_healed && self.rng.random_bool(0.5) {
+                self.clients.delayed_responses.push((id, response));
                 continue;
             }
-            self.heard(id, answer)?;
+            self.deliver_response(id, response)?;
         }
         Ok(())
     }
 
-    fn heard(&mut self, id: u64, answer: Answer) -> Checked {
+    fn deliver_response(&mut self, id: u64, response: Response) -> CheckResult {
         let Some(request) = self.clients.requests.remove(&id) else {
-            return violated("a request was answered twice");
+            return violation("a request received two responses");
         };
-        self.answered(id, request, answer)
+        self.handle_response(id, request, response)
     }
 
-    /// A producer that turns to another broker has heard what the earlier ones had to say.
-    fn turn_to(&mut self, broker: usize, producer: usize) -> Checked {
+    /// Delivers the producer's delayed responses from other brokers. A producer only switches
+    /// brokers after it has received those.
+    fn drain_other_brokers_responses(&mut self, broker: usize, producer: usize) -> CheckResult {
         let requests = &self.clients.requests;
-        let is_heard = |id: &u64| {
+        let is_from_other_broker = |id: &u64| {
             matches!(requests.get(id), Some(Request::Idempotent { producer: of, broker: at, .. })
                 if *of == producer && *at != broker)
         };
-        let answers = std::mem::take(&mut self.clients.on_their_way);
-        let (heard, others) = answers.into_iter().partition(|(id, _)| is_heard(id));
-        self.clients.on_their_way = others;
-        let heard: Vec<(u64, Answer)> = heard;
-        let mut heard = heard.into_iter();
-        heard.try_for_each(|(id, answer)| self.heard(id, answer))
+        let responses = std::mem::take(&mut self.clients.delayed_responses);
+        let (due, others) = responses
+            .into_iter()
+            .partition(|(id, _)| is_from_other_broker(id));
+        self.clients.delayed_responses = others;
+        let due: Vec<(u64, Response)> = due;
+        let mut due = due.into_iter();
+        due.try_for_each(|(id, response)| self.deliver_response(id, response))
     }
 
-    pub fn answered(&mut self, id: u64, request: Request, answer: Answer) -> Checked {
-        match (request, answer) {
+    pub fn handle_response(
+        &mut self,
+        id: u64,
+        request: Request,
+        response: Response,
+    ) -> CheckResult {
+        match (request, response) {
             (
                 Request::Idempotent {
                     producer,
@@ -300,54 +327,59 @@ impl World {
                     sequence,
                     ..
                 },
-                answer,
-            ) => self.answered_idempotent(id, producer, (epoch, sequence), answer),
-            (Request::Marker { producer }, answer) => self.answered_marker(id, producer, answer),
+                response,
+            ) => self.handle_idempotent_response(id, producer, (epoch, sequence), response),
+            (Request::Marker { producer }, response) => {
+                self.handle_marker_response(id, producer, response)
+            }
             (Request::Plain { group, crc, leader }, Ok(Output::Appended(appended))) => {
                 let base = appended.base_offset.0;
                 match leader {
                     Some(peer) => {
-                        self.oracle.acknowledged_by_leader(group, peer, base, crc);
+                        self.oracle.record_leader_ack(group, peer, base, crc);
                         Ok(())
                     }
-                    None => self.oracle.acknowledged(group, base, crc),
+                    None => self.oracle.check_acknowledged(group, base, crc),
                 }
             }
             (Request::LogStart { group, offset }, Ok(Output::LogStart(start))) => {
-                let known = self.oracle.truth(group).log_start;
-                match start.0 <= known && offset.is_none_or(|offset| offset <= start.0) {
+                let committed = self.oracle.model(group).log_start;
+                match start.0 <= committed && offset.is_none_or(|offset| offset <= start.0) {
                     true => Ok(()),
-                    false => violated(format!(
-                        "group {group}: log start {offset:?} was asked for, {start} answered, {known} is committed"
+                    false => violation(format!(
+                        "group {group}: requested log start offset {offset:?} and got {start}, but {committed} is committed"
                     )),
                 }
             }
-            (Request::LogStart { .. }, Err(Failure::Refused(Refusal::OffsetOutOfRange { .. }))) => {
-                Ok(())
+            (
+                Request::LogStart { .. },
+                Err(RaftError::Rejected(PartitionRejection::OffsetOutOfRange { .. })),
+            ) => Ok(()),
+            (_, Err(failure)) => check_acceptable(&failure),
+            (_, Ok(output)) => {
+                violation(format!("response does not match the request: {output:?}"))
             }
-            (_, Err(failure)) => acceptable(&failure),
-            (_, Ok(output)) => violated(format!("an answer to something else: {output:?}")),
         }
     }
 
-    pub fn answered_idempotent(
+    pub fn handle_idempotent_response(
         &mut self,
         id: u64,
         producer: usize,
         (epoch, sequence): (i16, i32),
-        answer: Answer,
-    ) -> Checked {
+        response: Response,
+    ) -> CheckResult {
         let producer = &mut self.clients.producers[producer];
         let at = producer
             .outstanding
             .iter()
             .position(|batch| producer.epoch == epoch && batch.sequence == sequence);
-        match answer {
+        match response {
             Ok(Output::Appended(appended)) => {
                 let base = appended.base_offset.0;
                 let group = producer.group;
-                let truth = self.oracle.truth(group).batches.get(&base);
-                let is_it = truth.is_some_and(|batch| {
+                let committed = self.oracle.model(group).batches.get(&base);
+                let is_match = committed.is_some_and(|batch| {
                     let header = &batch.header;
                     (
                         header.producer_id,
@@ -355,18 +387,18 @@ impl World {
                         header.base_sequence,
                     ) == (producer.id, epoch, sequence)
                 });
-                if !is_it {
-                    return violated(format!(
-                        "group {group}: sequence {sequence} of producer {} was acknowledged at {base}, where {truth:?} is",
+                if !is_match {
+                    return violation(format!(
+                        "group {group}: sequence {sequence} of producer {} was acknowledged at offset {base}, but the committed batch there is {committed:?}",
                         producer.id
                     ));
                 }
                 match at.and_then(|at| producer.outstanding.remove(at)) {
-                    Some(batch) => self.oracle.acknowledged(group, base, batch.crc),
+                    Some(batch) => self.oracle.check_acknowledged(group, base, batch.crc),
                     None => Ok(()),
                 }
             }
-            Ok(output) => violated(format!("an append was answered with {output:?}")),
+            Ok(output) => violation(format!("append returned unexpected output {output:?}")),
             Err(failure) => {
                 if let Some(batch) = at.and_then(|at| producer.outstanding.get_mut(at))
                     && batch.request == Some(id)
@@ -374,34 +406,38 @@ impl World {
                     batch.request = None;
                 }
                 match failure {
-                    // Something before it got lost on the way; it will come again, in order.
-                    Failure::Refused(Refusal::Producer(
-                        millrace_partition::producer::ProducerRefusal::OutOfOrderSequence {
+                    // An earlier batch was lost. The producer will resend the batches in order.
+                    RaftError::Rejected(PartitionRejection::Producer(
+                        millrace_partition::producer::ProducerRejection::OutOfOrderSequence {
                             ..
                         },
                     )) => Ok(()),
-                    failure => acceptable(&failure),
+                    failure => check_acceptable(&failure),
                 }
             }
         }
     }
 }
 
-fn append(batches: bytes::Bytes, now_ms: i64, origin: Origin) -> Command {
+fn append(batches: bytes::Bytes, now_ms: i64, origin: AppendOrigin) -> Command {
     let append = Append::new(batches, now_ms, origin, &TopicConfig::default());
-    Command::Append(append.expect("what clients send is sound"))
+    Command::Append(append.expect("simulated clients send valid batches"))
 }
 
-/// Whether a well-behaved client may be told this.
-pub fn acceptable(failure: &Failure<Refusal>) -> Checked {
+/// Checks that a well-behaved client may receive this error.
+pub fn check_acceptable(failure: &RaftError<PartitionRejection>) -> CheckResult {
     match failure {
-        Failure::Refused(Refusal::NotLeader { .. } | Refusal::OutOfTurn { .. })
-        | Failure::NotLeader { .. }
-        | Failure::Overloaded
-        | Failure::Transferring { .. }
-        | Failure::UnknownGroup
-        | Failure::Faulty(_)
-        | Failure::Stopped => Ok(()),
-        Failure::Refused(refusal) => violated(format!("a client was refused: {refusal}")),
+        RaftError::Rejected(
+            PartitionRejection::NotLeader { .. } | PartitionRejection::AwaitingEarlierBatch { .. },
+        )
+        | RaftError::NotLeader { .. }
+        | RaftError::Overloaded
+        | RaftError::Transferring { .. }
+        | RaftError::UnknownGroup
+        | RaftError::Faulty(_)
+        | RaftError::Stopped => Ok(()),
+        RaftError::Rejected(rejection) => {
+            violation(format!("a valid client request was rejected: {rejection}"))
+        }
     }
 }

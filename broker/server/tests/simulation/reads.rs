@@ -1,32 +1,32 @@
-//! Readers, and what they must find.
+//! Simulated reads, whose results are checked against the oracle.
 
-use crate::oracle::{Checked, Got, Violation};
-use crate::plan::Planted;
+use crate::oracle::{CheckResult, ReadResult, Violation};
+use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_common::ports::GroupId;
 use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use rand::Rng;
 
 impl World {
-    pub fn read(&mut self, broker: usize) -> Checked {
-        let group = self.some_group();
-        let is_planted = self.plan.is(Planted::ReadAboveCommit);
+    pub fn read(&mut self, broker: usize) -> CheckResult {
+        let group = self.random_partition_group();
+        let has_injected_bug = self.plan.has_bug(InjectedBug::ReadAboveCommit);
         let max_bytes = self.rng.random_range(1..4000);
-        let chance: f64 = self.rng.random();
+        let fraction: f64 = self.rng.random();
         let is_consumer = self.rng.random_bool(0.4);
         let running = self.brokers[broker].running();
         let Some(positions) = running.positions(group) else {
             return Ok(());
         };
         let mut upto = positions.high_watermark;
-        if is_planted && let Ok(start) = running.shard.start(group) {
+        if has_injected_bug && let Ok(start) = running.log_dir.start_state(group) {
             upto = start.log.log_end().max(upto);
         }
-        let from = self.first_promised(group, positions.log_start);
+        let from = self.first_retained_offset(group, positions.log_start);
         if from >= upto {
             return Ok(());
         }
-        let at = from + (((upto - from) as f64) * chance) as i64;
+        let at = from + (((upto - from) as f64) * fraction) as i64;
         if is_consumer {
             self.consume(broker, group, at, max_bytes)?;
             return Ok(());
@@ -34,12 +34,13 @@ impl World {
         self.read_at(broker, group, at, upto, max_bytes).map(|_| ())
     }
 
-    /// A replica that does not know the log start yet, because a snapshot is on its way to its disk, may have less.
-    pub fn first_promised(&self, group: GroupId, log_start: Offset) -> Offset {
-        log_start.max(Offset(self.oracle.truth(group).log_start))
+    /// Returns the first offset that a replica must still have. A replica that is installing a
+    /// snapshot may have dropped records before it learns the new log start offset.
+    pub fn first_retained_offset(&self, group: GroupId, log_start: Offset) -> Offset {
+        log_start.max(Offset(self.oracle.model(group).log_start))
     }
 
-    /// What was read; `None` when the broker failed at it.
+    /// Reads a range and checks the result. Returns `None` if the read failed.
     fn read_at(
         &mut self,
         broker: usize,
@@ -47,68 +48,72 @@ impl World {
         from: Offset,
         upto: Offset,
         max_bytes: u64,
-    ) -> Checked<Option<Got>> {
+    ) -> CheckResult<Option<ReadResult>> {
         let now_ms = self.now_ms();
         let running = self.brokers[broker].running();
         match running.read(group, from, upto, max_bytes) {
             Err(error) => {
-                let doing = format!("read offset {from} of group {group}");
-                self.failed(broker, &doing, &error)?;
+                let operation = format!("read offset {from} of group {group}");
+                self.handle_error(broker, &operation, &error)?;
                 Ok(None)
             }
             Ok(read) => self
                 .oracle
-                .read(group, from.0, upto.0, &read, now_ms)
+                .check_read(group, from.0, upto.0, &read, now_ms)
                 .map(Some)
-                .map_err(|Violation(what)| {
+                .map_err(|Violation(message)| {
                     Violation(format!(
-                        "broker {broker} read from {from} up to {upto}: {what}"
+                        "broker {broker} read from {from} up to {upto}: {message}"
                     ))
                 }),
         }
     }
 
-    /// A fetch of a consumer that wants committed transactions only: up to the last stable offset, and with the aborted
-    /// transactions in what it got. Returns where it goes on.
+    /// Simulates a `read_committed` fetch, which reads up to the last stable offset and includes
+    /// the aborted transactions in the fetched range. Returns the next fetch offset.
     fn consume(
         &mut self,
         broker: usize,
         group: GroupId,
         from: Offset,
         max_bytes: u64,
-    ) -> Checked<Option<Offset>> {
+    ) -> CheckResult<Option<Offset>> {
         let Some(positions) = self.brokers[broker].running().positions(group) else {
             return Ok(None);
         };
-        let upto = match self.plan.is(Planted::ReadAboveStable) {
+        let upto = match self.plan.has_bug(InjectedBug::ReadAboveStable) {
             true => positions.high_watermark,
             false => positions.last_stable,
         };
         if from >= upto {
             return Ok(None);
         }
-        let Some(got) = self.read_at(broker, group, from, upto, max_bytes)? else {
+        let Some(fetched) = self.read_at(broker, group, from, upto, max_bytes)? else {
             return Ok(None);
         };
         let Some(machine) = self.brokers[broker].running().worker.machine(group) else {
             return Ok(None);
         };
-        let end = Offset(got.end);
+        let end = Offset(fetched.end);
         let Some(partition) = machine.partition() else {
             return Ok(None);
         };
         let aborted = partition.view().aborted_in(from, end);
         self.oracle
-            .consumed(group, from.0, &got, &aborted, &positions)
-            .map_err(|Violation(what)| {
-                Violation(format!("broker {broker}, fetched from {from}: {what}"))
+            .check_read_committed(group, from.0, &fetched, &aborted, &positions)
+            .map_err(|Violation(message)| {
+                Violation(format!("broker {broker}, fetched from {from}: {message}"))
             })?;
-        Ok((!got.batches.is_empty()).then_some(end))
+        Ok((!fetched.batches.is_empty()).then_some(end))
     }
 
-    /// Every committed record that a replica should have is there.
-    pub fn check_contents(&mut self, broker: usize) -> Checked {
-        let groups: Vec<GroupId> = self.brokers[broker].local.keys().copied().collect();
+    /// Checks that the broker's replicas contain every committed record they should have.
+    pub fn check_contents(&mut self, broker: usize) -> CheckResult {
+        let groups: Vec<GroupId> = self.brokers[broker]
+            .local_replicas
+            .keys()
+            .copied()
+            .collect();
         for group in groups {
             let Some(positions) = self.brokers[broker]
                 .running
@@ -117,15 +122,15 @@ impl World {
             else {
                 continue;
             };
-            let start = self.first_promised(group, positions.log_start);
+            let start = self.first_retained_offset(group, positions.log_start);
             let mut at = start;
             while at < positions.high_watermark {
                 let read = self.read_at(broker, group, at, positions.high_watermark, 4 << 10)?;
                 match read {
                     None => return Ok(()),
-                    // What is left was compacted away.
-                    Some(got) if got.batches.is_empty() => break,
-                    Some(got) => at = Offset(got.end),
+                    // The remaining records were removed by log compaction.
+                    Some(fetched) if fetched.batches.is_empty() => break,
+                    Some(fetched) => at = Offset(fetched.end),
                 }
             }
             let mut at = Some(start);

@@ -1,25 +1,25 @@
-//! The last events of a run.
+//! A bounded log of the most recent events of a run.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-/// The last events, for whoever has to find out what went wrong.
+/// The most recent events, printed when a run fails.
 #[derive(Clone, Default)]
 pub struct Trace(Arc<Mutex<VecDeque<String>>>);
 
-const TRACED: usize = 60;
+const MAX_EVENTS: usize = 60;
 
 impl Trace {
-    pub fn note(&self, what: String) {
-        let mut events = self.0.lock().expect("nobody panics with this lock");
-        if events.len() == TRACED {
+    pub fn record(&self, event: String) {
+        let mut events = self.0.lock().expect("lock is not poisoned");
+        if events.len() == MAX_EVENTS {
             events.pop_front();
         }
-        events.push_back(what);
+        events.push_back(event);
     }
 
     pub fn text(&self) -> String {
-        let events = self.0.lock().expect("nobody panics with this lock");
+        let events = self.0.lock().expect("lock is not poisoned");
         events.iter().map(|event| format!("  {event}\n")).collect()
     }
 }

@@ -1,18 +1,19 @@
-//! The cluster, its clients, and what can happen to them: one event at a time, all of it chosen by one seed.
+//! The simulated cluster, its clients and the event loop. Events run one at a time, and a single
+//! seed determines all of them.
 
-use crate::broker::{Broker, OpenFailure, Running};
-use crate::clients::{Clients, Producer, Transactions};
-use crate::cluster::Questions;
-use crate::machine::Seen;
-use crate::metadata::Administrators;
+use crate::broker::{Broker, OpenError, RunningBroker};
+use crate::clients::{Clients, Producer, TransactionState};
+use crate::cluster::ControllerRequests;
+use crate::metadata::AdminClients;
 use crate::network::Network;
-use crate::oracle::{Checked, Oracle, violated};
-use crate::plan::{Event, Plan, Scene};
+use crate::oracle::{CheckResult, Oracle, violation};
+use crate::plan::{Event, Plan, Scenario};
+use crate::state_machine::Observation;
 use crate::trace::Trace;
+use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
-use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage::seal::Checkpoint;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -21,7 +22,7 @@ use std::time::Instant;
 
 const START_MS: i64 = 1_000_000;
 
-/// How long one step takes.
+/// Simulated duration of one step.
 const STEP_MS: i64 = 10;
 
 pub struct World {
@@ -32,33 +33,34 @@ pub struct World {
     pub network: Network,
     pub oracle: Oracle,
     pub clients: Clients,
-    pub administrators: Administrators,
+    pub admin_clients: AdminClients,
     pub configs: BTreeMap<GroupId, TopicConfig>,
-    /// On which brokers each group belongs.
+    /// The brokers to which each group is assigned.
     pub desired: BTreeMap<GroupId, BTreeSet<usize>>,
-    /// Where each replica incarnation lives, or lived.
-    pub homes: BTreeMap<PeerId, (GroupId, usize)>,
-    /// Replicas that were lost with a volume. A whole cluster never hears of them again.
-    pub gone: BTreeSet<(GroupId, PeerId)>,
-    /// What brokers ask of their metadata.
-    pub questions: Questions,
-    /// From which time is told to what measures it.
-    pub epoch: Instant,
+    /// The group and broker of every replica incarnation, past or present.
+    pub peer_locations: BTreeMap<PeerId, (GroupId, usize)>,
+    /// Replicas that were lost with their volume. In full-cluster mode, they must never send a
+    /// message again.
+    pub lost_peers: BTreeSet<(GroupId, PeerId)>,
+    /// Requests from brokers to the active controller.
+    pub controller_requests: ControllerRequests,
+    /// The base for simulated `Instant` values.
+    pub start_time: Instant,
     next_peer: PeerId,
-    /// The last index applied by replicas that are not there any more.
+    /// The highest index applied by replicas that have since crashed or been deleted.
     pub applied: BTreeMap<GroupId, u64>,
-    /// Checkpoints that were taken a while ago and not sealed yet.
-    pub stale: BTreeMap<usize, Vec<Checkpoint>>,
-    /// No more faults.
+    /// Checkpoints that were taken earlier and have not been sealed yet.
+    pub stale_checkpoints: BTreeMap<usize, Vec<Checkpoint>>,
+    /// Whether fault injection has stopped.
     pub is_healed: bool,
     pub step: usize,
     pub trace: Trace,
 }
 
 impl World {
-    pub fn new(seed: u64, scene: Scene, trace: Trace) -> Checked<World> {
+    pub fn new(seed: u64, scenario: Scenario, trace: Trace) -> CheckResult<World> {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let plan = Plan::draw(&mut rng, scene);
+        let plan = Plan::generate(&mut rng, scenario);
         let groups: Vec<GroupId> = (1..=plan.groups).map(GroupId).collect();
         let mut configs = BTreeMap::from([(metadata::GROUP, TopicConfig::default())]);
         let mut compacted = BTreeMap::new();
@@ -79,109 +81,110 @@ impl World {
             network: Network::default(),
             oracle: Oracle::new(configs.keys().copied(), compacted),
             clients: Clients::default(),
-            administrators: Administrators::default(),
+            admin_clients: AdminClients::default(),
             configs,
             desired: BTreeMap::new(),
-            homes: BTreeMap::new(),
-            gone: BTreeSet::new(),
-            questions: Questions::default(),
-            epoch: Instant::now(),
+            peer_locations: BTreeMap::new(),
+            lost_peers: BTreeSet::new(),
+            controller_requests: ControllerRequests::default(),
+            start_time: Instant::now(),
             next_peer: plan.brokers as PeerId + 1,
             applied: BTreeMap::new(),
-            stale: BTreeMap::new(),
+            stale_checkpoints: BTreeMap::new(),
             is_healed: false,
             step: 0,
             trace,
             plan,
         };
-        world.trace.note(format!("{:?}", world.plan));
+        world.trace.record(format!("{:?}", world.plan));
         for broker in 0..world.plan.brokers {
             world.open(broker)?;
         }
-        if !world.plan.is_whole {
-            world.create(metadata::GROUP)?;
+        if !world.plan.is_full_cluster {
+            world.create_group(metadata::GROUP)?;
         }
         for group in groups {
-            if !world.plan.is_whole {
-                world.create(group)?;
+            if !world.plan.is_full_cluster {
+                world.create_group(group)?;
             }
             let producers = world.rng.random_range(1..=2);
             for _ in 0..producers {
                 let id = 100 + world.clients.producers.len() as i64;
-                let transactions = world.rng.random_bool(0.4).then(|| Transactions {
+                let transactions = world.rng.random_bool(0.4).then(|| TransactionState {
                     version: world.rng.random_range(1..=2),
                     is_open: false,
-                    ending: None,
+                    pending_marker: None,
                 });
                 let producer = Producer::new(id, group, transactions);
                 world.clients.producers.push(producer);
             }
         }
-        if world.plan.is_whole && world.plan.begins_calmly {
-            world.calm()?;
+        if world.plan.is_full_cluster && world.plan.fault_free_bootstrap {
+            world.converge()?;
         }
         Ok(world)
     }
 
-    fn create(&mut self, group: GroupId) -> Checked {
+    fn create_group(&mut self, group: GroupId) -> CheckResult {
         let mut brokers: BTreeSet<usize> = (0..self.plan.brokers).collect();
         while brokers.len() > self.plan.replicas {
             brokers.remove(&self.rng.random_range(0..self.plan.brokers));
         }
         let peers: Vec<PeerId> = brokers
             .iter()
-            .map(|broker| self.peer(group, *broker))
+            .map(|broker| self.new_peer_id(group, *broker))
             .collect();
         for (broker, peer) in brokers.iter().zip(&peers) {
-            self.host(*broker, group, *peer, peers.clone())?;
+            self.create_replica(*broker, group, *peer, peers.clone())?;
         }
         self.desired.insert(group, brokers);
         Ok(())
     }
 
-    /// A new incarnation.
-    pub fn peer(&mut self, group: GroupId, broker: usize) -> PeerId {
+    /// Allocates the peer ID for a new replica incarnation.
+    pub fn new_peer_id(&mut self, group: GroupId, broker: usize) -> PeerId {
         let peer = self.next_peer;
         self.next_peer += 1;
-        self.homes.insert(peer, (group, broker));
+        self.peer_locations.insert(peer, (group, broker));
         peer
     }
 
-    /// A replica is made on a broker, durable on return.
-    pub fn host(
+    /// Durably creates a replica on a broker and starts it.
+    pub fn create_replica(
         &mut self,
         broker: usize,
         group: GroupId,
         peer: PeerId,
         voters: Vec<PeerId>,
-    ) -> Checked {
-        let made = self.brokers[broker]
+    ) -> CheckResult {
+        let created = self.brokers[broker]
             .running()
-            .shard
+            .log_dir
             .create(&[(group, voters)]);
-        if let Err(error) = made {
-            return self.failed(broker, &format!("create group {group}"), &error);
+        if let Err(error) = created {
+            return self.handle_error(broker, &format!("create group {group}"), &error);
         }
-        self.brokers[broker].local.insert(group, peer);
+        self.brokers[broker].local_replicas.insert(group, peer);
         let seed = self.seed ^ peer;
         let config = self.configs[&group].clone();
         match self.brokers[broker].add(group, peer, &config, seed) {
-            Ok(()) => self.pump(broker),
-            Err(OpenFailure::Shard(error)) => self.failed(broker, "add a group", &error),
-            Err(OpenFailure::Group(error)) => violated(format!("broker {broker}: {error}")),
+            Ok(()) => self.drive_worker(broker),
+            Err(OpenError::LogDir(error)) => self.handle_error(broker, "add a group", &error),
+            Err(OpenError::Group(error)) => violation(format!("broker {broker}: {error}")),
         }
     }
 
-    pub fn note(&self, what: impl Into<String>) {
-        self.trace.note(format!("{}: {}", self.step, what.into()));
+    pub fn trace_event(&self, message: impl Into<String>) {
+        self.trace
+            .record(format!("{}: {}", self.step, message.into()));
     }
 
-    /// Everybody's clock.
+    /// Returns the simulated time without clock skew.
     pub fn now_ms(&self) -> i64 {
         START_MS + STEP_MS * self.step as i64
     }
 
-    /// The clock of a broker.
+    /// Returns the time on a broker's clock, including its skew.
     pub fn clock_ms(&self, broker: usize) -> i64 {
         self.now_ms() + self.brokers[broker].skew_ms
     }
@@ -190,59 +193,59 @@ impl World {
         self.step < self.brokers[broker].paused_until && self.brokers[broker].is_up()
     }
 
-    fn hangs(&self, broker: usize) -> bool {
-        self.step < self.brokers[broker].hangs_until
+    fn is_disk_stalled(&self, broker: usize) -> bool {
+        self.step < self.brokers[broker].stalled_until
     }
 
-    pub fn run(&mut self) -> Checked {
+    pub fn run(&mut self) -> CheckResult {
         while self.step < self.plan.steps {
             self.step += 1;
-            if self.plan.is_whole {
-                self.end()?;
+            if self.plan.is_full_cluster {
+                self.complete_shutdowns()?;
             }
-            let event = self.plan.event(&mut self.rng);
-            self.happen(event)?;
+            let event = self.plan.random_event(&mut self.rng);
+            self.apply_event(event)?;
         }
         Ok(())
     }
 
-    pub fn some_broker(&mut self, up: bool) -> Option<usize> {
+    pub fn random_broker(&mut self, up: bool) -> Option<usize> {
         let brokers: Vec<usize> = (0..self.brokers.len())
             .filter(|broker| self.brokers[*broker].is_up() == up)
             .collect();
         (!brokers.is_empty()).then(|| brokers[self.rng.random_range(0..brokers.len())])
     }
 
-    /// Of a partition, or the metadata.
-    fn any_group(&mut self) -> GroupId {
+    /// Picks a random group, which may be the metadata group.
+    fn random_group(&mut self) -> GroupId {
         GroupId(self.rng.random_range(0..=self.plan.groups))
     }
 
-    pub fn some_group(&mut self) -> GroupId {
+    pub fn random_partition_group(&mut self) -> GroupId {
         GroupId(self.rng.random_range(1..=self.plan.groups))
     }
 
-    fn happen(&mut self, event: Event) -> Checked {
-        let Some(broker) = self.some_broker(event != Event::Restart) else {
+    fn apply_event(&mut self, event: Event) -> CheckResult {
+        let Some(broker) = self.random_broker(event != Event::Restart) else {
             return match event {
                 Event::Restart => Ok(()),
-                // Nobody is up: nothing else can happen.
-                _ => self.happen(Event::Restart),
+                // All brokers are down, so only a restart is possible.
+                _ => self.apply_event(Event::Restart),
             };
         };
-        // What happens to it happens later.
+        // A paused broker handles no events until it resumes.
         if self.is_paused(broker) && event != Event::Deliver {
             return Ok(());
         }
         match event {
             Event::Tick => {
                 self.running(broker).worker.tick();
-                self.pump(broker)
+                self.drive_worker(broker)
             }
             Event::Deliver => self.deliver_some(),
-            Event::Tend => self.tend(broker),
+            Event::RunClusterTasks => self.run_cluster_tasks(broker),
             Event::ShutDown => self.shut_down(broker),
-            Event::Write | Event::Sync if self.hangs(broker) => Ok(()),
+            Event::Write | Event::Sync if self.is_disk_stalled(broker) => Ok(()),
             Event::Write => {
                 let batches = self.rng.random_range(1..=3);
                 self.write(broker, batches)
@@ -254,78 +257,79 @@ impl World {
             Event::Seal => self.seal(broker),
             Event::Compact => self.compact(broker),
             Event::Crash => {
-                self.note(format!("broker {broker} crashes"));
+                self.trace_event(format!("broker {broker} crashes"));
                 self.crash(broker)
             }
-            Event::FailLater => {
-                self.arm(broker);
+            Event::ScheduleFailure => {
+                self.schedule_failure(broker);
                 Ok(())
             }
             Event::Restart => {
                 if self.rng.random_bool(0.2) {
-                    self.arm(broker);
+                    self.schedule_failure(broker);
                 }
                 self.open(broker)
             }
-            Event::Cut => {
-                self.cut(broker);
+            Event::PartitionNetwork => {
+                self.partition_network(broker);
                 Ok(())
             }
             Event::Heal => {
                 self.network.blocked.clear();
                 Ok(())
             }
-            Event::Look if self.plan.is_whole => self.look_around(broker),
-            Event::Look => self.look(broker),
+            Event::RefreshLiveness if self.plan.is_full_cluster => {
+                self.refresh_cluster_liveness(broker)
+            }
+            Event::RefreshLiveness => self.refresh_liveness(broker),
             Event::Pause => {
                 let steps = self.rng.random_range(1..300);
-                self.note(format!("broker {broker} is stopped for {steps} steps"));
+                self.trace_event(format!("broker {broker} is paused for {steps} steps"));
                 self.brokers[broker].paused_until = self.step + steps;
                 Ok(())
             }
-            Event::Hang => {
+            Event::StallDisk => {
                 let steps = self.rng.random_range(1..300);
-                self.note(format!(
-                    "the disk of broker {broker} hangs for {steps} steps"
-                ));
-                self.brokers[broker].hangs_until = self.step + steps;
+                self.trace_event(format!("disk of broker {broker} stalls for {steps} steps"));
+                self.brokers[broker].stalled_until = self.step + steps;
                 Ok(())
             }
             Event::ClockJump => {
                 self.brokers[broker].skew_ms = self.rng.random_range(-100_000..100_000);
                 Ok(())
             }
-            Event::Administrate => self.administrate(true),
-            Event::Transfer => {
-                let group = self.any_group();
-                self.transfer(group)
+            Event::AdminRequest => self.run_admin_client(true),
+            Event::TransferLeadership => {
+                let group = self.random_group();
+                self.transfer_leadership(group)
             }
-            Event::Admin => {
-                let group = self.any_group();
+            Event::Reconcile => {
+                let group = self.random_group();
                 self.reconcile(group)
             }
-            Event::Move => {
-                let group = self.any_group();
+            Event::Reassign => {
+                let group = self.random_group();
                 self.relocate(group);
                 Ok(())
             }
             Event::LoseVolume | Event::FlipBit => {
-                if self.plan.is_whole {
-                    // By itself all is well too rarely.
-                    self.calm()?;
+                if self.plan.is_full_cluster {
+                    // Let the cluster converge first, because it is rarely healthy enough for these
+                    // faults by chance.
+                    self.converge()?;
                 }
-                if !self.may_lose(broker)? {
+                if !self.can_lose_volume(broker)? {
                     return Ok(());
                 }
                 if event == Event::FlipBit {
-                    self.damage(broker);
+                    self.corrupt(broker);
                     return Ok(());
                 }
-                self.note(format!("broker {broker} loses its volume"));
-                self.reseed(broker)
+                self.trace_event(format!("broker {broker} loses its volume"));
+                self.replace_volume(broker)
             }
             Event::FailSyncs => {
-                self.note(format!("broker {broker}: syncs fail from now on"));
+                self.trace_event(format!("broker {broker}: syncs fail from now on"));
                 self.brokers[broker].fails_syncs = true;
                 self.brokers[broker].disk.fail_syncs(true);
                 Ok(())
@@ -342,32 +346,33 @@ impl World {
         }
     }
 
-    pub fn running(&mut self, broker: usize) -> &mut Running {
+    pub fn running(&mut self, broker: usize) -> &mut RunningBroker {
         self.brokers[broker]
             .running
             .as_mut()
             .expect("the broker is up")
     }
 
-    /// Lets a worker do what there is to do, and looks at what it did.
-    pub fn pump(&mut self, broker: usize) -> Checked {
+    /// Runs the broker's raft worker until it is idle, then checks its output and sends its
+    /// messages.
+    pub fn drive_worker(&mut self, broker: usize) -> CheckResult {
         let Some(running) = self.brokers[broker].running.as_mut() else {
             return Ok(());
         };
-        let mut turns = 0;
+        let mut iterations = 0;
         while running.worker.run_ready() {
-            turns += 1;
-            if turns > 1000 {
-                return violated(format!("broker {broker} never comes to rest"));
+            iterations += 1;
+            if iterations > 1000 {
+                return violation(format!("raft worker of broker {broker} never becomes idle"));
             }
         }
-        let sent = std::mem::take(&mut *running.out.borrow_mut());
-        let seen: Vec<Seen> = std::mem::take(&mut *running.tap.borrow_mut());
-        for seen in seen {
-            self.oracle.saw(seen)?;
+        let sent = std::mem::take(&mut *running.outgoing.borrow_mut());
+        let observed: Vec<Observation> = std::mem::take(&mut *running.tap.borrow_mut());
+        for observed in observed {
+            self.oracle.observe(observed)?;
         }
         for (group, message) in sent {
-            self.oracle.sent(group, &message)?;
+            self.oracle.on_message_sent(group, &message)?;
             self.send(broker, group, message)?;
         }
         self.check_positions(broker)?;
@@ -378,11 +383,15 @@ impl World {
         if let Some(fault) = fault {
             self.fault(broker, &fault)?;
         }
-        self.answers()
+        self.process_responses()
     }
 
-    fn check_positions(&mut self, broker: usize) -> Checked {
-        let Broker { running, local, .. } = &mut self.brokers[broker];
+    fn check_positions(&mut self, broker: usize) -> CheckResult {
+        let Broker {
+            running,
+            local_replicas: local,
+            ..
+        } = &mut self.brokers[broker];
         let Some(running) = running.as_mut() else {
             return Ok(());
         };
@@ -398,24 +407,24 @@ impl World {
                 && now.last_stable <= now.high_watermark
                 && now.high_watermark <= now.log_end)
             {
-                return violated(format!("broker {broker}, group {group}: {now:?}"));
+                return violation(format!("broker {broker}, group {group}: {now:?}"));
             }
-            let truth = self.oracle.truth(*group);
-            let known = truth.next_offset;
-            let stable = truth
+            let model = self.oracle.model(*group);
+            let committed = model.next_offset;
+            let stable = model
                 .history
                 .last_stable(now.high_watermark.0, now.log_start.0);
-            if now.high_watermark.0 <= known && now.last_stable.0 != stable {
-                return violated(format!(
-                    "broker {broker}, group {group}: the last stable offset is {stable}, not that of {now:?}"
+            if now.high_watermark.0 <= committed && now.last_stable.0 != stable {
+                return violation(format!(
+                    "broker {broker}, group {group}: expected last stable offset {stable}, got {now:?}"
                 ));
             }
             let before = before.map(|before| before.high_watermark);
             if before.is_some_and(|before| before > now.high_watermark)
-                || now.high_watermark.0 > known
+                || now.high_watermark.0 > committed
             {
-                return violated(format!(
-                    "broker {broker}, group {group}: the high watermark was {before:?}, {known} is committed, now {now:?}"
+                return violation(format!(
+                    "broker {broker}, group {group}: high watermark regressed or is past the committed offset: was {before:?}, committed {committed}, now {now:?}"
                 ));
             }
         }

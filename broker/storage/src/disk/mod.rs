@@ -1,48 +1,52 @@
-//! The port to a directory of flat files, the shared log's only view of a disk. `os` is the real one, `twin` the one that
-//! models torn and unsynced writes; `forgetful` makes a power cut of the death of a real process.
+//! The disk interface: a flat directory of files, through which the shared log does all its I/O.
+//!
+//! `os` is the real implementation. `fake` is an in-memory one that models torn and unsynced
+//! writes. `volatile_cache` wraps a real disk so that killing the process acts like a power
+//! failure.
 
-#[cfg(any(test, feature = "fault-injection"))]
-mod forgetful;
+#[cfg(any(test, feature = "test-util"))]
+mod fake;
 mod os;
-#[cfg(any(test, feature = "test-util"))]
-mod twin;
+#[cfg(any(test, feature = "fault-injection"))]
+mod volatile_cache;
 
-#[cfg(feature = "fault-injection")]
-pub use forgetful::ForgetfulDisk;
-pub use os::OsDisk;
 #[cfg(any(test, feature = "test-util"))]
-pub use twin::{TwinDisk, Unsynced};
+pub use fake::{FakeDisk, UnsyncedWrites};
+pub use os::OsDisk;
+#[cfg(feature = "fault-injection")]
+pub use volatile_cache::VolatileCacheDisk;
 
 use std::io;
 use std::sync::Arc;
 
-/// A directory without sub-directories. Every change of a name is durable when the call returns.
+/// A directory without subdirectories. Creating, renaming and removing a file are durable on
+/// return.
 pub trait Disk: Send + Sync {
-    /// The names of all files, in no order.
+    /// Returns the names of all files, in no particular order.
     fn list(&self) -> io::Result<Vec<String>>;
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
-    /// A new file of `len` preallocated bytes that read as zeros. Fails if the name exists.
+    /// Creates a file of `len` preallocated bytes that read as zeros. Fails if the name exists.
     fn create(&self, name: &str, len: u64) -> io::Result<Arc<dyn DiskFile>>;
-    /// Renames over an existing name, if any.
+    /// Renames a file, replacing `to` if it exists.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Bytes that may still be written before the disk is full, for everyone on it.
+    /// Returns the free space of the file system, which other users may share.
     fn free_bytes(&self) -> io::Result<u64>;
 }
 
-/// An open file. A write is readable at once and durable after the next `sync`; before that a crash may keep all, part
-/// (any of its 512-byte sectors) or none of it.
+/// An open file. A write is readable immediately and durable after the next `sync`. Before that, a
+/// crash may keep any subset of its 512-byte sectors.
 #[expect(
     clippy::len_without_is_empty,
-    reason = "nobody asks a preallocated file"
+    reason = "no caller needs is_empty on a preallocated file"
 )]
 pub trait DiskFile: Send + Sync {
     fn len(&self) -> io::Result<u64>;
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// Fills `buffer`; reading past the end is `UnexpectedEof`.
+    /// Fills `buffer`. Reading past the end fails with `UnexpectedEof`.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
-    /// fdatasync.
+    /// Makes earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
-    /// Cuts (or, with zeros, extends) the file; durable on return.
+    /// Truncates the file or extends it with zeros. Durable on return.
     fn set_len(&self, len: u64) -> io::Result<()>;
 }

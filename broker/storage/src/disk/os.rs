@@ -1,6 +1,7 @@
 //! The real disk: one directory of a local file system.
 //!
-//! A name is durable only when the directory itself was synced, so every change of a name ends with that.
+//! A file name is durable only after its directory is synced, so every create, rename and remove
+//! ends with a directory sync.
 
 use super::{Disk, DiskFile};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
@@ -11,7 +12,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Written at once where the file system cannot preallocate.
+/// The buffer used to fill a file with zeros when the file system cannot preallocate.
 static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
 
 pub struct OsDisk {
@@ -20,7 +21,7 @@ pub struct OsDisk {
 }
 
 impl OsDisk {
-    /// Opens `path`, making the directory (not its parents) if it is missing.
+    /// Opens `path`, creating the directory (but not its parents) if it is missing.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<OsDisk> {
         let path = path.into();
         match fs::create_dir(&path) {
@@ -67,11 +68,11 @@ impl Disk for OsDisk {
             .write(true)
             .create_new(true)
             .open(&path)?;
-        let made = preallocate(&file, len)
+        let created = preallocate(&file, len)
             .and_then(|()| file.sync_all())
             .and_then(|()| self.directory.sync_all());
-        if let Err(error) = made {
-            // The error that matters is the first one; whoever lists the directory copes with a leftover.
+        if let Err(error) = created {
+            // Report the original error. Recovery tolerates a leftover file.
             let _ = fs::remove_file(&path);
             return Err(error);
         }
@@ -186,9 +187,10 @@ mod tests {
     fn a_file_larger_than_the_disk_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let disk = OsDisk::open(dir.path()).unwrap();
-        // More than a file may have: a file system asked for more than it has left may first take all of that from everybody else.
-        let too_much = 1 << 62;
-        assert!(disk.create("a", too_much).is_err());
+        // Exceed the maximum file size. If asked only for more than its free space, a file system
+        // may first allocate all of it and starve other processes.
+        let too_large = 1 << 62;
+        assert!(disk.create("a", too_large).is_err());
         assert!(disk.list().unwrap().is_empty());
     }
 }

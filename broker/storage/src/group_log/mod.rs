@@ -1,24 +1,29 @@
-//! The raft log of one group: where its entries lie in the shared log, and the newest of them in memory.
+//! The raft log of one group: an index of its entries' locations in the shared log, plus the newest
+//! entries in memory.
 //!
-//! The worker that owns the group stages writes, the log thread reports where they went, readers and the sealer look; each
-//! holds the lock for a moment only and never while it reads a disk.
+//! The worker that owns the group stages writes, the log thread records where they were written,
+//! and readers and the sealer look entries up. Each holds the lock briefly, and never while reading
+//! from disk.
 //!
-//! - `slots.rs`: the entries and where they lie. `pieces.rs`: what readers and the sealer ask. `storage.rs`: what raft asks.
+//! - `slots.rs`: the in-memory index.
+//! - `queries.rs`: lookups for readers and the sealer.
+//! - `storage.rs`: the interface that raft uses.
 //!
-//! **Invariants:** `truncated_index < every slot's index`, without gaps; `truncated_index <= applied`;
-//! a slot's offset is the one behind its predecessor's, so offsets are dense.
+//! **Invariants:** slots have consecutive indexes starting at `truncated_index + 1`.
+//! `truncated_index <= applied`. Each slot starts at the offset where the previous one ends, so
+//! offsets have no gaps.
 
-mod pieces;
+mod queries;
 mod slots;
 mod storage;
 
-pub(super) use pieces::{CutPoint, Found, Piece, Sealable};
+pub(super) use queries::{EntryData, EntryRef, SealableEntries, TruncationPoint};
 
 use self::slots::Slots;
 use super::error::Error;
-use millrace_common::ids::Offset;
-use super::log::{Located, LogReader, Position};
+use super::log::{LogReader, Position, RecordLocation};
 use super::rows::GroupRow;
+use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,27 +31,28 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 struct Inner {
     slots: Slots,
-    /// Of a replay: an entry that does not follow the last one, and that one, unless what comes later takes the place of both.
+    /// A gap found during replay: the index of the entry after it and the last index before it.
+    /// Cleared if a later entry overwrites the log at or before the gap.
     gap: Option<(u64, u64)>,
     hard_state: HardState,
-    /// Where the newest hard state in the log lies; `None` when the group's row has it.
+    /// The position of the newest hard state in the log, or `None` if the group row holds it.
     hard_state_at: Option<Position>,
     conf_state: ConfState,
-    snapshot_wanted: Option<u64>,
+    snapshot_requested: Option<u64>,
     snapshot: Option<Snapshot>,
 }
 
 struct Shared {
     id: GroupId,
-    /// Set once the shared log is open, before anybody reads.
+    /// Set once the shared log is open, before any read.
     reader: Arc<OnceLock<LogReader>>,
-    /// What `inner` had when its lock was last let go: raft asks for both many times for each entry.
+    /// Lock-free copies of the values in `inner`, because raft queries both many times per entry.
     truncated_index: AtomicU64,
     last_index: AtomicU64,
     inner: Mutex<Inner>,
 }
 
-/// A handle on the log of one group; clones share it.
+/// A handle to one group's log. Clones share the same log.
 #[derive(Clone)]
 pub struct GroupLog {
     shared: Arc<Shared>,
@@ -65,12 +71,12 @@ impl GroupLog {
                 truncated_index: AtomicU64::new(row.truncated_index),
                 last_index: AtomicU64::new(row.truncated_index),
                 inner: Mutex::new(Inner {
-                    slots: Slots::behind(row.truncated_index, row.truncated_term, row.next_offset),
+                    slots: Slots::after(row.truncated_index, row.truncated_term, row.next_offset),
                     gap: None,
                     hard_state: row.hard_state.clone(),
                     hard_state_at: None,
                     conf_state: row.conf_state.clone(),
-                    snapshot_wanted: None,
+                    snapshot_requested: None,
                     snapshot: None,
                 }),
             }),
@@ -82,14 +88,13 @@ impl GroupLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic while the lock was held is a bug in this file; going on with half a change would be worse.
-        self.shared
-            .inner
-            .lock()
-            .expect("no code in this file panics while it holds the lock")
+        // A panic under this lock is a bug. Continuing with a half-applied change would be worse
+        // than panicking.
+        self.shared.inner.lock().expect("lock poisoned")
     }
 
-    /// To be called with the lock held, whenever entries came or went.
+    /// Updates the lock-free indexes. Must be called with the lock held whenever entries are added
+    /// or removed.
     fn publish(&self, slots: &Slots) {
         let shared = &self.shared;
         shared
@@ -100,9 +105,13 @@ impl GroupLog {
             .store(slots.last_index(), Ordering::Release);
     }
 
-    /// An entry read back from the log at start. Where another leader replaced the end of this log, a part of what was replaced may be recycled, and the
-    /// rest not.
-    pub(super) fn replay_entry(&self, entry: Entry, located: Located) -> Result<(), String> {
+    /// Replays an entry from the shared log at startup. A gap is not yet an error: if a new leader
+    /// overwrote the end of the log, only some of the overwritten entries may have been recycled.
+    pub(super) fn replay_entry(
+        &self,
+        entry: Entry,
+        location: RecordLocation,
+    ) -> Result<(), String> {
         let inner = &mut *self.lock();
         let slots = &mut inner.slots;
         if entry.index <= slots.truncated_index {
@@ -113,8 +122,8 @@ impl GroupLog {
             return Ok(());
         }
         inner.gap = None;
-        slots.cut_from(entry.index);
-        let pushed = slots.push_located(&entry, located);
+        slots.truncate_from(entry.index);
+        let pushed = slots.push_replayed(&entry, location);
         self.publish(slots);
         pushed
     }
@@ -123,13 +132,17 @@ impl GroupLog {
         let mut inner = self.lock();
         let commit = inner.hard_state.commit.max(hard_state.commit);
         inner.hard_state = hard_state;
-        // The row's commit is true for ever, and `applied` rests on it.
+        // The commit index never decreases, and `applied` relies on the one in the group row.
         inner.hard_state.commit = commit;
         inner.hard_state_at = Some(at);
     }
 
-    /// After replay. What was applied was durable before. A crash may leave entries without the hard state that was to follow them: nobody was told
-    /// of either, and it had not voted in their term.
+    /// Validates and repairs the state after replay. Every applied entry must be in the log,
+    /// because entries are durable before they are applied.
+    ///
+    /// A crash can leave entries without the hard state that was to follow them. Neither was
+    /// acknowledged, and this replica had not voted in their term, so the term is advanced with an
+    /// empty vote.
     pub(super) fn check_replayed(&self, applied: u64) -> Result<(), String> {
         let mut inner = self.lock();
         let last = inner.slots.last_index();
@@ -140,7 +153,7 @@ impl GroupLog {
         }
         if applied > last {
             return Err(format!(
-                "state is as of entry {applied}, but the log ends at {last}"
+                "the state machine has applied entry {applied}, but the log ends at {last}"
             ));
         }
         let last_term = inner.slots.term_of(last).unwrap_or_default();
@@ -152,37 +165,39 @@ impl GroupLog {
         Ok(())
     }
 
-    /// The log thread wrote these: first the entries, then the hard state, if there is one.
-    pub(super) fn set_located(&self, entries: &[Entry], located: &[Located]) {
+    /// Records where the log thread wrote `entries`. `locations` has one item per entry, followed
+    /// by one for the hard state if it was written.
+    pub(super) fn set_locations(&self, entries: &[Entry], locations: &[RecordLocation]) {
         let mut inner = self.lock();
-        let (located, state_at) = located.split_at(entries.len());
+        let (entry_locations, state_at) = locations.split_at(entries.len());
         if let [at] = state_at {
             inner.hard_state_at = Some(at.position);
         }
-        for (entry, located) in entries.iter().zip(located) {
-            inner.slots.locate(entry.index, entry.term, *located);
+        for (entry, located) in entries.iter().zip(entry_locations) {
+            inner.slots.set_location(entry.index, entry.term, *located);
         }
     }
 
-    /// Lets go of the cached entries up to `through`, if they can be read from disk.
+    /// Evicts cached entries up to index `through`, if they can be read from disk.
     pub(super) fn evict(&self, through: u64) {
         self.lock().slots.evict(through);
     }
 
-    /// The oldest position of the shared log that this group still needs; `row` is the durable one.
+    /// Returns the oldest position in the shared log that this group still needs. `row` is the
+    /// durable group row.
     pub(super) fn oldest_needed(&self, row: &GroupRow) -> Option<Position> {
         let inner = self.lock();
         let slots = &inner.slots;
-        // A snapshot, or entries that replace all that were here, are staged: until they are written a crash brings back what
-        // they replace, and that must be there without a gap.
+        // A snapshot, or entries that replace the whole log, may be staged but not written. A crash
+        // would restore the replaced entries, so they must all be kept.
         let replaces = slots.truncated_index > row.truncated_index
-            || slots.front().is_some_and(|slot| slot.located().is_none());
+            || slots.front().is_some_and(|slot| slot.location().is_none());
         let entries = match replaces {
             true => Some(row.entries_from),
-            // Slots lie in the log in their order, as far as they are written.
+            // Written slots are in log order, so the first one is the oldest.
             false => slots
                 .front()
-                .and_then(|slot| slot.located())
+                .and_then(|slot| slot.location())
                 .map(|at| at.position),
         };
         match (entries, inner.hard_state_at) {
@@ -199,19 +214,19 @@ impl GroupLog {
         self.shared.last_index.load(Ordering::Acquire)
     }
 
-    /// The offset behind the last entry of the log.
+    /// Returns the offset after the last entry.
     pub fn log_end(&self) -> Offset {
-        self.lock().slots.next_of(u64::MAX)
+        self.lock().slots.next_offset_at(u64::MAX)
     }
 
-    /// The offset behind entry `index`, which lies in the log or just before it.
+    /// Returns the offset after entry `index`, which must be in the log or immediately precede it.
     pub fn next_offset_at(&self, index: u64) -> Offset {
-        self.lock().slots.next_of(index)
+        self.lock().slots.next_offset_at(index)
     }
 
-    /// The first offset that is not sealed.
+    /// Returns the first unsealed offset.
     pub fn tail_start(&self) -> Offset {
-        self.lock().slots.truncated_next
+        self.lock().slots.truncated_next_offset
     }
 
     pub fn hard_state(&self) -> HardState {
@@ -227,7 +242,7 @@ impl GroupLog {
     }
 }
 
-/// What the cache holds of a log: enough to let an entry go, not enough to keep a deleted group alive.
+/// The cache's reference to a log. It allows eviction without keeping a deleted group alive.
 pub(super) struct WeakGroupLog(Weak<Shared>);
 
 impl WeakGroupLog {
@@ -237,7 +252,6 @@ impl WeakGroupLog {
     }
 }
 
-/// A read that the shared log refused, as the shard's error.
 impl From<super::log::Error> for Error {
     fn from(error: super::log::Error) -> Error {
         Error::Log(error)

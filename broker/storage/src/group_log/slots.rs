@@ -1,67 +1,72 @@
-//! The entries of one group above its truncation point: where each lies, and the bytes of the newest.
+//! The in-memory index of a group's entries after its truncation point: the location of each, and
+//! the data of the newest.
 
+use crate::log::{Position, RecordLocation};
+use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use crate::log::{Located, Position};
-use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType, Snapshot};
 use std::collections::VecDeque;
 
-/// One entry of the log above the truncation point. There are as many as the log has entries: small.
+/// The index record of one entry. There is one per entry in the log, so it must stay small.
 pub(super) struct Slot {
     pub term: u64,
-    /// The offset behind this entry; an entry without records repeats its predecessor's.
+    /// The offset after this entry. An entry without records has the same value as its predecessor.
     pub next_offset: Offset,
     pub max_timestamp_ms: i64,
-    /// Where it lies, once it is persisted: a length of 0 says that it is not.
+    /// The location in the shared log. A `len` of 0 means that the entry has not been written yet.
     position: Position,
     len: u32,
-    pub is_records: bool,
+    pub has_records: bool,
 }
 
-/// What was appended as an entry.
+/// The contents of an entry, cached in memory.
 struct Payload {
     entry_type: EntryType,
     context: Bytes,
     data: Bytes,
 }
 
-/// **Invariants:** indexes and offsets are without gaps. `payloads` are those of the last entries, so that the last payload
-/// is the last slot's; every entry that is not located has one.
+/// **Invariants:** indexes and offsets have no gaps. `payloads` covers a suffix of `slots`. Every
+/// entry that has not been written has a payload.
 pub(super) struct Slots {
     pub truncated_index: u64,
     pub truncated_term: u64,
-    pub truncated_next: Offset,
+    pub truncated_next_offset: Offset,
     slots: VecDeque<Slot>,
     payloads: VecDeque<Payload>,
 }
 
-/// An entry, or where to read it.
-pub(super) enum Held {
+/// A whole cached entry, or its location on disk.
+pub(super) enum StoredEntry {
     InMemory(Entry),
-    OnDisk(Located),
+    OnDisk(RecordLocation),
 }
 
 impl Slot {
-    pub fn located(&self) -> Option<Located> {
-        (self.len > 0).then_some(Located {
+    pub fn location(&self) -> Option<RecordLocation> {
+        (self.len > 0).then_some(RecordLocation {
             position: self.position,
             len: self.len,
         })
     }
 
-    fn locate(&mut self, located: Located) {
-        self.position = located.position;
-        self.len = located.len;
+    fn set_location(&mut self, location: RecordLocation) {
+        self.position = location.position;
+        self.len = location.len;
     }
 }
 
 impl Slots {
-    pub fn behind(truncated_index: u64, truncated_term: u64, truncated_next: Offset) -> Slots {
+    pub fn after(
+        truncated_index: u64,
+        truncated_term: u64,
+        truncated_next_offset: Offset,
+    ) -> Slots {
         Slots {
             truncated_index,
             truncated_term,
-            truncated_next,
+            truncated_next_offset,
             slots: VecDeque::new(),
             payloads: VecDeque::new(),
         }
@@ -71,7 +76,7 @@ impl Slots {
         self.truncated_index + self.slots.len() as u64
     }
 
-    /// With its index.
+    /// Iterates over the slots with their raft indexes, skipping the first `at` slots.
     pub fn iter_from(&self, at: usize) -> impl Iterator<Item = (u64, &Slot)> {
         let first = self.truncated_index + 1 + at as u64;
         (first..).zip(self.slots.iter().skip(at))
@@ -82,15 +87,15 @@ impl Slots {
     }
 
     pub fn get(&self, index: u64) -> Option<&Slot> {
-        self.slots.get(self.place(index)?)
+        self.slots.get(self.slot_index(index)?)
     }
 
-    fn place(&self, index: u64) -> Option<usize> {
+    fn slot_index(&self, index: u64) -> Option<usize> {
         usize::try_from(index.checked_sub(self.truncated_index + 1)?).ok()
     }
 
-    /// How many entries end at or below `offset`.
-    pub fn ending_by(&self, offset: Offset) -> usize {
+    /// Returns the number of entries that end at or below `offset`.
+    pub fn count_ending_by(&self, offset: Offset) -> usize {
         self.slots
             .partition_point(|slot| slot.next_offset <= offset)
     }
@@ -103,13 +108,14 @@ impl Slots {
         }
     }
 
-    /// The offset behind entry `index`.
-    pub fn next_of(&self, index: u64) -> Offset {
+    /// Returns the offset after entry `index`.
+    pub fn next_offset_at(&self, index: u64) -> Offset {
         self.get(index.min(self.last_index()))
-            .map_or(self.truncated_next, |slot| slot.next_offset)
+            .map_or(self.truncated_next_offset, |slot| slot.next_offset)
     }
 
-    /// On disk with its header, or in memory.
+    /// Returns an entry's size on disk including its header, or its size in memory if it has not
+    /// been written.
     pub fn bytes(&self, index: u64) -> u64 {
         match self.get(index).map(|slot| slot.len) {
             Some(0) | None => self.payload(index).map_or(0, |payload| {
@@ -132,10 +138,10 @@ impl Slots {
         self.payload(index).map(|payload| &payload.data)
     }
 
-    pub fn held(&self, index: u64) -> Option<Held> {
+    pub fn stored_entry(&self, index: u64) -> Option<StoredEntry> {
         let slot = self.get(index)?;
         match self.payload(index) {
-            Some(payload) => Some(Held::InMemory(Entry {
+            Some(payload) => Some(StoredEntry::InMemory(Entry {
                 entry_type: payload.entry_type,
                 term: slot.term,
                 index,
@@ -143,20 +149,20 @@ impl Slots {
                 data: payload.data.clone(),
                 ..Entry::default()
             })),
-            None => slot.located().map(Held::OnDisk),
+            None => slot.location().map(StoredEntry::OnDisk),
         }
     }
 
-    /// A snapshot takes the place of the whole log.
+    /// Replaces the whole log with a snapshot.
     pub fn reset(&mut self, snapshot: &Snapshot) {
         let metadata = snapshot.get_metadata();
         let next = SnapshotHeader::decode(&snapshot.data)
-            .map_or(self.truncated_next, |header| header.next_offset);
-        *self = Slots::behind(metadata.index, metadata.term, next);
+            .map_or(self.truncated_next_offset, |header| header.next_offset);
+        *self = Slots::after(metadata.index, metadata.term, next);
     }
 
-    /// Drops `index` and all above it.
-    pub fn cut_from(&mut self, index: u64) {
+    /// Removes the entries from `index` onward.
+    pub fn truncate_from(&mut self, index: u64) {
         let kept = index.saturating_sub(self.truncated_index + 1) as usize;
         let first_payload = self.first_payload();
         self.payloads
@@ -164,15 +170,15 @@ impl Slots {
         self.slots.truncate(kept);
     }
 
-    /// Drops `through` and all below it.
-    pub fn cut_through(&mut self, through: u64) {
+    /// Removes the entries up to and including `through`.
+    pub fn truncate_through(&mut self, through: u64) {
         while self.truncated_index < through {
             let Some(slot) = self.slots.pop_front() else {
                 break;
             };
             self.truncated_index += 1;
             self.truncated_term = slot.term;
-            self.truncated_next = slot.next_offset;
+            self.truncated_next_offset = slot.next_offset;
         }
         let superfluous = self.payloads.len().saturating_sub(self.slots.len());
         self.payloads.drain(..superfluous);
@@ -181,7 +187,7 @@ impl Slots {
     }
 
     fn push_slot(&mut self, entry: &Entry) -> Result<(), String> {
-        let expected = self.next_of(u64::MAX);
+        let expected = self.next_offset_at(u64::MAX);
         let header = EntryHeader::decode(&entry.context)
             .map_err(|error| format!("entry {}: {error}", entry.index))?;
         let records = header.filter(|header| header.kind == EntryKind::Batches);
@@ -190,7 +196,7 @@ impl Slots {
         {
             let (index, base) = (entry.index, header.base_offset);
             return Err(format!(
-                "entry {index} starts at offset {base}, the one before it ends at {expected}"
+                "entry {index} starts at offset {base}, but the previous entry ends at {expected}"
             ));
         }
         self.slots.push_back(Slot {
@@ -202,12 +208,12 @@ impl Slots {
                 offset: 0,
             },
             len: 0,
-            is_records: records.is_some(),
+            has_records: records.is_some(),
         });
         Ok(())
     }
 
-    /// An entry that is yet to be written.
+    /// Appends an entry that has not been written yet.
     pub fn push(&mut self, entry: &Entry) -> Result<(), String> {
         self.push_slot(entry)?;
         self.payloads.push_back(Payload {
@@ -218,25 +224,27 @@ impl Slots {
         Ok(())
     }
 
-    /// An entry that was read from the log. It is read again when somebody asks: a start must not fill the memory.
-    pub fn push_located(&mut self, entry: &Entry, located: Located) -> Result<(), String> {
+    /// Appends an entry found during replay. Its data is not cached, so that startup does not fill
+    /// memory.
+    pub fn push_replayed(&mut self, entry: &Entry, location: RecordLocation) -> Result<(), String> {
         self.push_slot(entry)?;
         self.payloads.clear();
         if let Some(slot) = self.slots.back_mut() {
-            slot.locate(located);
+            slot.set_location(location);
         }
         Ok(())
     }
 
-    pub fn locate(&mut self, index: u64, term: u64, located: Located) {
-        let slot = self.place(index).and_then(|at| self.slots.get_mut(at));
-        // Staged again with another term meanwhile: this copy is dead, and a later one will be reported.
+    pub fn set_location(&mut self, index: u64, term: u64, location: RecordLocation) {
+        let slot = self.slot_index(index).and_then(|at| self.slots.get_mut(at));
+        // If the entry has since been replaced by one with another term, ignore this write. The
+        // replacement's location is reported later.
         if let Some(slot) = slot.filter(|slot| slot.term == term) {
-            slot.locate(located);
+            slot.set_location(location);
         }
     }
 
-    /// Lets go of the entries up to `through`, as far as they can be read from disk.
+    /// Evicts the payloads up to index `through`, stopping at the first entry that is not on disk.
     pub fn evict(&mut self, through: u64) {
         let mut first = self.first_payload();
         while first <= through && self.get(first).is_some_and(|slot| slot.len > 0) {
@@ -247,11 +255,12 @@ impl Slots {
     }
 }
 
-/// Or each partition would keep for ever what it needed when it had the log to itself.
+/// Releases excess capacity. Otherwise each partition would keep the memory from its busiest period
+/// forever.
 fn shrink<T>(queue: &mut VecDeque<T>) {
-    let enough = (2 * queue.len()).max(16);
-    if queue.capacity() > 2 * enough {
-        queue.shrink_to(enough);
+    let target_capacity = (2 * queue.len()).max(16);
+    if queue.capacity() > 2 * target_capacity {
+        queue.shrink_to(target_capacity);
     }
 }
 
@@ -260,9 +269,11 @@ mod tests {
     use super::*;
 
     fn slots(entries: std::ops::Range<u64>) -> Slots {
-        let mut slots = Slots::behind(entries.start - 1, 1, Offset(0));
+        let mut slots = Slots::after(entries.start - 1, 1, Offset(0));
         for index in entries {
-            slots.push(&entry(index, 1)).expect("it fits");
+            slots
+                .push(&entry(index, 1))
+                .expect("the entry continues the log");
         }
         slots
     }
@@ -276,9 +287,9 @@ mod tests {
         }
     }
 
-    fn located(offset: u32) -> Located {
+    fn location(offset: u32) -> RecordLocation {
         let position = Position { segment: 1, offset };
-        Located { position, len: 30 }
+        RecordLocation { position, len: 30 }
     }
 
     fn in_memory(slots: &Slots) -> Vec<u64> {
@@ -288,43 +299,49 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_was_busy_gives_its_memory_back() {
+    fn memory_is_released_after_a_busy_period() {
         let mut slots = slots(1..10_000);
-        (1..10_000).for_each(|index| slots.locate(index, 1, located(index as u32)));
+        (1..10_000).for_each(|index| slots.set_location(index, 1, location(index as u32)));
         slots.evict(9_990);
         assert!(slots.payloads.capacity() < 100);
-        slots.cut_through(9_997);
+        slots.truncate_through(9_997);
         assert!(slots.slots.capacity() < 100);
         assert_eq!(in_memory(&slots), [9_998, 9_999]);
     }
 
     #[test]
-    fn only_what_can_be_read_again_is_let_go() {
+    fn only_written_entries_are_evicted() {
         let mut slots = slots(3..8);
-        (3..6).for_each(|index| slots.locate(index, 1, located(index as u32)));
+        (3..6).for_each(|index| slots.set_location(index, 1, location(index as u32)));
         slots.evict(4);
         assert_eq!(in_memory(&slots), [5, 6, 7]);
         slots.evict(7);
         assert_eq!(in_memory(&slots), [6, 7]);
-        assert!(matches!(slots.held(5), Some(Held::OnDisk(at)) if at == located(5)));
-        assert!(matches!(slots.held(6), Some(Held::InMemory(e)) if e == entry(6, 1)));
+        assert!(
+            matches!(slots.stored_entry(5), Some(StoredEntry::OnDisk(at)) if at == location(5))
+        );
+        assert!(
+            matches!(slots.stored_entry(6), Some(StoredEntry::InMemory(e)) if e == entry(6, 1))
+        );
     }
 
     #[test]
-    fn a_payload_stays_with_its_entry_when_the_log_is_cut_at_either_end() {
+    fn payloads_stay_aligned_after_truncation_at_either_end() {
         let mut slots = slots(3..8);
-        slots.cut_from(7);
-        slots.cut_through(4);
+        slots.truncate_from(7);
+        slots.truncate_through(4);
         assert_eq!(in_memory(&slots), [5, 6]);
-        slots.push(&entry(7, 2)).expect("it fits");
-        // Of the entry that was replaced.
-        slots.locate(7, 1, located(7));
-        assert!(slots.get(7).expect("it is there").located().is_none());
-        (5..7).for_each(|index| slots.locate(index, 1, located(index as u32)));
+        slots
+            .push(&entry(7, 2))
+            .expect("the entry continues the log");
+        // This location belongs to the replaced entry.
+        slots.set_location(7, 1, location(7));
+        assert!(slots.get(7).expect("the slot exists").location().is_none());
+        (5..7).for_each(|index| slots.set_location(index, 1, location(index as u32)));
         slots.evict(6);
-        slots.cut_from(6);
+        slots.truncate_from(6);
         assert_eq!(in_memory(&slots), [0; 0]);
-        slots.cut_through(6);
+        slots.truncate_through(6);
         assert_eq!((slots.truncated_index, slots.last_index()), (5, 5));
     }
 }

@@ -1,15 +1,16 @@
-//! A group's log as crate `raft` and the worker see it.
+//! The interfaces through which the `raft` crate and the raft worker use a group's log.
 
 use super::GroupLog;
-use super::slots::Held;
-use millrace_common::ports::{self, Write};
-use crate::log::{self, Located, LogReader};
+use super::slots::StoredEntry;
+use crate::log::{self, LogReader, RecordLocation};
+use millrace_common::ports::{self, GroupWrite};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
 impl GroupLog {
-    /// Entries `low..high` as far as they fit, each in memory or where to read it.
-    fn lookup(&self, low: u64, high: u64, max_bytes: u64) -> raft::Result<Vec<(u64, Held)>> {
+    /// Looks up the entries in `low..high` that fit in `max_bytes`, and at least one. Does not read
+    /// from disk.
+    fn lookup(&self, low: u64, high: u64, max_bytes: u64) -> raft::Result<Vec<(u64, StoredEntry)>> {
         let slots = &self.lock().slots;
         if low <= slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -24,59 +25,64 @@ impl GroupLog {
             if !found.is_empty() && size > max_bytes {
                 break;
             }
-            let held = slots
-                .held(index)
-                .expect("an entry of the log is in memory until it is located");
-            found.push((index, held));
+            let stored = slots
+                .stored_entry(index)
+                .expect("an entry stays in memory until it is written");
+            found.push((index, stored));
         }
         Ok(found)
     }
 
-    fn read_held(&self, index: u64, held: Held, may_be_gone: bool) -> raft::Result<Entry> {
-        let located = match held {
-            Held::InMemory(entry) => return Ok(entry),
-            Held::OnDisk(located) => located,
+    fn load_entry(&self, index: u64, stored: StoredEntry, can_retry: bool) -> raft::Result<Entry> {
+        let location = match stored {
+            StoredEntry::InMemory(entry) => return Ok(entry),
+            StoredEntry::OnDisk(location) => location,
         };
-        self.read_entry(index, located).map_err(|error| {
+        self.read_entry(index, location).map_err(|error| {
             tracing::error!(group = %self.id(), index, %error, "cannot read an entry");
-            // Sealed and recycled since it was looked up, it is tried again, or a snapshot is sent. Anything else takes
-            // this replica offline: a leader that cannot read its log would starve its followers for ever.
-            let is_gone = matches!(error, log::Error::Gone { .. });
-            raft::Error::Store(match is_gone && may_be_gone {
+            // If the segment was sealed and recycled after the lookup, raft retries or sends a
+            // snapshot. Any other error takes this replica offline, because a leader that cannot
+            // read its log would starve its followers forever.
+            let is_released = matches!(error, log::Error::SegmentReleased { .. });
+            raft::Error::Store(match is_released && can_retry {
                 true => StorageError::LogTemporarilyUnavailable,
                 false => StorageError::Other(Box::new(error)),
             })
         })
     }
 
-    /// Everything above the truncation, in order.
+    /// Returns all entries after the truncation point, in order.
     pub(crate) fn tail_entries(&self) -> Result<Vec<Entry>, log::Error> {
-        let held: Vec<(u64, Held)> = {
+        let stored: Vec<(u64, StoredEntry)> = {
             let slots = &self.lock().slots;
             let indexes = slots.truncated_index + 1..=slots.last_index();
-            let hold = |index| {
-                let held = slots.held(index);
+            let look_up = |index| {
+                let stored = slots.stored_entry(index);
                 (
                     index,
-                    held.expect("an entry of the log is in memory until it is located"),
+                    stored.expect("an entry stays in memory until it is written"),
                 )
             };
-            indexes.map(hold).collect()
+            indexes.map(look_up).collect()
         };
-        let read = |(index, held)| match held {
-            Held::InMemory(entry) => Ok(entry),
-            Held::OnDisk(located) => self.read_entry(index, located),
+        let read = |(index, stored)| match stored {
+            StoredEntry::InMemory(entry) => Ok(entry),
+            StoredEntry::OnDisk(location) => self.read_entry(index, location),
         };
-        held.into_iter().map(read).collect()
+        stored.into_iter().map(read).collect()
     }
 
-    pub(super) fn read_entry(&self, index: u64, located: Located) -> Result<Entry, log::Error> {
-        self.reader().read(located, self.id(), index)
+    pub(super) fn read_entry(
+        &self,
+        index: u64,
+        location: RecordLocation,
+    ) -> Result<Entry, log::Error> {
+        self.reader().read(location, self.id(), index)
     }
 
     pub(super) fn reader(&self) -> &LogReader {
         let reader = self.shared.reader.get();
-        reader.expect("the log is open before anybody reads")
+        reader.expect("the shared log is opened before any read")
     }
 }
 
@@ -99,7 +105,7 @@ impl raft::Storage for GroupLog {
         let found = self.lookup(low, high, max_size.into().unwrap_or(u64::MAX))?;
         found
             .into_iter()
-            .map(|(index, held)| self.read_held(index, held, context.can_async()))
+            .map(|(index, stored)| self.load_entry(index, stored, context.can_async()))
             .collect()
     }
 
@@ -127,7 +133,7 @@ impl raft::Storage for GroupLog {
         match inner.snapshot.take() {
             Some(snapshot) if snapshot.get_metadata().index >= needed => Ok(snapshot),
             _ => {
-                inner.snapshot_wanted = Some(needed);
+                inner.snapshot_requested = Some(needed);
                 Err(raft::Error::Store(
                     StorageError::SnapshotTemporarilyUnavailable,
                 ))
@@ -137,7 +143,7 @@ impl raft::Storage for GroupLog {
 }
 
 impl ports::GroupLog for GroupLog {
-    fn stage(&mut self, write: &Write) {
+    fn stage(&mut self, write: &GroupWrite) {
         let mut inner = self.lock();
         if let Some(hard_state) = &write.hard_state {
             inner.hard_state = hard_state.clone();
@@ -147,13 +153,14 @@ impl ports::GroupLog for GroupLog {
             inner.conf_state = snapshot.get_metadata().get_conf_state().clone();
         }
         if let Some(first) = write.entries.first() {
-            inner.slots.cut_from(first.index);
+            inner.slots.truncate_from(first.index);
         }
         for entry in &write.entries {
-            // The leader made these entries dense; a peer's are checked before they are stepped.
+            // The leader assigns contiguous offsets, and entries from a peer are validated before
+            // raft steps them.
             if let Err(reason) = inner.slots.push(entry) {
                 debug_assert!(false, "{reason}");
-                tracing::error!(group = %self.id(), %reason, "staged entry does not fit the log");
+                tracing::error!(group = %self.id(), %reason, "staged entry does not continue the log");
             }
         }
         self.publish(&inner.slots);
@@ -164,12 +171,13 @@ impl ports::GroupLog for GroupLog {
     }
 
     fn set_conf_state(&mut self, _index: u64, conf_state: &ConfState) {
-        // Durable with the next checkpoint, which moves the applied index that the log is opened with, too.
+        // This becomes durable with the next checkpoint, together with the applied index from which
+        // the log is reopened.
         self.lock().conf_state = conf_state.clone();
     }
 
     fn take_snapshot_request(&mut self) -> Option<u64> {
-        self.lock().snapshot_wanted.take()
+        self.lock().snapshot_requested.take()
     }
 
     fn offer_snapshot(&mut self, snapshot: Snapshot) {

@@ -1,47 +1,52 @@
-//! What can go wrong with the log, and what it means for its owner.
+//! Errors of the shared log, and what each means for the caller.
 
-/// `offset` is a position in `file`, in bytes.
+/// An error of the shared log. Each `offset` is a byte position in `file`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The disk failed. If it was a write or a sync, the log is poisoned from now on.
+    /// A disk operation failed. A failed write or sync poisons the log.
     #[error("cannot {action} {file}: {reason}")]
     Io {
         action: &'static str,
         file: String,
         reason: String,
     },
-    /// No room for the segment that the records need. Nothing was written, the log goes on: try again when there is room.
-    #[error("the disk is full: no room for a log segment of {needed_bytes} bytes")]
+    /// There is no space for a new segment. Nothing was written and the log is still usable, so
+    /// retry when space is available.
+    #[error("the disk is full: no space for a log segment of {needed_bytes} bytes")]
     Full { needed_bytes: u64 },
-    /// Bytes that were durable are not what was written.
-    #[error("{file} is damaged at {offset}: {reason}")]
+    /// Durable bytes differ from what was written.
+    #[error("{file} is corrupt at position {offset}: {reason}")]
     Corrupt {
         file: String,
         offset: u64,
         reason: String,
     },
-    /// An intact record of a later version of this program.
-    #[error("{file} holds at {offset} a record of unknown kind {kind}: written by a newer version")]
-    UnknownKind { file: String, offset: u64, kind: u8 },
-    /// An intact segment of a later version of this program.
+    /// An intact record was written by a newer release.
     #[error(
-        "{file} has format version {version}, this program knows only {}",
+        "{file} has a record of unknown kind {kind} at position {offset}: it was written by a newer release"
+    )]
+    UnknownKind { file: String, offset: u64, kind: u8 },
+    /// An intact segment was written by a newer release.
+    #[error(
+        "{file} has format version {version}, but this release supports only version {}",
         super::format::VERSION
     )]
     UnknownVersion { file: String, version: u32 },
     #[error(
-        "a record of {record_bytes} bytes does not fit a log segment, which holds {limit_bytes}"
+        "a record of {record_bytes} bytes does not fit in a log segment: the limit is {limit_bytes} bytes"
     )]
     TooLarge { record_bytes: u64, limit_bytes: u64 },
-    /// A write or a sync failed before: what is on disk is unknown until the log is opened again.
-    #[error("the log failed before and takes no more writes")]
+    /// An earlier write or sync failed. The state on disk is unknown until the log is reopened.
+    #[error("the log rejects writes after an earlier I/O failure")]
     Poisoned,
-    /// The segment was released meanwhile: look the entry up again.
+    /// The segment was released concurrently. Look the entry up again.
     #[error("log segment {segment} was released")]
-    Gone { segment: u64 },
-    /// Whoever the log was replayed to does not accept a record.
-    #[error("the record of {file} at {offset} does not follow from those before it: {reason}")]
-    Refused {
+    SegmentReleased { segment: u64 },
+    /// The replay callback rejected a record.
+    #[error(
+        "the record in {file} at position {offset} is inconsistent with earlier records: {reason}"
+    )]
+    ReplayRejected {
         file: String,
         offset: u64,
         reason: String,
@@ -49,7 +54,7 @@ pub enum Error {
     #[error(
         "segment_bytes is {segment_bytes}: it must be a multiple of 4096 from 8192 to 4294963200"
     )]
-    SegmentBytes { segment_bytes: u64 },
+    InvalidSegmentSize { segment_bytes: u64 },
 }
 
 impl Error {

@@ -1,45 +1,50 @@
-//! The bytes of the log. All numbers are little-endian.
+//! The on-disk format of the shared log. Fixed-size integers are little-endian.
 //!
 //! ```text
 //! segment  header area of 4096 bytes, then blocks, each at a multiple of 8
 //! header   magic 8 | version 4 | crc 4 | number 8 | salt 8 | previous_end 4 | zero 4          the rest is zero
 //! block    magic 4 | crc 4 | salt 8 | number 8 | offset 4 | synced 4 | records 4 | body 4     then `body` bytes of records
-//! record   crc 4 | length 4 | kind 1 | group v | then by kind, `length` in all
+//! record   crc 4 | length 4 | kind 1 | group v | then by kind, `length` bytes in total
 //! entry        index v | term v | context length v | context bytes | data bytes
 //! hard state   term v | vote v | commit v
 //! ```
 //!
-//! A `v` is a number of one to ten bytes ([`varint`]): beside a small batch every byte of a header counts. The kind of an
-//! entry is also its type. Each crc is CRC-32C over what follows it (and, in the segment's header, precedes it). A record's starts from salt and
-//! number of its segment, so that records left in a recycled file do not validate. `synced` is an offset in the same segment
-//! below which everything was durable when the block was written: it tells damage from a torn tail.
+//! `v` is a [`varint`] of one to ten bytes, which keeps the overhead low for small batches. An
+//! entry's kind also encodes its raft entry type.
+//!
+//! Each crc is a CRC-32C of the bytes that follow it. In the segment header it also covers the
+//! preceding bytes. A record's crc is seeded with the salt and number of its segment, so stale
+//! records in a recycled file fail validation.
+//!
+//! `synced` is the offset in the same segment below which everything was durable when the block was
+//! written. Recovery uses it to distinguish corruption from a torn tail.
 
 use super::{Record, RecordRef};
-use millrace_common::ports::GroupId;
-use millrace_common::varint;
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::{crc32c, crc32c_append};
+use millrace_common::ports::GroupId;
+use millrace_common::varint;
 use raft::eraftpb::{Entry, EntryType, HardState};
 use std::ops::Range;
 
 pub(super) const VERSION: u32 = 2;
 pub(super) const SEGMENT_HEADER_LEN: u64 = 4096;
-/// The part of the header area that is not zero: within one sector, so that it is never torn.
+/// The used part of the header area. It fits in one sector, so it cannot be torn.
 pub(super) const SEGMENT_HEADER_USED: usize = 40;
 pub(super) const BLOCK_HEADER_LEN: usize = 40;
 pub(super) const ALIGNMENT: u64 = 8;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"mrlogseg";
 const BLOCK_MAGIC: [u8; 4] = *b"mrbk";
-/// What each record begins with: its checksum and its length.
+/// The size of the checksum and length that start each record.
 const RECORD_PREFIX_LEN: usize = 8;
-/// Prefix, kind, and four numbers of one byte: no record is shorter.
+/// The shortest possible record: prefix, kind and four one-byte varints.
 const RECORD_MIN_LEN: usize = RECORD_PREFIX_LEN + 1 + 4;
 
 const KIND_ENTRY: u8 = 1;
 const KIND_HARD_STATE: u8 = 2;
-const KIND_CHANGE: u8 = 3;
-const KIND_CHANGE_V2: u8 = 4;
+const KIND_CONF_CHANGE: u8 = 3;
+const KIND_CONF_CHANGE_V2: u8 = 4;
 
 pub(super) fn align(offset: u64) -> u64 {
     offset.next_multiple_of(ALIGNMENT)
@@ -49,14 +54,15 @@ pub(super) fn align(offset: u64) -> u64 {
 pub(super) struct SegmentHeader {
     pub number: u64,
     pub salt: u64,
-    /// Where the valid blocks of the segment before this one end; 0 for the first segment of a log.
+    /// The offset at which the previous segment's valid blocks end, or 0 for the first segment of a
+    /// log.
     pub previous_end: u32,
 }
 
-/// Why there is no header.
+/// The reason why a segment header could not be decoded.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum NoHeader {
-    /// Never written, torn, or damaged.
+pub(super) enum SegmentHeaderError {
+    /// The header is unwritten, torn or corrupt.
     Invalid,
     UnknownVersion(u32),
 }
@@ -77,15 +83,18 @@ impl SegmentHeader {
         bytes
     }
 
-    pub(super) fn decode(bytes: &[u8; SEGMENT_HEADER_USED]) -> Result<SegmentHeader, NoHeader> {
+    pub(super) fn decode(
+        bytes: &[u8; SEGMENT_HEADER_USED],
+    ) -> Result<SegmentHeader, SegmentHeaderError> {
         let crc = (&bytes[12..16]).get_u32_le();
         if bytes[..8] != SEGMENT_MAGIC || crc != SegmentHeader::crc(bytes) {
-            return Err(NoHeader::Invalid);
+            return Err(SegmentHeaderError::Invalid);
         }
-        // Every version keeps magic, version and crc where they are, and the length that the crc covers.
+        // All format versions must keep the positions of magic, version and crc, and the range that
+        // the crc covers.
         let version = (&bytes[8..12]).get_u32_le();
         if version != VERSION {
-            return Err(NoHeader::UnknownVersion(version));
+            return Err(SegmentHeaderError::UnknownVersion(version));
         }
         let mut rest = &bytes[16..];
         Ok(SegmentHeader {
@@ -99,7 +108,7 @@ impl SegmentHeader {
         crc32c_append(crc32c(&bytes[..12]), &bytes[16..])
     }
 
-    /// What the crc of each record of this segment starts from.
+    /// Returns the initial value for the crc of each record in this segment.
     pub(super) fn record_seed(&self) -> u32 {
         crc32c_append(crc32c(&self.salt.to_le_bytes()), &self.number.to_le_bytes())
     }
@@ -132,7 +141,8 @@ impl BlockHeader {
         bytes
     }
 
-    /// `None` unless there is an intact header of a block of segment `number` that begins at `offset`.
+    /// Decodes a block header. Returns `None` unless it is intact and belongs to segment `number`
+    /// at `offset`.
     pub(super) fn decode(bytes: &[u8], number: u64, offset: u64) -> Option<BlockHeader> {
         let bytes = bytes.get(..BLOCK_HEADER_LEN)?;
         if bytes[..4] != BLOCK_MAGIC || (&bytes[4..8]).get_u32_le() != crc32c(&bytes[8..]) {
@@ -155,26 +165,27 @@ impl BlockHeader {
     }
 }
 
-/// Why bytes are not a record, or not one of ours.
+/// The reason why a record could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoRecord {
-    /// Torn or damaged.
+pub(super) enum RecordError {
+    /// The record is torn or corrupt.
     Invalid(&'static str),
-    /// Intact, and of a kind that this version does not know.
+    /// The checksum is valid, but this release does not know the kind.
     UnknownKind(u8),
-    /// Intact, and not as this version writes it.
+    /// The checksum is valid, but the contents are malformed.
     Malformed(&'static str),
 }
 
 fn kind_of(entry: &Entry) -> u8 {
     match entry.entry_type {
         EntryType::EntryNormal => KIND_ENTRY,
-        EntryType::EntryConfChange => KIND_CHANGE,
-        EntryType::EntryConfChangeV2 => KIND_CHANGE_V2,
+        EntryType::EntryConfChange => KIND_CONF_CHANGE,
+        EntryType::EntryConfChangeV2 => KIND_CONF_CHANGE_V2,
     }
 }
 
-/// The length of `record` on disk, in 64 bits because an entry of raft has no limit of its own.
+/// Returns the encoded length of `record`. It is 64-bit because raft does not limit the size of an
+/// entry.
 pub(super) fn record_len(record: RecordRef<'_>) -> u64 {
     let (numbers, bytes) = match record {
         RecordRef::Entry { group, entry } => {
@@ -192,7 +203,7 @@ pub(super) fn record_len(record: RecordRef<'_>) -> u64 {
     (RECORD_PREFIX_LEN + 1 + numbers) as u64 + bytes
 }
 
-/// Appends `record`, whose length the caller knows and checked against the segment's, to `out`.
+/// Appends `record` to `out`. The caller has computed `len` and checked that it fits in a segment.
 pub(super) fn encode_record(record: RecordRef<'_>, len: u32, seed: u32, out: &mut Vec<u8>) {
     let start = out.len();
     out.put_u32_le(0);
@@ -220,46 +231,49 @@ pub(super) fn encode_record(record: RecordRef<'_>, len: u32, seed: u32, out: &mu
     out[start..start + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// The range in `bytes` of the intact record that begins at `start`.
+/// Verifies the length and checksum of the record at `start`, and returns its range in `bytes`.
 pub(super) fn check_record(
     bytes: &[u8],
     start: usize,
     seed: u32,
-) -> Result<Range<usize>, NoRecord> {
+) -> Result<Range<usize>, RecordError> {
     let rest = bytes.get(start..).unwrap_or_default();
     if rest.len() < RECORD_PREFIX_LEN {
-        return Err(NoRecord::Invalid("the record is cut off"));
+        return Err(RecordError::Invalid("the record is truncated"));
     }
     let crc = (&rest[..4]).get_u32_le();
     let len = (&rest[4..8]).get_u32_le() as usize;
     if len < RECORD_PREFIX_LEN || len > rest.len() {
-        return Err(NoRecord::Invalid("the record's length is impossible"));
+        return Err(RecordError::Invalid("the record's length is invalid"));
     }
     if crc32c_append(seed, &rest[4..len]) != crc {
-        return Err(NoRecord::Invalid("the record's checksum does not match"));
+        return Err(RecordError::Invalid("the record's checksum does not match"));
     }
     Ok(start..start + len)
 }
 
-/// Decodes a record whose checksum was checked. Context and data of an entry are slices of `bytes`.
-pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, NoRecord> {
-    let cut_off = NoRecord::Malformed("the record is cut off");
+/// Decodes a record whose checksum has been verified. An entry's context and data are slices of
+/// `bytes`.
+pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
+    let truncated = RecordError::Malformed("the record is truncated");
     let Some((kind, mut rest)) = bytes.get(RECORD_PREFIX_LEN..).and_then(<[u8]>::split_first)
     else {
-        return Err(cut_off);
+        return Err(truncated);
     };
     let entry_type = match *kind {
         KIND_ENTRY => Some(EntryType::EntryNormal),
-        KIND_CHANGE => Some(EntryType::EntryConfChange),
-        KIND_CHANGE_V2 => Some(EntryType::EntryConfChangeV2),
+        KIND_CONF_CHANGE => Some(EntryType::EntryConfChange),
+        KIND_CONF_CHANGE_V2 => Some(EntryType::EntryConfChangeV2),
         KIND_HARD_STATE => None,
-        kind => return Err(NoRecord::UnknownKind(kind)),
+        kind => return Err(RecordError::UnknownKind(kind)),
     };
-    let mut number = || varint::get(&mut rest).ok_or(cut_off);
+    let mut number = || varint::get(&mut rest).ok_or(truncated);
     let (group, first, second, third) = (GroupId(number()?), number()?, number()?, number()?);
     let Some(entry_type) = entry_type else {
         if !rest.is_empty() {
-            return Err(NoRecord::Malformed("the length does not fit the kind"));
+            return Err(RecordError::Malformed(
+                "the record's length does not match its kind",
+            ));
         }
         let state = HardState {
             term: first,
@@ -275,7 +289,9 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, NoRecord> {
         .and_then(|len| context.checked_add(len))
         .filter(|data| *data <= bytes.len())
     else {
-        return Err(NoRecord::Malformed("the context is longer than the record"));
+        return Err(RecordError::Malformed(
+            "the context is longer than the record",
+        ));
     };
     let entry = Entry {
         entry_type,
@@ -288,16 +304,17 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, NoRecord> {
     Ok(Record::Entry { group, entry })
 }
 
-/// Why the body of a block is refused, and where in it.
-pub(super) type BodyError = (usize, NoRecord);
+/// The offset within a block body at which decoding failed, and the reason.
+pub(super) type BodyError = (usize, RecordError);
 
-/// All records of a block's body with the range of each, or the first fault.
+/// Decodes all records of a block body with their ranges, or returns the first error.
 pub(super) fn decode_body(
     body: &Bytes,
     records: u32,
     seed: u32,
 ) -> Result<Vec<(Range<usize>, Record)>, BodyError> {
-    // The header says how many, but a body of this size cannot hold more than so many.
+    // Do not trust the header's count for the allocation. The body size limits the number of
+    // records.
     let capacity = (records as usize).min(body.len() / RECORD_MIN_LEN);
     let mut ranges = Vec::with_capacity(capacity);
     let mut at = 0;
@@ -309,10 +326,11 @@ pub(super) fn decode_body(
     if at != body.len() {
         return Err((
             at,
-            NoRecord::Invalid("the block is longer than its records"),
+            RecordError::Invalid("the block is longer than its records"),
         ));
     }
-    // Only a block that is intact as a whole may say that it is from another version.
+    // Decode only after all checksums pass, so that a torn block is never reported as coming from
+    // another version.
     ranges
         .into_iter()
         .map(|range| match decode_checked(&body.slice(range.clone())) {
@@ -322,7 +340,7 @@ pub(super) fn decode_body(
         .collect()
 }
 
-/// Decodes one record without checking its checksum: for fuzzing what lies behind the checksum.
+/// Decodes one record without verifying its checksum, so that fuzzing can reach the decoder.
 pub fn decode_record(bytes: &Bytes) -> Option<Record> {
     decode_checked(bytes).ok()
 }

@@ -1,23 +1,31 @@
-//! The shared log of one directory: the raft log of many groups and the fresh part of the Kafka log at once.
+//! The shared log of a log directory. It is both the raft log of many groups and the newest part of
+//! their Kafka logs.
 //!
-//! One thread owns the [`SharedLog`]: it appends blocks of records and syncs them. Everyone else reads entries by their
-//! [`Located`] place through a [`LogReader`]. The log knows which bytes are valid and in which order they came; it does not
-//! know which entries a group still needs: its owner replays, keeps the places, and releases whole segments.
+//! One writer owns the [`SharedLog`], appends blocks of records and syncs them. Other threads read
+//! entries by [`RecordLocation`] through a [`LogReader`]. The log knows which bytes are valid and
+//! their order, but not which entries a group still needs. Its owner replays it, tracks the
+//! locations, and releases whole segments.
 //!
-//! - `format.rs`: the bytes of segments, blocks and records; pure.
-//! - `blocks.rs`: reading one block after another, from a file or from memory.
-//! - `segment.rs`: the files, their names, and the spare ones.
-//! - `recovery.rs`: what of a directory is valid after a crash.
-//! - `writer.rs`: append, sync, roll, release.
-//! - `reader.rs`: entries by place;
-//! - `inspect.rs`: a segment for tools, which change nothing and read on behind damage.
+//! - `format.rs`: the encoding of segments, blocks and records, without I/O.
+//! - `blocks.rs`: reading blocks from a file or from memory.
+//! - `segment.rs`: segment files, their names, and spare files.
+//! - `recovery.rs`: finding the valid part of the log after a crash.
+//! - `writer.rs`: append, sync, roll and release.
+//! - `reader.rs`: reading entries by location.
+//! - `inspect.rs`: read-only access for tools, which continues past corruption.
 //!
-//! **Invariants.**
-//! - Nothing is durable before [`SharedLog::sync`] returned; after that, nothing of it is lost or reordered, or opening fails.
-//! - A segment is written front to back, each block once. Nothing is ever written behind a tear, in no segment: each opening starts a new one.
-//! - A segment's header is synced before its first block is written, and its predecessor's blocks before its header.
-//! - A segment's number is used for one file, ever: bytes left in a recycled file name another number and another salt.
-//! - After a failed write or sync nothing is written any more: what is on disk then is for the next opening to find out.
+//! **Invariants:**
+//!
+//! - Records are durable only after [`SharedLog::sync`] returns. If any are lost or reordered after
+//!   that, opening fails.
+//! - A segment is written sequentially, and each block once. Nothing is written after a torn block,
+//!   because every open starts a new segment.
+//! - A segment's header is synced before its first block is written, and the previous segment's
+//!   blocks are synced before that header.
+//! - A segment number is never reused. Stale bytes in a recycled file carry a different number and
+//!   salt.
+//! - After a failed write or sync, nothing more is written. The next open determines what reached
+//!   the disk.
 
 mod blocks;
 mod error;
@@ -34,21 +42,23 @@ pub use blocks::replay_bytes;
 pub use error::Error;
 pub use format::decode_record;
 pub use reader::LogReader;
-pub use writer::{Released, SharedLog, Unsynced};
+pub use writer::{PendingSync, ReleasedSegment, SharedLog};
 
 use millrace_common::ports::GroupId;
 use raft::eraftpb::{Entry, HardState};
 
 #[derive(Clone, Debug)]
 pub struct LogOptions {
-    /// The size of each file: a multiple of 4 KiB, at least 8 KiB. It bounds the largest record.
+    /// The size of each segment file: a multiple of 4 KiB, and at least 8 KiB. It limits the size
+    /// of a record.
     pub segment_bytes: u64,
-    /// How many released files are kept for later segments; the others are removed. At least one is kept ready if there is
-    /// room for it, so that rolling does not depend on free space.
+    /// The number of released files to keep for reuse. Others are removed. If space allows, at
+    /// least one is kept ready, so that rolling does not depend on free space.
     pub spare_segments: usize,
-    /// More are kept while all files have no more than this together and the disk has as much free: what was written before is synced in about half
-    /// the time of what never was.
-    pub kept_bytes: u64,
+    /// More spares are kept while all files together stay within this size and the disk has at
+    /// least this much free. Syncing previously written disk blocks takes about half as long as
+    /// syncing new ones.
+    pub max_retained_bytes: u64,
 }
 
 impl Default for LogOptions {
@@ -56,30 +66,31 @@ impl Default for LogOptions {
         LogOptions {
             segment_bytes: 64 << 20,
             spare_segments: 2,
-            kept_bytes: 1 << 30,
+            max_retained_bytes: 1 << 30,
         }
     }
 }
 
-/// Where a record begins.
+/// The start of a record in the shared log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     pub segment: u64,
     pub offset: u32,
 }
 
-/// Where a record lies.
+/// The position and length of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Located {
+pub struct RecordLocation {
     pub position: Position,
     pub len: u32,
 }
 
-/// What the log holds. The meaning of a sequence of records is their owner's: in the log they are only in order.
+/// A record in the shared log. The log only preserves the order of records, and its owner
+/// interprets them.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// One raft entry; an index that is not above the group's last replaces that index and all above it.
-    /// (`sync_log`, which raft 0.7 ignores, is not kept.)
+    /// A raft entry. If its index is not above the group's last index, it replaces the entries from
+    /// that index onward. The `sync_log` field, which raft 0.7 ignores, is not stored.
     Entry {
         group: GroupId,
         entry: Entry,
@@ -90,7 +101,7 @@ pub enum Record {
     },
 }
 
-/// A record that is somebody else's: what is written need not be copied for it.
+/// A borrowed [`Record`], so that appending does not need to copy it.
 #[derive(Clone, Copy, Debug)]
 pub enum RecordRef<'a> {
     Entry {

@@ -1,54 +1,60 @@
-//! Reads entries by their place, beside the writer.
+//! Reads entries by location, concurrently with the writer.
 
-use super::blocks::refuse;
-use super::format::{self, NoRecord};
-use super::segment::{Live, Segment};
-use super::{Error, Located, Record};
-use millrace_common::ports::GroupId;
+use super::blocks::record_error;
+use super::format::{self, RecordError};
+use super::segment::{LiveSegments, Segment};
+use super::{Error, Record, RecordLocation};
 use bytes::{Bytes, BytesMut};
+use millrace_common::ports::GroupId;
 use raft::eraftpb::Entry;
 use rustix::io::Errno;
 use std::sync::Arc;
 
-/// Neighbours with at most so much between them are read in one go: what is there then is other groups' entries.
-const GAP_BYTES: u64 = 16 * 1024;
-/// One read is at most so long, unless a single entry is longer: what was read is still in the processor's cache when it is checked and copied.
-const READ_BYTES: u64 = 128 << 10;
+/// Entries at most this far apart are fetched in one read. The gaps hold other groups' entries.
+const MAX_GAP_BYTES: u64 = 16 * 1024;
+/// Limits one read, unless a single entry is larger, so that the data is still in the CPU cache
+/// when it is verified and copied.
+const MAX_READ_BYTES: u64 = 128 << 10;
 
-/// A handle for many threads; it holds no lock while it reads.
+/// A read handle that threads can share. It holds no lock during I/O.
 #[derive(Clone)]
 pub struct LogReader {
-    live: Live,
+    live: LiveSegments,
 }
 
 impl LogReader {
-    pub(super) fn new(live: Live) -> LogReader {
+    pub(super) fn new(live: LiveSegments) -> LogReader {
         LogReader { live }
     }
 
-    /// The sizes of all segments' files, as the writer counts them: whoever asks need not wait for it.
+    /// Returns the total size of the segment files, without waiting for the writer.
     pub fn bytes_in_use(&self) -> u64 {
         self.live.bytes()
     }
 
-    /// The entry at `located`, which must be entry `index` of `group`.
-    pub fn read(&self, located: Located, group: GroupId, index: u64) -> Result<Entry, Error> {
-        let segment = self.segment(located)?;
-        let offset = located.position.offset;
-        let bytes = self.bytes(&segment, u64::from(offset), located.len)?;
-        self.entry(&segment, located, &bytes, 0, group, index)
+    /// Reads the entry at `location`, which must be entry `index` of `group`.
+    pub fn read(
+        &self,
+        location: RecordLocation,
+        group: GroupId,
+        index: u64,
+    ) -> Result<Entry, Error> {
+        let segment = self.segment(location)?;
+        let offset = location.position.offset;
+        let bytes = self.bytes(&segment, u64::from(offset), location.len)?;
+        self.entry(&segment, location, &bytes, 0, group, index)
     }
 
-    /// Calls `see` with the data of entries of `group`, each of which has its index and its place, until it wants no more. Those that
-    /// lie close together are read in one go.
-    pub fn read_run(
+    /// Calls `visit` with the data of each of `entries` (index and location) until it returns
+    /// false. Entries that are close together are fetched in one read.
+    pub fn read_entries(
         &self,
-        run: &[(u64, Located)],
+        entries: &[(u64, RecordLocation)],
         group: GroupId,
-        see: &mut dyn FnMut(Bytes) -> bool,
+        visit: &mut dyn FnMut(Bytes) -> bool,
     ) -> Result<(), Error> {
         let mut buffer = BytesMut::new();
-        let mut rest = run;
+        let mut rest = entries;
         while let Some((_, first)) = rest.first() {
             let segment = self.segment(*first)?;
             let start = u64::from(first.position.offset);
@@ -57,38 +63,40 @@ impl LogReader {
             if buffer.len() < len {
                 buffer.resize(len, 0);
             }
-            let (together, behind) = rest.split_at(count);
+            let (together, remaining) = rest.split_at(count);
             if let Err(error) = self.fill(&segment, start, &mut buffer[..len]) {
                 if count == 1 {
                     return Err(error);
                 }
-                // What cannot be read may be another group's.
-                for (index, located) in together {
-                    if !see(self.read(*located, group, *index)?.data) {
+                // The unreadable bytes may belong to another group, so read the entries one by one.
+                for (index, location) in together {
+                    if !visit(self.read(*location, group, *index)?.data) {
                         return Ok(());
                     }
                 }
-                rest = behind;
+                rest = remaining;
                 continue;
             }
             let bytes = buffer.freeze();
-            for (index, located) in together {
-                let at = (u64::from(located.position.offset) - start) as usize;
-                let entry = self.entry(&segment, *located, &bytes, at, group, *index)?;
-                if !see(entry.data) {
+            for (index, location) in together {
+                let at = (u64::from(location.position.offset) - start) as usize;
+                let entry = self.entry(&segment, *location, &bytes, at, group, *index)?;
+                if !visit(entry.data) {
                     return Ok(());
                 }
             }
-            // Unless somebody kept an entry.
+            // Reuse the buffer, unless the visitor kept a reference to it.
             buffer = bytes.try_into_mut().unwrap_or_default();
-            rest = behind;
+            rest = remaining;
         }
         Ok(())
     }
 
-    fn segment(&self, located: Located) -> Result<Arc<Segment>, Error> {
-        let segment = located.position.segment;
-        self.live.get(segment).ok_or(Error::Gone { segment })
+    fn segment(&self, location: RecordLocation) -> Result<Arc<Segment>, Error> {
+        let segment = location.position.segment;
+        self.live
+            .get(segment)
+            .ok_or(Error::SegmentReleased { segment })
     }
 
     fn bytes(&self, segment: &Segment, offset: u64, len: u32) -> Result<Bytes, Error> {
@@ -100,72 +108,80 @@ impl LogReader {
     fn fill(&self, segment: &Segment, offset: u64, bytes: &mut [u8]) -> Result<(), Error> {
         let len = bytes.len() as u64;
         if offset.saturating_add(len) > segment.len {
-            let reason = format!("{len} bytes reach beyond the end of the segment");
-            return Err(self.blame(segment, Error::corrupt(&segment.name, offset, reason)));
+            let reason = format!("a read of {len} bytes extends past the end of the segment");
+            return Err(self.classify_error(segment, Error::corrupt(&segment.name, offset, reason)));
         }
         match segment.file.read_at(bytes, offset) {
             Ok(()) => Ok(()),
-            // A sector that the disk has lost.
+            // EIO indicates a bad sector, which counts as corruption.
             Err(error) if error.raw_os_error() == Some(Errno::IO.raw_os_error()) => {
-                let reason = format!("it cannot be read: {error}");
-                Err(self.blame(segment, Error::corrupt(&segment.name, offset, reason)))
+                let reason = format!("unreadable sector: {error}");
+                Err(self.classify_error(segment, Error::corrupt(&segment.name, offset, reason)))
             }
-            Err(error) => Err(self.blame(segment, Error::io("read", &segment.name, &error))),
+            Err(error) => {
+                Err(self.classify_error(segment, Error::io("read", &segment.name, &error)))
+            }
         }
     }
 
-    /// Checks and decodes the entry that begins at `at` in `bytes`.
+    /// Verifies and decodes the entry at offset `at` in `bytes`.
     fn entry(
         &self,
         segment: &Segment,
-        located: Located,
+        location: RecordLocation,
         bytes: &Bytes,
         at: usize,
         group: GroupId,
         index: u64,
     ) -> Result<Entry, Error> {
         let record = format::check_record(bytes, at, segment.header.record_seed())
-            .and_then(|range| match range.len() == located.len as usize {
+            .and_then(|range| match range.len() == location.len as usize {
                 true => format::decode_checked(&bytes.slice(range)),
-                false => Err(NoRecord::Invalid("the record has another length")),
+                false => Err(RecordError::Invalid("the record has an unexpected length")),
             })
             .and_then(|record| match record {
                 Record::Entry { group: g, entry } if g == group && entry.index == index => {
                     Ok(entry)
                 }
-                _ => Err(NoRecord::Invalid("the record is not the entry asked for")),
+                _ => Err(RecordError::Invalid(
+                    "the record is not the requested entry",
+                )),
             });
-        let offset = u64::from(located.position.offset);
-        record.map_err(|fault| self.blame(segment, refuse(&segment.name, offset, fault)))
+        let offset = u64::from(location.position.offset);
+        record.map_err(|fault| {
+            self.classify_error(segment, record_error(&segment.name, offset, fault))
+        })
     }
 
-    /// The file of a segment that was released meanwhile may be another segment's by now: then nothing is wrong with it.
-    fn blame(&self, segment: &Segment, error: Error) -> Error {
+    /// Replaces `error` with `SegmentReleased` if the segment was released concurrently. Its file
+    /// may have been recycled, so the data is not really corrupt.
+    fn classify_error(&self, segment: &Segment, error: Error) -> Error {
         let segment = segment.header.number;
         match self.live.get(segment) {
             Some(_) => error,
-            None => Error::Gone { segment },
+            None => Error::SegmentReleased { segment },
         }
     }
 }
 
-/// How many of the leading places are read in one go, and where the last of them ends.
-fn adjacent(run: &[(u64, Located)]) -> (usize, u64) {
-    let place = |l: &Located| {
+/// Returns how many leading entries can be fetched in one read, and the offset at which the last of
+/// them ends.
+fn adjacent(entries: &[(u64, RecordLocation)]) -> (usize, u64) {
+    let span = |l: &RecordLocation| {
         let start = u64::from(l.position.offset);
         (l.position.segment, start, start + u64::from(l.len))
     };
     let mut count = 0;
     let mut read = None;
-    for (_, located) in run {
-        let (segment, start, end) = place(located);
+    for (_, location) in entries {
+        let (segment, start, end) = span(location);
         match read {
             None => read = Some((segment, start, end)),
             Some((s, from, to))
                 if s == segment
                     && start >= to
-                    && start - to <= GAP_BYTES
-                    && end - from <= READ_BYTES =>
+                    && start - to <= MAX_GAP_BYTES
+                    && end - from <= MAX_READ_BYTES =>
             {
                 read = Some((s, from, end));
             }
@@ -180,7 +196,7 @@ fn adjacent(run: &[(u64, Located)]) -> (usize, u64) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::disk::TwinDisk;
+    use crate::disk::FakeDisk;
     use crate::log::{LogOptions, SharedLog};
     use std::convert::Infallible;
 
@@ -195,28 +211,28 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_recycled_during_a_read_is_not_called_damaged() {
+    fn file_recycled_during_a_read_is_not_reported_as_corrupt() {
         let options = LogOptions {
             segment_bytes: 8192,
             spare_segments: 2,
-            kept_bytes: 0,
+            max_retained_bytes: 0,
         };
-        let disk = Arc::new(TwinDisk::new());
+        let disk = Arc::new(FakeDisk::new());
         let opened = SharedLog::open(disk, options, 1, &mut |_, _| Ok::<(), Infallible>(()));
         let mut log = opened.unwrap();
-        let located = log.append(&[entry(1)]).unwrap()[0];
+        let location = log.append(&[entry(1)]).unwrap()[0];
         let reader = log.reader();
-        let segment = reader.segment(located).unwrap();
+        let segment = reader.segment(location).unwrap();
         for index in 2..6 {
             log.append(&[entry(index)]).unwrap();
         }
         log.release_below(log.active_segment()).unwrap();
         log.append(&[entry(6)]).unwrap();
         log.append(&[entry(7)]).unwrap();
-        let offset = u64::from(located.position.offset);
-        let bytes = reader.bytes(&segment, offset, located.len).unwrap();
+        let offset = u64::from(location.position.offset);
+        let bytes = reader.bytes(&segment, offset, location.len).unwrap();
         assert!(bytes.ends_with(&[7]), "the file was not recycled");
-        let read = reader.entry(&segment, located, &bytes, 0, GroupId(1), 1);
-        assert_eq!(read, Err(Error::Gone { segment: 1 }));
+        let read = reader.entry(&segment, location, &bytes, 0, GroupId(1), 1);
+        assert_eq!(read, Err(Error::SegmentReleased { segment: 1 }));
     }
 }

@@ -1,30 +1,32 @@
-//! What of a directory is valid: decides between a torn tail, which is cut, and damage, which is an error.
+//! Log recovery: finds the valid part of the log. A torn tail is truncated, and corruption is an
+//! error.
 //!
-//! Every segment but the last is valid up to the end that its successor's header states. The last one is valid up to its
-//! first invalid block, unless a later block says that this place was durable already. (The very last blocks before a crash
-//! have nobody to say so: damage to them looks like a tear and is cut.)
+//! Every segment but the last must be valid up to the end recorded in the next segment's header.
+//! The last segment is valid up to its first invalid block. That block is corrupt if a later block
+//! shows that it was already durable, and torn otherwise. The final blocks before a crash have no
+//! later block to show this, so corruption in them looks like a torn tail and is truncated.
 
-use super::blocks::{Block, Blocks, Found};
-use super::format::{ALIGNMENT, BLOCK_HEADER_LEN, BlockHeader, NoHeader, SegmentHeader};
+use super::blocks::{Block, BlockRead, BlockReader};
+use super::format::{ALIGNMENT, BLOCK_HEADER_LEN, BlockHeader, SegmentHeader, SegmentHeaderError};
 use super::format::{SEGMENT_HEADER_LEN, SEGMENT_HEADER_USED};
-use super::segment::{self, FileName, Live, Segment, Spares};
-use super::{Error, Located, LogOptions, Position, Record};
+use super::segment::{self, FileName, LiveSegments, Segment, SpareSegments};
+use super::{Error, LogOptions, Position, Record, RecordLocation};
 use crate::disk::Disk;
 use bytes::Bytes;
 use std::fmt::Display;
 use std::sync::Arc;
 use tracing::warn;
 
-/// How much is read at once where there is no block to say it.
+/// The read size for scans that do not follow block boundaries.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-pub(super) type Replay<'a, E> = &'a mut dyn FnMut(Located, Record) -> Result<(), E>;
+pub(super) type Replay<'a, E> = &'a mut dyn FnMut(RecordLocation, Record) -> Result<(), E>;
 
-/// A log whose valid part was replayed and is durable.
-pub(super) struct Recovered {
-    pub live: Live,
-    pub spares: Spares,
-    /// The number of the segment to start, and the valid end of the one before.
+/// A log whose valid part has been replayed and made durable.
+pub(super) struct RecoveredLog {
+    pub live: LiveSegments,
+    pub spares: SpareSegments,
+    /// The number of the next segment to create, and the valid end of the previous one.
     pub next_number: u64,
     pub previous_end: u32,
 }
@@ -33,9 +35,9 @@ pub(super) fn recover<E: Display>(
     disk: &Arc<dyn Disk>,
     options: &LogOptions,
     replay: Replay<'_, E>,
-) -> Result<Recovered, Error> {
+) -> Result<RecoveredLog, Error> {
     let (numbers, spares) = list(disk, options)?;
-    let live = Live::default();
+    let live = LiveSegments::default();
     let mut next_number = numbers.first().copied().unwrap_or(1);
     for number in &numbers {
         if *number != next_number {
@@ -55,15 +57,15 @@ pub(super) fn recover<E: Display>(
     }
     let mut previous_end = 0;
     if let Some(last) = segments.last() {
-        // Even if nothing in it is valid its number is not used again: a place in it may have been noted elsewhere as "no later
-        // record lies before this".
+        // The segment's number is not reused even if it has no valid blocks, because a group row
+        // may record a position in it as the lower bound for later records.
         let tail = replay_last(last, replay)?;
-        let settled = settle(last, &tail)?;
+        let persisted = persist_tail(last, &tail)?;
         live.write()
-            .insert(settled.header.number, Arc::new(settled));
+            .insert(persisted.header.number, Arc::new(persisted));
         previous_end = tail.end as u32;
     }
-    Ok(Recovered {
+    Ok(RecoveredLog {
         live,
         spares,
         next_number,
@@ -71,11 +73,11 @@ pub(super) fn recover<E: Display>(
     })
 }
 
-/// The numbers of the segments, ascending, and the spares.
-fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, Spares), Error> {
+/// Returns the segment numbers in ascending order, and the spare files.
+fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, SpareSegments), Error> {
     let names = disk
         .list()
-        .map_err(|error| Error::io("list", "the log's directory", &error))?;
+        .map_err(|error| Error::io("list", "the shared log's directory", &error))?;
     let mut numbers = Vec::new();
     let mut spare_numbers = Vec::new();
     for name in names {
@@ -87,15 +89,19 @@ fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, Spares)
     }
     numbers.sort_unstable();
     spare_numbers.sort_unstable();
-    let mut spares = Spares::new(Arc::clone(disk), options.segment_bytes);
+    let mut spares = SpareSegments::new(Arc::clone(disk), options.segment_bytes);
     for number in spare_numbers {
-        let most = options.kept_bytes / options.segment_bytes;
-        spares.adopt(number, options.spare_segments.max(most as usize).max(1))?;
+        let max_spares = options.max_retained_bytes / options.segment_bytes;
+        spares.register(
+            number,
+            options.spare_segments.max(max_spares as usize).max(1),
+        )?;
     }
     Ok((numbers, spares))
 }
 
-/// `None` if it was the last one and only half-made, and is gone now.
+/// Opens a segment. If it is the last one and its creation was interrupted, removes it and returns
+/// `None`.
 fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Segment>, Error> {
     let name = segment::name(number);
     let file = disk
@@ -103,7 +109,7 @@ fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Se
         .map_err(|error| Error::io("open", &name, &error))?;
     let len = file
         .len()
-        .map_err(|error| Error::io("measure", &name, &error))?;
+        .map_err(|error| Error::io("stat", &name, &error))?;
     let mut bytes = [0; SEGMENT_HEADER_USED];
     if len >= SEGMENT_HEADER_LEN {
         file.read_at(&mut bytes, 0)
@@ -111,8 +117,8 @@ fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Se
     }
     let header = match SegmentHeader::decode(&bytes) {
         Ok(header) if header.number == number => Some(header),
-        Ok(_) | Err(NoHeader::Invalid) => None,
-        Err(NoHeader::UnknownVersion(version)) => {
+        Ok(_) | Err(SegmentHeaderError::Invalid) => None,
+        Err(SegmentHeaderError::UnknownVersion(version)) => {
             return Err(Error::UnknownVersion {
                 file: name,
                 version,
@@ -123,7 +129,8 @@ fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Se
         let len = len.min(u64::from(u32::MAX));
         return Ok(Some(Segment::new(name, header, len, file)));
     }
-    // A header is durable before the first block is written: with a block of this number it was there once.
+    // The header is synced before the first block is written. If a block with this number exists,
+    // the header was once valid and is now corrupt.
     let header = SegmentHeader {
         number,
         salt: 0,
@@ -145,11 +152,13 @@ fn replay_closed<E: Display>(
 ) -> Result<(), Error> {
     let end = u64::from(end);
     if !(SEGMENT_HEADER_LEN..=segment.len).contains(&end) {
-        let reason = format!("the file ends here, its records are said to end at {end}");
+        let reason = format!(
+            "the file ends here, but the next segment's header says that its records end at {end}"
+        );
         return Err(Error::corrupt(&segment.name, segment.len, reason));
     }
     let read = |offset, len| read(segment, offset, len);
-    let blocks = Blocks {
+    let blocks = BlockReader {
         file: &segment.name,
         header: segment.header,
         limit: end,
@@ -158,8 +167,8 @@ fn replay_closed<E: Display>(
     let mut at = SEGMENT_HEADER_LEN;
     while at < end {
         match blocks.at(at)? {
-            Found::Block(block) => at = deliver(segment, block, replay)?,
-            Found::Nothing { at, reason } => {
+            BlockRead::Block(block) => at = replay_block(segment, block, replay)?,
+            BlockRead::Invalid { at, reason } => {
                 return Err(Error::corrupt(&segment.name, at, reason));
             }
         }
@@ -167,7 +176,7 @@ fn replay_closed<E: Display>(
     Ok(())
 }
 
-/// Where the last segment's valid blocks end, and up to where they were known to be durable when they were written.
+/// The end of the last segment's valid blocks, and the highest `synced` offset that they record.
 struct Tail {
     end: u64,
     synced: u64,
@@ -175,7 +184,7 @@ struct Tail {
 
 fn replay_last<E: Display>(segment: &Segment, replay: Replay<'_, E>) -> Result<Tail, Error> {
     let read = |offset, len| read(segment, offset, len);
-    let blocks = Blocks {
+    let blocks = BlockReader {
         file: &segment.name,
         header: segment.header,
         limit: segment.len,
@@ -187,27 +196,28 @@ fn replay_last<E: Display>(segment: &Segment, replay: Replay<'_, E>) -> Result<T
     };
     let (fault, reason) = loop {
         match blocks.at(tail.end)? {
-            Found::Block(block) => {
+            BlockRead::Block(block) => {
                 tail.synced = tail.synced.max(block.synced);
-                tail.end = deliver(segment, block, replay)?;
+                tail.end = replay_block(segment, block, replay)?;
             }
-            Found::Nothing { at, reason } => break (at, reason),
+            BlockRead::Invalid { at, reason } => break (at, reason),
         }
     };
-    // The block at the fault itself was written before anything there could be durable: it has no say.
+    // The invalid block's own header cannot show corruption, because it was written before that
+    // position could be durable.
     if let Some(later) = later_blocks(segment, tail.end, Some(segment.header.salt))? {
         if later.synced > tail.end {
             return Err(Error::corrupt(&segment.name, fault, reason));
         }
         let file = &segment.name;
         let (position, bytes) = (tail.end, later.end - tail.end);
-        warn!(file, position, bytes, "cuts the torn tail of the log");
+        warn!(file, position, bytes, "truncating the torn tail of the log");
     }
     Ok(tail)
 }
 
-/// Hands on the records of one block and returns where the next may begin.
-fn deliver<E: Display>(
+/// Replays the records of one block and returns the offset of the next block.
+fn replay_block<E: Display>(
     segment: &Segment,
     block: Block,
     replay: Replay<'_, E>,
@@ -217,27 +227,33 @@ fn deliver<E: Display>(
             segment: segment.header.number,
             offset,
         };
-        replay(Located { position, len }, record).map_err(|error| Error::Refused {
-            file: segment.name.clone(),
-            offset: u64::from(offset),
-            reason: error.to_string(),
+        replay(RecordLocation { position, len }, record).map_err(|error| {
+            Error::ReplayRejected {
+                file: segment.name.clone(),
+                offset: u64::from(offset),
+                reason: error.to_string(),
+            }
         })?;
     }
     Ok(block.next)
 }
 
-/// Intact headers of blocks of one segment, put together.
-struct Later {
+/// The highest `synced` offset and end offset among a set of intact block headers.
+struct LaterBlocks {
     synced: u64,
     end: u64,
 }
 
-/// Looks for headers of this segment's blocks (with this salt, if it is known) anywhere from `from` on.
-fn later_blocks(segment: &Segment, from: u64, salt: Option<u64>) -> Result<Option<Later>, Error> {
-    let mut later: Option<Later> = None;
-    headers(segment, from, salt, &mut |block| {
+/// Searches for this segment's block headers at or after `from`, matching `salt` if it is known.
+fn later_blocks(
+    segment: &Segment,
+    from: u64,
+    salt: Option<u64>,
+) -> Result<Option<LaterBlocks>, Error> {
+    let mut later: Option<LaterBlocks> = None;
+    scan_block_headers(segment, from, salt, &mut |block| {
         let (synced, end) = later.as_ref().map_or((0, 0), |l| (l.synced, l.end));
-        later = Some(Later {
+        later = Some(LaterBlocks {
             synced: synced.max(u64::from(block.synced)),
             end: end.max(block.end()),
         });
@@ -245,8 +261,8 @@ fn later_blocks(segment: &Segment, from: u64, salt: Option<u64>) -> Result<Optio
     Ok(later)
 }
 
-/// Visits them in their order.
-pub(super) fn headers(
+/// Visits every intact block header at or after `from`, in order, matching `salt` if it is known.
+pub(super) fn scan_block_headers(
     segment: &Segment,
     from: u64,
     salt: Option<u64>,
@@ -254,7 +270,7 @@ pub(super) fn headers(
 ) -> Result<(), Error> {
     let mut chunk_start = from;
     while chunk_start + BLOCK_HEADER_LEN as u64 <= segment.len {
-        // Chunks overlap by what a header that begins at a chunk's last place needs.
+        // Chunks overlap, so that a header that crosses a chunk boundary is found.
         let chunk_end = segment.len.min(chunk_start + CHUNK_BYTES);
         let chunk = read(segment, chunk_start, (chunk_end - chunk_start) as usize)?;
         let mut at = 0;
@@ -271,12 +287,13 @@ pub(super) fn headers(
     Ok(())
 }
 
-/// Makes the valid part of the last segment durable and gives the rest of its space back.
+/// Makes the valid part of the last segment durable and truncates the rest.
 ///
-/// A read after the death of a process tells what is in the page cache, not what is on disk; and after a failed sync the
-/// cache holds pages that no later sync would write. So everything not known to be durable is written again first.
-fn settle(last: &Segment, tail: &Tail) -> Result<Segment, Error> {
-    // The header was synced before the first block was written; without a block nothing says that it ever was.
+/// After a process crash, reads return the page cache, which may not be on disk. After a failed
+/// sync, the cache can hold pages that no later sync would write. So everything not known to be
+/// durable is rewritten first.
+fn persist_tail(last: &Segment, tail: &Tail) -> Result<Segment, Error> {
+    // A valid block proves that the header was synced. Without one, rewrite the header too.
     let mut at = match tail.end {
         SEGMENT_HEADER_LEN => 0,
         end => tail.synced.min(end),
@@ -292,13 +309,13 @@ fn settle(last: &Segment, tail: &Tail) -> Result<Segment, Error> {
     if tail.end < last.len {
         last.file
             .set_len(tail.end)
-            .map_err(|error| Error::io("cut", &last.name, &error))?;
+            .map_err(|error| Error::io("truncate", &last.name, &error))?;
     }
     let (name, file) = (last.name.clone(), Arc::clone(&last.file));
     Ok(Segment::new(name, last.header, tail.end, file))
 }
 
-/// `len` is at most what the file holds: it was checked against the file's own length.
+/// Reads `len` bytes at `offset`. The caller has checked the range against the file length.
 pub(super) fn read(segment: &Segment, offset: u64, len: usize) -> Result<Bytes, Error> {
     let mut bytes = vec![0; len];
     segment

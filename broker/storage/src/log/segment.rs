@@ -1,4 +1,5 @@
-//! The files of a log: their names, the live ones that readers share with the writer, and the spare ones.
+//! The files of the shared log: their names, the live segments that readers share with the writer,
+//! and spare files.
 
 use super::Error;
 use super::format::SegmentHeader;
@@ -11,7 +12,7 @@ pub(super) fn name(number: u64) -> String {
     format!("{number:020}.log")
 }
 
-/// What a name in the directory means; `None` for what is not the log's.
+/// Parses a file name. Returns `None` if the file does not belong to the log.
 pub(super) fn parse_name(name: &str) -> Option<FileName> {
     let (number, kind) = name.split_once('.')?;
     if number.len() != 20 || !number.bytes().all(|b| b.is_ascii_digit()) {
@@ -37,7 +38,7 @@ pub(super) struct Segment {
     pub header: SegmentHeader,
     pub len: u64,
     pub file: Arc<dyn DiskFile>,
-    /// The sync that failed, if one did. Held during each.
+    /// The error of the first failed sync, if any. Locked during each sync.
     failure: Mutex<Option<Error>>,
 }
 
@@ -57,8 +58,8 @@ impl Segment {
         }
     }
 
-    /// Makes everything durable that was written before. One at a time: the kernel tells of a page that it lost once, and who asks next would take it
-    /// for written.
+    /// Makes all earlier writes durable. Syncs are serialized and a failure is remembered, because
+    /// the kernel reports a lost page only once and the next sync would appear to succeed.
     pub(super) fn sync(&self) -> Result<(), Error> {
         let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = &*failure {
@@ -71,11 +72,12 @@ impl Segment {
     }
 }
 
-/// The segments that hold records, by number: the writer changes them, readers look them up.
+/// The segments that hold records, by number. The writer adds and removes them, and readers look
+/// them up.
 #[derive(Clone, Default)]
-pub(super) struct Live(Arc<RwLock<BTreeMap<u64, Arc<Segment>>>>);
+pub(super) struct LiveSegments(Arc<RwLock<BTreeMap<u64, Arc<Segment>>>>);
 
-impl Live {
+impl LiveSegments {
     pub(super) fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Arc<Segment>>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -88,23 +90,23 @@ impl Live {
         self.read().get(&number).cloned()
     }
 
-    /// The sizes of their files.
+    /// Returns the total size of the segment files.
     pub(super) fn bytes(&self) -> u64 {
         self.read().values().map(|segment| segment.len).sum()
     }
 }
 
-/// Preallocated files that wait to become segments. What they hold is of no interest.
-pub(super) struct Spares {
+/// Preallocated files that are ready to become segments. Their contents are irrelevant.
+pub(super) struct SpareSegments {
     disk: Arc<dyn Disk>,
     segment_bytes: u64,
-    /// By a number that means nothing but that no two have the same.
+    /// The numbers in the file names. They are unique but otherwise meaningless.
     numbers: BTreeSet<u64>,
 }
 
-impl Spares {
-    pub(super) fn new(disk: Arc<dyn Disk>, segment_bytes: u64) -> Spares {
-        Spares {
+impl SpareSegments {
+    pub(super) fn new(disk: Arc<dyn Disk>, segment_bytes: u64) -> SpareSegments {
+        SpareSegments {
             disk,
             segment_bytes,
             numbers: BTreeSet::new(),
@@ -115,9 +117,9 @@ impl Spares {
         self.numbers.len()
     }
 
-    /// Counts the file of that number as a spare, or removes it if it is not one (any more): cut short by a crash or
-    /// of another size than is asked for now, or one too many.
-    pub(super) fn adopt(&mut self, number: u64, keep: usize) -> Result<(), Error> {
+    /// Registers an existing spare file. Removes it instead if there are already `keep` spares, or
+    /// if its size is wrong because of a crash or a changed segment size.
+    pub(super) fn register(&mut self, number: u64, keep: usize) -> Result<(), Error> {
         let name = spare_name(number);
         let len = self.disk.open(&name).and_then(|file| file.len());
         let len = len.map_err(|error| Error::io("open", &name, &error))?;
@@ -129,10 +131,10 @@ impl Spares {
         }
     }
 
-    /// Makes files until there are `count`.
-    pub(super) fn provide(&mut self, count: usize) -> Result<(), Error> {
+    /// Creates spare files until there are `count`.
+    pub(super) fn ensure(&mut self, count: usize) -> Result<(), Error> {
         while self.count() < count {
-            let number = self.unused();
+            let number = self.unused_number();
             let name = spare_name(number);
             match self.disk.create(&name, self.segment_bytes) {
                 Ok(_) => self.numbers.insert(number),
@@ -149,9 +151,9 @@ impl Spares {
         Ok(())
     }
 
-    /// Turns a spare into the file `name`.
+    /// Renames a spare to `name` and opens it.
     pub(super) fn take(&mut self, name: &str) -> Result<Arc<dyn DiskFile>, Error> {
-        self.provide(1)?;
+        self.ensure(1)?;
         let number = self.numbers.pop_first().unwrap_or_default();
         let spare = spare_name(number);
         self.disk
@@ -162,12 +164,13 @@ impl Spares {
             .map_err(|error| Error::io("open", name, &error))
     }
 
-    /// Turns `segment`, which nobody needs any more, into a spare, or removes it if there are `keep`.
+    /// Turns a released segment into a spare. Removes it instead if there are already `keep` spares
+    /// or its size is wrong.
     pub(super) fn recycle(&mut self, segment: &Segment, keep: usize) -> Result<(), Error> {
         if segment.len != self.segment_bytes || self.count() >= keep {
             return remove(&*self.disk, &segment.name);
         }
-        let number = self.unused();
+        let number = self.unused_number();
         self.disk
             .rename(&segment.name, &spare_name(number))
             .map_err(|error| Error::io("rename", &segment.name, &error))?;
@@ -175,7 +178,7 @@ impl Spares {
         Ok(())
     }
 
-    /// Removes those that are too many.
+    /// Removes spares until at most `keep` remain.
     pub(super) fn trim(&mut self, keep: usize) -> Result<(), Error> {
         while self.count() > keep
             && let Some(number) = self.numbers.pop_last()
@@ -185,12 +188,12 @@ impl Spares {
         Ok(())
     }
 
-    /// Of the disk; none when it does not say.
+    /// Returns the disk's free space, or 0 if it is unknown.
     pub(super) fn free_bytes(&self) -> u64 {
         self.disk.free_bytes().unwrap_or(0)
     }
 
-    fn unused(&self) -> u64 {
+    fn unused_number(&self) -> u64 {
         (0..)
             .find(|number| !self.numbers.contains(number))
             .unwrap_or_default()
@@ -211,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_logs_own_names_are_recognised() {
+    fn only_log_file_names_are_recognized() {
         let log = "00000000000000000007.log";
         assert_eq!(name(7), log);
         assert_eq!(parse_name(log), Some(FileName::Segment(7)));

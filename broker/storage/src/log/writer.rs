@@ -1,85 +1,93 @@
-//! Append, sync, roll, release.
+//! The writing side of the shared log: append, sync, roll to a new segment, and release old
+//! segments.
 
 use super::format::{self, BLOCK_HEADER_LEN, BlockHeader, SEGMENT_HEADER_LEN, SegmentHeader};
-use super::recovery::{Recovered, recover};
-use super::segment::{self, Live, Segment, Spares};
-use super::{Error, Located, LogOptions, LogReader, Position, Record, RecordRef};
+use super::recovery::{RecoveredLog, recover};
+use super::segment::{self, LiveSegments, Segment, SpareSegments};
+use super::{Error, LogOptions, LogReader, Position, Record, RecordLocation, RecordRef};
 use crate::disk::Disk;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 use tracing::warn;
 
-/// The write buffer is kept for the next block unless one huge block made it larger than this.
-const KEPT_BUFFER_BYTES: usize = 4 << 20;
+/// The write buffer is reused for the next block, unless a huge block has grown it beyond this
+/// size.
+const MAX_REUSED_BUFFER_BYTES: usize = 4 << 20;
 
-/// Writes end with a page, as segments do: of a recycled file that is no longer in memory, the kernel would else read the rest of it from the disk first.
+/// Writes are padded to a page boundary, on which segments also end. Otherwise, for a recycled file
+/// that is no longer cached, the kernel would first read the rest of the page from disk.
 const PAGE_BYTES: u64 = 4096;
 
+/// The writer of a log directory's shared log.
 pub struct SharedLog {
     options: LogOptions,
     salt_seed: u64,
-    live: Live,
-    spares: Spares,
-    /// The segment that is written to; none yet if there was no room for it when the log was opened.
-    active: Option<Active>,
-    /// The number of the segment after the active one, and the valid end of its predecessor if there is no active one.
+    live: LiveSegments,
+    spares: SpareSegments,
+    /// The segment being written. `None` if there was no space to create one when the log was
+    /// opened.
+    active: Option<ActiveSegment>,
+    /// The number of the next segment, and the valid end of its predecessor if there is no active
+    /// segment.
     next_number: u64,
     previous_end: u32,
     buffer: Vec<u8>,
     poisoned: bool,
 }
 
-struct Active {
+struct ActiveSegment {
     segment: Arc<Segment>,
     // SEGMENT_HEADER_LEN <= synced <= end <= segment.len
     synced: u64,
     end: u64,
 }
 
-/// The newest part of the log, which a crash may still take.
-pub struct Unsynced {
+/// The unsynced end of the log. It can be synced without holding the log's lock.
+pub struct PendingSync {
     segment: Arc<Segment>,
     end: u64,
 }
 
-impl Unsynced {
-    /// To be told to [`SharedLog::synced`], however it ends.
+impl PendingSync {
+    /// Syncs the segment. The result must be passed to [`SharedLog::complete_sync`], even on
+    /// failure.
     pub fn sync(&self) -> Result<(), Error> {
         self.segment.sync()
     }
 }
 
-/// A segment that was given up. Of a file that is removed the file system takes back the space, for tens of milliseconds, when nobody has it open any
-/// more: this is to be dropped where nobody waits for the log.
-pub struct Released {
+/// Keeps the file of a released segment open. Closing the last handle to a removed file frees its
+/// space, which takes tens of milliseconds, so drop this outside the log's lock.
+pub struct ReleasedSegment {
     _segment: Arc<Segment>,
 }
 
-/// One block to write: which records, how long they are, and whether a new segment is started for them.
-struct Planned {
+/// A block to write: its records, their total length, and whether it starts a new segment.
+struct PlannedBlock {
     records: Range<usize>,
     body_len: u64,
     roll: bool,
 }
 
 impl SharedLog {
-    /// Replays what is on `disk` in the order in which it was appended, makes it durable, and starts a new segment.
-    /// `salt_seed` should be random. An entry's bytes are slices of a whole block: copy what you keep.
+    /// Replays the records on `disk` in append order, makes them durable, and starts a new segment.
+    /// `salt_seed` should be random. A replayed entry's bytes are slices of a whole block, so copy
+    /// any that you keep.
     pub fn open<E: Display>(
         disk: Arc<dyn Disk>,
         options: LogOptions,
         salt_seed: u64,
-        replay: &mut dyn FnMut(Located, Record) -> Result<(), E>,
+        replay: &mut dyn FnMut(RecordLocation, Record) -> Result<(), E>,
     ) -> Result<SharedLog, Error> {
         let segment_bytes = options.segment_bytes;
         if !segment_bytes.is_multiple_of(SEGMENT_HEADER_LEN)
             || segment_bytes < 2 * SEGMENT_HEADER_LEN
             || segment_bytes > u64::from(u32::MAX)
         {
-            return Err(Error::SegmentBytes { segment_bytes });
+            return Err(Error::InvalidSegmentSize { segment_bytes });
         }
-        let Recovered {
+        let RecoveredLog {
             live,
             spares,
             next_number,
@@ -98,29 +106,34 @@ impl SharedLog {
         };
         match log.roll() {
             Ok(()) => Ok(log),
-            // The owner may have something to release; until then appending says `Full` too.
+            // Open anyway, so that the owner can release segments. Until then, appends fail with
+            // `Full`.
             Err(error @ Error::Full { .. }) => {
-                warn!(%error, "opens the log without a segment to write to");
+                warn!(%error, "opening the log without an active segment");
                 Ok(log)
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Writes `records` in one block, or in several if they do not fit the rest of the segment. They are readable at the
-    /// returned places at once, and durable after the next [`SharedLog::sync`]. On `Full` and `TooLarge` nothing was written.
-    pub fn append(&mut self, records: &[Record]) -> Result<Vec<Located>, Error> {
+    /// Writes `records` as one block, or as several if they do not fit in the active segment. They
+    /// are immediately readable at the returned locations, and durable after the next
+    /// [`SharedLog::sync`]. Nothing is written if the error is `Full` or `TooLarge`.
+    pub fn append(&mut self, records: &[Record]) -> Result<Vec<RecordLocation>, Error> {
         let records: Vec<RecordRef<'_>> = records.iter().map(Record::borrow).collect();
         self.append_borrowed(&records)
     }
 
-    /// The same without owning the records.
-    pub fn append_borrowed(&mut self, records: &[RecordRef<'_>]) -> Result<Vec<Located>, Error> {
+    /// Like [`SharedLog::append`], for borrowed records.
+    pub fn append_borrowed(
+        &mut self,
+        records: &[RecordRef<'_>],
+    ) -> Result<Vec<RecordLocation>, Error> {
         self.check_poison()?;
         let (planned, lens) = self.plan(records)?;
         let rolls = planned.iter().filter(|block| block.roll).count();
-        let written = self.spares.provide(rolls).and_then(|()| {
-            let mut located = Vec::with_capacity(records.len());
+        let written = self.spares.ensure(rolls).and_then(|()| {
+            let mut locations = Vec::with_capacity(records.len());
             for block in planned {
                 if block.roll {
                     self.roll()?;
@@ -129,40 +142,45 @@ impl SharedLog {
                     &records[block.records.clone()],
                     &lens[block.records.clone()],
                 );
-                self.write_block(records, lens, block.body_len, &mut located)?;
+                self.write_block(records, lens, block.body_len, &mut locations)?;
             }
-            Ok(located)
+            Ok(locations)
         });
         self.poison_on_failure(written)
     }
 
     /// Makes everything appended so far durable.
     pub fn sync(&mut self) -> Result<(), Error> {
-        match self.unsynced()? {
-            Some(unsynced) => self.synced(&unsynced, unsynced.sync()),
+        match self.pending_sync()? {
+            Some(pending_sync) => self.complete_sync(&pending_sync, pending_sync.sync()),
             None => Ok(()),
         }
     }
 
-    /// What [`SharedLog::sync`] would make durable now, for who syncs it while others go on appending; `None` when all is.
-    pub fn unsynced(&self) -> Result<Option<Unsynced>, Error> {
+    /// Returns a handle for syncing the records appended so far while appends continue, or `None`
+    /// if all are durable.
+    pub fn pending_sync(&self) -> Result<Option<PendingSync>, Error> {
         self.check_poison()?;
         let active = self.active.as_ref();
-        let unsynced = active.filter(|active| active.synced < active.end);
-        Ok(unsynced.map(|active| Unsynced {
+        let pending_sync = active.filter(|active| active.synced < active.end);
+        Ok(pending_sync.map(|active| PendingSync {
             segment: Arc::clone(&active.segment),
             end: active.end,
         }))
     }
 
-    /// What became of it.
-    pub fn synced(&mut self, unsynced: &Unsynced, result: Result<(), Error>) -> Result<(), Error> {
+    /// Records the result of [`PendingSync::sync`].
+    pub fn complete_sync(
+        &mut self,
+        pending_sync: &PendingSync,
+        result: Result<(), Error>,
+    ) -> Result<(), Error> {
         self.poison_on_failure(result)?;
-        // Whoever started the next segment has synced all of this one.
+        // If the log has rolled since, the roll has already synced the whole segment.
         if let Some(active) = &mut self.active
-            && active.segment.header.number == unsynced.segment.header.number
+            && active.segment.header.number == pending_sync.segment.header.number
         {
-            active.synced = active.synced.max(unsynced.end);
+            active.synced = active.synced.max(pending_sync.end);
         }
         Ok(())
     }
@@ -176,13 +194,13 @@ impl SharedLog {
         oldest.unwrap_or(self.next_number)
     }
 
-    /// The segment that the next record goes to, unless it does not fit any more.
+    /// Returns the number of the segment that receives the next record, if that record fits.
     pub fn active_segment(&self) -> u64 {
         let active = self.active.as_ref();
         active.map_or(self.next_number, |active| active.segment.header.number)
     }
 
-    /// No later record lies before this.
+    /// Returns a lower bound on the position of all future records.
     pub fn position(&self) -> Position {
         let offset = self.active.as_ref().map_or(0, |active| active.end as u32);
         Position {
@@ -191,7 +209,7 @@ impl SharedLog {
         }
     }
 
-    /// Every record before this is durable.
+    /// Returns the position before which every record is durable.
     pub fn synced_position(&self) -> Position {
         let offset = self
             .active
@@ -203,33 +221,34 @@ impl SharedLog {
         }
     }
 
-    /// The sizes of all segments' files; spare ones are not counted.
+    /// Returns the total size of the segment files, excluding spares.
     pub fn bytes_in_use(&self) -> u64 {
         self.live.bytes()
     }
 
-    /// Makes sure that the next segment does not depend on free space. Rolling does so too, if there is room then.
+    /// Ensures that a spare file exists, so that the next roll does not depend on free space.
+    /// Rolling does this too, if space allows.
     pub fn reserve(&mut self) -> Result<(), Error> {
         self.check_poison()?;
-        let provided = self.spares.provide(1);
-        self.poison_on_failure(provided)
+        let reserved = self.spares.ensure(1);
+        self.poison_on_failure(reserved)
     }
 
-    /// Gives up all segments below `segment`, but never the newest one.
+    /// Releases all segments below `segment`, except the newest one.
     #[cfg(test)]
     pub fn release_below(&mut self, segment: u64) -> Result<(), Error> {
         while self.release_next(segment)?.is_some() {}
         Ok(())
     }
 
-    /// Gives up the oldest segment below `segment`, if there is one, but never the newest. What was appended is made durable first:
-    /// it may well be what replaces the released records.
-    pub fn release_next(&mut self, segment: u64) -> Result<Option<Released>, Error> {
+    /// Releases the oldest segment if it is below `segment` and is not the newest. Syncs first,
+    /// because the unsynced records may be the ones that replace the released ones.
+    pub fn release_next(&mut self, segment: u64) -> Result<Option<ReleasedSegment>, Error> {
         let released = self.sync().and_then(|()| self.release(segment));
         self.poison_on_failure(released)
     }
 
-    fn release(&mut self, segment: u64) -> Result<Option<Released>, Error> {
+    fn release(&mut self, segment: u64) -> Result<Option<ReleasedSegment>, Error> {
         let oldest = {
             let live = self.live.read();
             let newest = live.keys().next_back().copied().unwrap_or(0);
@@ -243,28 +262,33 @@ impl SharedLog {
             self.spares.trim(self.spares_to_keep())?;
             return Ok(None);
         };
-        // First it is gone for readers: a file that is a spare may become another segment.
+        // Hide the segment from readers first, because a spare file can become another segment.
         self.live.write().remove(&oldest.header.number);
         self.spares.recycle(&oldest, self.spares_to_keep())?;
-        Ok(Some(Released { _segment: oldest }))
+        Ok(Some(ReleasedSegment { _segment: oldest }))
     }
 
     fn spares_to_keep(&self) -> usize {
         let options = &self.options;
-        let more = match self.spares.free_bytes() > options.kept_bytes {
-            true => options.kept_bytes.saturating_sub(self.bytes_in_use()) / options.segment_bytes,
+        let more = match self.spares.free_bytes() > options.max_retained_bytes {
+            true => {
+                options
+                    .max_retained_bytes
+                    .saturating_sub(self.bytes_in_use())
+                    / options.segment_bytes
+            }
             false => 0,
         };
         options.spare_segments.max(more as usize).max(1)
     }
 
-    /// The blocks, and the length of each record.
-    fn plan(&self, records: &[RecordRef<'_>]) -> Result<(Vec<Planned>, Vec<u32>), Error> {
+    /// Divides records into blocks. Also returns the encoded length of each record.
+    fn plan(&self, records: &[RecordRef<'_>]) -> Result<(Vec<PlannedBlock>, Vec<u32>), Error> {
         let limit_bytes = self.options.segment_bytes - SEGMENT_HEADER_LEN - BLOCK_HEADER_LEN as u64;
-        let mut planned: Vec<Planned> = Vec::new();
+        let mut planned: Vec<PlannedBlock> = Vec::new();
         let mut lens = Vec::with_capacity(records.len());
-        // What the open block can still take; nothing while there is none.
-        let mut room = 0;
+        // The space left for the current block, or 0 if there is no block yet.
+        let mut remaining_bytes = 0;
         for (i, record) in records.iter().enumerate() {
             let record_bytes = format::record_len(*record);
             if record_bytes > limit_bytes {
@@ -273,30 +297,30 @@ impl SharedLog {
                     limit_bytes,
                 });
             }
-            // A segment's size fits 32 bits.
+            // The cast is safe, because the segment size fits in 32 bits.
             lens.push(record_bytes as u32);
             match planned.last_mut() {
-                Some(block) if record_bytes <= room => {
+                Some(block) if record_bytes <= remaining_bytes => {
                     block.records.end = i + 1;
                     block.body_len += record_bytes;
                 }
                 last => {
-                    room = match (last, &self.active) {
-                        (None, Some(active)) => active.room(),
+                    remaining_bytes = match (last, &self.active) {
+                        (None, Some(active)) => active.remaining_bytes(),
                         _ => 0,
                     };
-                    let roll = record_bytes > room;
+                    let roll = record_bytes > remaining_bytes;
                     if roll {
-                        room = limit_bytes;
+                        remaining_bytes = limit_bytes;
                     }
-                    planned.push(Planned {
+                    planned.push(PlannedBlock {
                         records: i..i + 1,
                         body_len: record_bytes,
                         roll,
                     });
                 }
             }
-            room -= record_bytes;
+            remaining_bytes -= record_bytes;
         }
         Ok((planned, lens))
     }
@@ -306,7 +330,7 @@ impl SharedLog {
         records: &[RecordRef<'_>],
         lens: &[u32],
         body_len: u64,
-        located: &mut Vec<Located>,
+        locations: &mut Vec<RecordLocation>,
     ) -> Result<(), Error> {
         let Some(active) = &mut self.active else {
             return Err(Error::Poisoned);
@@ -328,7 +352,7 @@ impl SharedLog {
         for (record, len) in records.iter().zip(lens) {
             let start = buffer.len();
             format::encode_record(*record, *len, seed, buffer);
-            located.push(Located {
+            locations.push(RecordLocation {
                 position: Position {
                     segment: segment.header.number,
                     offset: active.end as u32 + start as u32,
@@ -337,20 +361,20 @@ impl SharedLog {
             });
         }
         let end = active.end + format::align(buffer.len() as u64);
-        // The next block is written over these zeros.
+        // The next block overwrites this padding.
         buffer.resize((end.next_multiple_of(PAGE_BYTES) - active.end) as usize, 0);
         segment
             .file
             .write_at(buffer, active.end)
             .map_err(|error| Error::io("write", &segment.name, &error))?;
         active.end = end;
-        if buffer.capacity() > KEPT_BUFFER_BYTES {
+        if buffer.capacity() > MAX_REUSED_BUFFER_BYTES {
             *buffer = Vec::new();
         }
         Ok(())
     }
 
-    /// Ends the active segment and starts the next.
+    /// Closes the active segment and starts the next one.
     fn roll(&mut self) -> Result<(), Error> {
         self.sync()?;
         if let Some(active) = &self.active {
@@ -370,18 +394,18 @@ impl SharedLog {
         let segment = Arc::new(Segment::new(name, header, len, file));
         segment.sync()?;
         self.live.write().insert(number, Arc::clone(&segment));
-        self.active = Some(Active {
+        self.active = Some(ActiveSegment {
             segment,
             synced: SEGMENT_HEADER_LEN,
             end: SEGMENT_HEADER_LEN,
         });
         self.next_number += 1;
-        match self.spares.provide(1) {
+        match self.spares.ensure(1) {
             Err(error @ Error::Full { .. }) => {
-                warn!(%error, "the next log segment depends on free space");
+                warn!(%error, "cannot preallocate the next log segment");
                 Ok(())
             }
-            provided => provided,
+            reserved => reserved,
         }
     }
 
@@ -392,8 +416,8 @@ impl SharedLog {
         }
     }
 
-    /// A failed sync must never be tried again (the kernel may have dropped the pages), and nothing may be written behind a
-    /// block that may be torn.
+    /// Poisons the log after an I/O error. A failed sync must not be retried, because the kernel
+    /// may have dropped the pages, and nothing may be written after a possibly torn block.
     fn poison_on_failure<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
         if matches!(result, Err(Error::Io { .. })) {
             self.poisoned = true;
@@ -402,9 +426,9 @@ impl SharedLog {
     }
 }
 
-impl Active {
-    /// How long the records of one more block may be.
-    fn room(&self) -> u64 {
+impl ActiveSegment {
+    /// Returns the space available for the records of one more block.
+    fn remaining_bytes(&self) -> u64 {
         let used = self.end + BLOCK_HEADER_LEN as u64;
         self.segment.len.saturating_sub(used)
     }

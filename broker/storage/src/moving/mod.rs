@@ -1,24 +1,34 @@
-//! A replica on its way from one directory of a broker to another.
+//! Moving a replica from one log directory (the source) to another (the target) on the same broker.
 //!
-//! Order, each arrow safe to crash on: *arriving* row there -> runs copied there, while the old directory goes on -> the group
-//! stops -> the rest of its log written and synced there -> *leaving* row here -> there, as one durable change, the group's row
-//! takes the place of the *arriving* one -> the group goes on there -> here it is deleted.
+//! A crash is safe after any of these steps:
 //!
-//! That one change decides. Both marks hold the same [`MoveId`]; who opens the directories knows by them whose the group is, in
-//! whatever state they were left ([`settle`]):
+//! 1. The target writes an *arriving* marker.
+//! 2. The sealed runs are copied to the target while the source keeps serving.
+//! 3. The group is stopped.
+//! 4. The rest of its log is written to the target and synced.
+//! 5. The source writes a *leaving* marker.
+//! 6. The target replaces the *arriving* marker with the group row, in one durable update.
+//! 7. The group resumes in the target.
+//! 8. The source deletes the group.
 //!
-//! - A group's row without *leaving* owns. What lies elsewhere of it is a half copy, or what was left behind.
-//! - A group's row with *leaving* owns if its *arriving* counterpart is still there: nothing was taken over.
-//! - Otherwise it has another owner, which is in no open directory, and stays offline. It must not go on: what it lacks may have
-//!   been acknowledged.
+//! Step 6 is the commit point. Both markers hold the same [`MoveId`]. At startup, [`resolve_moves`]
+//! uses them to determine the owner, whatever state the directories were left in:
 //!
-//! **Invariant:** an *arriving* row goes only after the *leaving* row of the same move is known not to be there.
+//! - A directory with a group row and no *leaving* marker is the owner. Data of the group elsewhere
+//!   is a partial copy or a leftover.
+//! - A directory with a group row and a *leaving* marker is the owner if the matching *arriving*
+//!   marker still exists, because the move did not commit.
+//! - Otherwise the owner is a directory that is not open, and the replica stays offline. It must
+//!   not resume, because it may lack acknowledged records.
+//!
+//! **Invariant:** when a move is abandoned, its *arriving* marker is removed only after its
+//! *leaving* marker is known to be absent.
 
-mod arrival;
-mod settle;
+mod incoming;
+mod recovery;
 mod take_over;
 
-pub(super) use arrival::Arrival;
-pub use arrival::{Arrived, Copied};
-pub use settle::{Aside, Copies, settle};
-pub use take_over::Failed;
+pub(super) use incoming::IncomingCopy;
+pub use incoming::{CopyProgress, CopyStep};
+pub use recovery::{DuplicatePolicy, OfflineReplica, resolve_moves};
+pub use take_over::TakeOverError;

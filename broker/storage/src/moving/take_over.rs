@@ -1,175 +1,196 @@
-//! The moment at which a group changes directories. Whoever calls has stopped it: nothing is written to it meanwhile.
+//! The final step of a move, in which the target directory takes ownership of a group. The caller
+//! must have stopped the group, so that there are no concurrent writes.
 
-use super::arrival::without;
-use millrace_common::ports::{GroupId, GroupLog as _, Write};
+use super::incoming::runs_not_in;
+use crate::column_families;
 use crate::error::Error;
-use crate::families;
 use crate::group_log::GroupLog;
 use crate::keys;
-use crate::rows::{GroupRow, MoveId, Run};
+use crate::log_dir::{GroupStartState, GroupStorage, LOCK_POISONED, LogDir};
+use crate::rows::{GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
-use crate::shard::{Group, LOCK, Shard, Start};
+use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
 use std::sync::Arc;
 
-/// Why a group was not taken over.
+/// The reason why a takeover failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Failed {
-    /// The old directory has changed since it was copied. It goes on there.
-    #[error("the copy is behind")]
-    Behind,
-    /// It goes on in the old directory.
+pub enum TakeOverError {
+    /// The source has changed since it was copied. The group resumes in the source.
+    #[error("the copy is out of date")]
+    CopyOutdated,
+    /// The takeover failed before its commit point. The group resumes in the source.
     #[error(transparent)]
-    Kept(#[from] Error),
-    /// Whether the change of owner is durable is for the next opening to find out: until then it goes on nowhere.
-    #[error("which directory holds it is unknown until the broker starts again: {0}")]
-    Unknown(Error),
+    Aborted(#[from] Error),
+    /// The ownership change may or may not be durable. The group stays offline until the next
+    /// startup finds out.
+    #[error("the replica's log directory is unknown until the broker restarts: {0}")]
+    OutcomeUnknown(Error),
 }
 
-/// What the old directory has beside the runs.
-struct Rest {
+/// The state to transfer from the source to complete a move.
+struct TransferState {
     row: GroupRow,
-    runs: Vec<Run>,
-    write: Write,
+    runs: Vec<SealedRun>,
+    write: GroupWrite,
 }
 
-impl Shard {
-    /// Makes a group this directory's, durable on return. Its runs are here; the entries of its log in `from` come now. Then
-    /// `from` is to delete it.
+impl LogDir {
+    /// Makes this directory the owner of a group, durable on return. The runs must already be
+    /// copied, and this call copies the log entries from `from`. Afterward, the caller deletes the
+    /// group in `from`.
     ///
-    /// `checkpoint` is as of what was applied when the group was stopped. When it goes on in `from` after all, `from` is told by
-    /// [`Shard::stay`].
-    pub fn take_over(&self, from: &Shard, checkpoint: &Checkpoint) -> Result<Start, Failed> {
+    /// `checkpoint` is the applied state at the time the group was stopped. If the group resumes in
+    /// `from` instead, call [`LogDir::cancel_leaving`] there.
+    pub fn take_over(
+        &self,
+        from: &LogDir,
+        checkpoint: &Checkpoint,
+    ) -> Result<GroupStartState, TakeOverError> {
         let id = checkpoint.group;
-        let old = from.group(id)?;
-        let (move_id, ours) =
-            self.arrival(id, |arrival| (arrival.move_id, arrival.runs.clone()))?;
-        let result = hold(from, &old, checkpoint, &ours)
-            .and_then(|rest| self.receive(from, &old, checkpoint, rest, move_id));
-        if let Err(Failed::Behind | Failed::Kept(_)) = &result {
-            old.sealed.lock().expect(LOCK).held = false;
-            let _ = self.arrival(id, |arrival| arrival.group = None);
+        let source = from.group(id)?;
+        let (move_id, copied_runs) =
+            self.with_incoming(id, |arrival| (arrival.move_id, arrival.runs.clone()))?;
+        let result = freeze_source(from, &source, checkpoint, &copied_runs)
+            .and_then(|transfer| self.receive(from, &source, checkpoint, transfer, move_id));
+        if let Err(TakeOverError::CopyOutdated | TakeOverError::Aborted(_)) = &result {
+            source.sealed.lock().expect(LOCK_POISONED).frozen = false;
+            let _ = self.with_incoming(id, |arrival| arrival.group = None);
         }
         result
     }
 
     fn receive(
         &self,
-        from: &Shard,
-        old: &Group,
+        from: &LogDir,
+        source: &GroupStorage,
         checkpoint: &Checkpoint,
-        rest: Rest,
+        transfer: TransferState,
         move_id: MoveId,
-    ) -> Result<Start, Failed> {
+    ) -> Result<GroupStartState, TakeOverError> {
         let id = checkpoint.group;
         let (row, group, batch) = {
-            let mut log = self.log.lock().expect(LOCK);
+            let mut log = self.log.lock().expect(LOCK_POISONED);
             let position = log.position();
             let row = GroupRow {
                 hard_state_from: position,
                 entries_from: position,
-                ..rest.row
+                ..transfer.row
             };
             let mut group_log = GroupLog::from_row(id, &row, self.reader.clone());
-            group_log.stage(&rest.write);
-            // An entry that did not fit would be missing for good.
+            group_log.stage(&transfer.write);
+            // Staging skips an entry that does not continue the log, which would lose it
+            // permanently.
             if (group_log.last_index(), group_log.log_end())
-                != (old.log.last_index(), old.log.log_end())
+                != (source.log.last_index(), source.log.log_end())
             {
-                let reason = "its log does not fit together".to_owned();
-                return Err(Failed::Kept(Error::Group { group: id, reason }));
+                let reason = "the copied log does not match the source".to_owned();
+                return Err(TakeOverError::Aborted(Error::Group { group: id, reason }));
             }
-            let group = Arc::new(Group::new(group_log, row.clone(), rest.runs));
-            // From here on it is known where its entries begin: nobody recycles that.
-            self.arrival(id, |arrival| arrival.group = Some(group.clone()))?;
-            self.append_writes(&mut log, &[(&group, &rest.write)])?;
-            (row, group, [(id, rest.write)])
+            let group = Arc::new(GroupStorage::new(group_log, row.clone(), transfer.runs));
+            // Register the group before appending, so that the segments with its entries are not
+            // recycled.
+            self.with_incoming(id, |arrival| arrival.group = Some(group.clone()))?;
+            self.append_writes(&mut log, &[(&group, &transfer.write)])?;
+            (row, group, [(id, transfer.write)])
         };
         self.sync()?;
         from.mark_leaving(id, move_id)?;
-        self.claim(id, &row)?;
-        let start = Start {
+        self.commit_move(id, &row)?;
+        let start = GroupStartState {
             log: group.log.clone(),
             applied: row.applied,
-            machine: row.machine,
+            state_machine: row.state_machine,
         };
-        self.groups.write().expect(LOCK).insert(id, group);
-        self.arrivals.lock().expect(LOCK).remove(&id);
-        self.remember(&batch);
+        self.groups.write().expect(LOCK_POISONED).insert(id, group);
+        self.incoming.lock().expect(LOCK_POISONED).remove(&id);
+        self.cache_entries(&batch);
         Ok(start)
     }
 
     fn mark_leaving(&self, id: GroupId, move_id: MoveId) -> Result<(), Error> {
         let mut rows = self.lock_rows()?;
-        self.decide(&mut rows, &[(keys::leaving(id), Some(move_id.encode()))])
+        self.commit_rows(&mut rows, &[(keys::leaving(id), Some(move_id.encode()))])
     }
 
-    /// The one change that decides.
-    fn claim(&self, id: GroupId, row: &GroupRow) -> Result<(), Failed> {
-        let _rows = self.lock_rows().map_err(Failed::Kept)?;
+    /// Commits the move with one durable row update.
+    fn commit_move(&self, id: GroupId, row: &GroupRow) -> Result<(), TakeOverError> {
+        let _rows = self.lock_rows().map_err(TakeOverError::Aborted)?;
         let changes = [
             (keys::group(id), Some(row.encode())),
             (keys::arriving(id), None),
-            // Of an earlier move, should it be there: it would say that somebody else owns.
+            // A leaving marker left by an earlier move would indicate that another directory is the
+            // owner.
             (keys::leaving(id), None),
         ];
-        match self.families.put(&changes) {
+        match self.column_families.put(&changes) {
             Ok(()) => {}
-            Err(error @ families::Error::Full { .. }) => return Err(Failed::Kept(error.into())),
-            Err(error) => return Err(Failed::Unknown(error.into())),
+            Err(error @ column_families::Error::Full { .. }) => {
+                return Err(TakeOverError::Aborted(error.into()));
+            }
+            Err(error) => return Err(TakeOverError::OutcomeUnknown(error.into())),
         }
-        let flushed = self.families.flush();
-        flushed.map_err(|error| Failed::Unknown(error.into()))
+        let flushed = self.column_families.flush();
+        flushed.map_err(|error| TakeOverError::OutcomeUnknown(error.into()))
     }
 
-    /// A group that was not taken over stays, durable on return. Until then the other directory keeps its copy.
-    pub fn stay(&self, id: GroupId) -> Result<(), Error> {
+    /// Durably removes the leaving marker of a group whose move was abandoned. The target must keep
+    /// its copy until this returns.
+    pub fn cancel_leaving(&self, id: GroupId) -> Result<(), Error> {
         let mut rows = self.lock_rows()?;
-        self.decide(&mut rows, &[(keys::leaving(id), None)])
+        self.commit_rows(&mut rows, &[(keys::leaving(id), None)])
     }
 
-    /// Bytes of the records that are not sealed, about.
+    /// Returns the approximate size of a group's unsealed records.
     pub fn tail_bytes(&self, id: GroupId) -> Result<u64, Error> {
         let spans = self.group(id)?.log.tail_spans();
         Ok(spans.iter().map(|(_, bytes, _)| bytes).sum())
     }
 }
 
-/// From here on the old directory's rows and runs stay as they are.
-fn hold(from: &Shard, old: &Group, checkpoint: &Checkpoint, ours: &[Run]) -> Result<Rest, Failed> {
-    let _rows = from.lock_rows().map_err(Failed::Kept)?;
-    let mut sealed = old.sealed.lock().expect(LOCK);
+/// Checks that the copy is current, freezes the source's rows and runs, and returns the state to
+/// transfer.
+fn freeze_source(
+    from: &LogDir,
+    source: &GroupStorage,
+    checkpoint: &Checkpoint,
+    copied_runs: &[SealedRun],
+) -> Result<TransferState, TakeOverError> {
+    let _rows = from.lock_rows().map_err(TakeOverError::Aborted)?;
+    let mut sealed = source.sealed.lock().expect(LOCK_POISONED);
     if sealed.deleted {
-        return Err(Failed::Kept(Error::UnknownGroup(old.log.id())));
+        return Err(TakeOverError::Aborted(Error::UnknownGroup(source.log.id())));
     }
     let row = &sealed.row;
-    let is_alike = without(ours, &sealed.runs).is_empty() && without(&sealed.runs, ours).is_empty();
-    // A snapshot that is staged and not installed counts as a change, too.
-    let is_cut_here = old.log.first_index() == row.truncated_index + 1;
-    let is_newer = checkpoint.applied >= row.applied && checkpoint.applied <= old.log.last_index();
-    if !is_alike || !is_cut_here || !is_newer {
-        return Err(Failed::Behind);
+    let same_runs = runs_not_in(copied_runs, &sealed.runs).is_empty()
+        && runs_not_in(&sealed.runs, copied_runs).is_empty();
+    // A snapshot that is staged but not yet installed also counts as a change.
+    let same_truncation = source.log.first_index() == row.truncated_index + 1;
+    let checkpoint_is_current =
+        checkpoint.applied >= row.applied && checkpoint.applied <= source.log.last_index();
+    if !same_runs || !same_truncation || !checkpoint_is_current {
+        return Err(TakeOverError::CopyOutdated);
     }
-    let mut hard_state = old.log.hard_state();
-    // All entries will be there before the row is.
+    let mut hard_state = source.log.hard_state();
+    // This commit index is safe, because all entries are synced before the row is written.
     hard_state.commit = hard_state
         .commit
-        .clamp(checkpoint.applied, old.log.last_index());
+        .clamp(checkpoint.applied, source.log.last_index());
     let row = GroupRow {
         hard_state,
         conf_state: checkpoint.conf_state.clone(),
         applied: checkpoint.applied,
-        machine: checkpoint.machine.clone(),
+        state_machine: checkpoint.state_machine.clone(),
         ..row.clone()
     };
-    sealed.held = true;
+    sealed.frozen = true;
     drop(sealed);
-    let entries = old.log.tail_entries().map_err(Error::from)?;
-    Ok(Rest {
+    let entries = source.log.tail_entries().map_err(Error::from)?;
+    Ok(TransferState {
         row,
-        runs: ours.to_vec(),
-        write: Write {
+        runs: copied_runs.to_vec(),
+        write: GroupWrite {
             entries,
-            ..Write::default()
+            ..GroupWrite::default()
         },
     })
 }

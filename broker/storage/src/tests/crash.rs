@@ -1,50 +1,51 @@
-//! A crash at every operation of everything that changes the directory: appends, sealing, retention, compaction, deletion.
+//! Injects a crash at every operation of appending, sealing, retention, compaction and deletion.
 
-use super::rig::{Rig, group};
+use super::harness::{Harness, group};
 use crate::Error;
-use millrace_common::ids::Offset;
 use bytes::Bytes;
+use millrace_common::ids::Offset;
 use std::collections::BTreeMap;
 
-/// What was promised so far: a crash must not take it back.
+/// The acknowledged state, which must survive a crash.
 #[derive(Clone, Default)]
-struct Promised {
+struct Acknowledged {
     log_end: BTreeMap<u64, Offset>,
     log_start: BTreeMap<u64, Offset>,
     deleted: bool,
 }
 
-/// Does a bit of everything; stops at the first failure. Group 3 is the one that is deleted.
-fn script(rig: &mut Rig, promised: &mut Promised) -> Result<(), Error> {
+/// Exercises each kind of operation, and stops at the first failure. Group 3 is deleted along the
+/// way.
+fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> {
     for round in 0..6 {
         for _ in 0..4 {
             for id in [1, 2, 3] {
-                if id == 3 && promised.deleted {
+                if id == 3 && acked.deleted {
                     continue;
                 }
                 let bytes = if id == 1 { 1000 } else { 100 };
-                let base = rig.append(id, 2, bytes)?;
-                promised.log_end.insert(id, base + 2);
+                let base = harness.append(id, 2, bytes)?;
+                acked.log_end.insert(id, base + 2);
             }
         }
         match round {
-            1 | 3 => rig.seal(&[1, 2])?,
+            1 | 3 => harness.seal(&[1, 2])?,
             2 => {
-                rig.seal(&[1])?;
-                rig.log_start.insert(group(1), Offset(8));
-                promised.log_start.insert(1, Offset(8));
-                rig.shard.expire(&rig.checkpoint(1))?;
+                harness.seal(&[1])?;
+                harness.log_start.insert(group(1), Offset(8));
+                acked.log_start.insert(1, Offset(8));
+                harness.log_dir.expire(&harness.checkpoint(1))?;
             }
             4 => {
-                promised.deleted = true;
-                rig.shard.delete(group(3))?;
-                let ids: Vec<u64> = rig
-                    .shard
-                    .oldest_groups()
+                acked.deleted = true;
+                harness.log_dir.delete(group(3))?;
+                let ids: Vec<u64> = harness
+                    .log_dir
+                    .groups_pinning_oldest_segment()
                     .iter()
                     .map(|group| group.0)
                     .collect();
-                rig.seal(&ids)?;
+                harness.seal(&ids)?;
             }
             _ => {}
         }
@@ -52,102 +53,111 @@ fn script(rig: &mut Rig, promised: &mut Promised) -> Result<(), Error> {
     Ok(())
 }
 
-fn check(rig: &Rig, promised: &Promised) {
-    assert!(rig.shard.damaged().is_empty(), "{:?}", rig.shard.damaged());
-    for (id, end) in &promised.log_end {
-        if *id == 3 && promised.deleted {
-            // Its deletion was asked for, and may or may not have happened; half of it must not show.
-            if rig.shard.group(group(3)).is_err() {
+fn check(harness: &Harness, acked: &Acknowledged) {
+    assert!(
+        harness.log_dir.corrupt_groups().is_empty(),
+        "{:?}",
+        harness.log_dir.corrupt_groups()
+    );
+    for (id, end) in &acked.log_end {
+        if *id == 3 && acked.deleted {
+            // The deletion was requested and may or may not have happened, but it must not be
+            // partly visible.
+            if harness.log_dir.group(group(3)).is_err() {
                 continue;
             }
         }
-        let found = rig.log_end(*id);
+        let found = harness.log_end(*id);
         assert!(
             found >= *end,
-            "group {id}: {found} is the end, {end} was promised"
+            "group {id}: the log ends at {found}, but {end} was acknowledged"
         );
         assert!(
             found <= *end + 2,
-            "group {id}: {found} is the end, nothing above {end} was written but one entry"
+            "group {id}: the log ends at {found}, but at most one entry was written after {end}"
         );
-        let log = rig.shard.start(group(*id)).expect("start").log;
+        let log = harness.log_dir.start_state(group(*id)).expect("start").log;
         assert!(
             log.hard_state().commit + 1 >= log.first_index(),
-            "raft refuses to start with a commit below its log"
+            "raft cannot start with a commit index below its log"
         );
-        rig.check_dense(
+        harness.check_contiguous(
             *id,
-            promised.log_start.get(id).copied().unwrap_or_default(),
+            acked.log_start.get(id).copied().unwrap_or_default(),
             3000,
         );
     }
 }
 
-fn prepared() -> Rig {
-    let rig = Rig::new();
-    rig.create(&[1, 2, 3]);
-    rig
+fn prepared() -> Harness {
+    let harness = Harness::new();
+    harness.create(&[1, 2, 3]);
+    harness
 }
 
-/// Runs the script with a failure after `ops` operations of the disk or the families, crashes, checks, and goes on.
+/// Runs the script with a failure after `ops` operations on the disk or column families. Then
+/// crashes, verifies, and continues working. Returns true if the script completed.
 fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
-    let mut rig = prepared();
-    let mut promised = Promised::default();
+    let mut harness = prepared();
+    let mut acked = Acknowledged::default();
     if in_families {
-        rig.families.fail_after_ops(rig.families.ops() + ops);
+        harness
+            .column_families
+            .fail_after_ops(harness.column_families.ops() + ops);
     } else {
-        rig.disk.fail_after_ops(rig.disk.ops() + ops);
+        harness.disk.fail_after_ops(harness.disk.ops() + ops);
     }
-    let ended = script(&mut rig, &mut promised).is_ok();
-    let rig = rig
+    let completed = script(&mut harness, &mut acked).is_ok();
+    let harness = harness
         .crash(seed)
         .unwrap_or_else(|error| panic!("ops {ops}, seed {seed}: {error}"));
-    check(&rig, &promised);
-    if promised.deleted && rig.shard.group(group(3)).is_ok() {
-        promised.deleted = false;
-        rig.shard
+    check(&harness, &acked);
+    if acked.deleted && harness.log_dir.group(group(3)).is_ok() {
+        acked.deleted = false;
+        harness
+            .log_dir
             .delete(group(3))
-            .expect("deletion can be asked for again");
-        promised.deleted = true;
+            .expect("the deletion can be retried");
+        acked.deleted = true;
     }
-    // What the crash left must not be in the way.
+    // Leftovers of the crash must not block further work.
     for id in [1, 2] {
-        let base = rig.append(id, 2, 100).expect("append");
-        promised.log_end.insert(id, base + 2);
+        let base = harness.append(id, 2, 100).expect("append");
+        acked.log_end.insert(id, base + 2);
     }
-    rig.seal(&[1, 2]).expect("seal");
-    check(&rig, &promised);
-    let rig = rig.crash(seed + 1).expect("reopen");
-    check(&rig, &promised);
-    ended
+    harness.seal(&[1, 2]).expect("seal");
+    check(&harness, &acked);
+    let harness = harness.crash(seed + 1).expect("reopen");
+    check(&harness, &acked);
+    completed
 }
 
 #[test]
-fn no_crash_of_the_log_takes_back_what_was_synced() {
-    let ended = (0..)
+fn log_crash_never_loses_synced_entries() {
+    let completed = (0..)
         .find(|ops| crash_after(*ops, false, *ops))
-        .expect("the script ends");
-    assert!(ended > 60, "the script has only {ended} operations");
+        .expect("the script completes");
+    assert!(completed > 60, "the script has only {completed} operations");
 }
 
 #[test]
-fn no_crash_between_two_arrows_of_sealing_loses_or_doubles_anything() {
-    let ended = (0..)
+fn crash_during_sealing_never_loses_or_duplicates_records() {
+    let completed = (0..)
         .find(|ops| crash_after(*ops, true, *ops))
-        .expect("the script ends");
-    assert!(ended > 15, "the script has only {ended} operations");
+        .expect("the script completes");
+    assert!(completed > 15, "the script has only {completed} operations");
 }
 
 #[test]
 fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
     for ops in 0.. {
-        let rig = prepared();
+        let harness = prepared();
         for _ in 0..10 {
-            rig.append(1, 2, 1000).expect("append");
+            harness.append(1, 2, 1000).expect("append");
         }
-        rig.seal(&[1]).expect("seal");
-        rig.seal(&[1]).expect("seal the rest");
-        let (runs, _) = rig.shard.sealed_runs(group(1)).expect("runs");
+        harness.seal(&[1]).expect("seal");
+        harness.seal(&[1]).expect("seal the rest");
+        let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
         let mut kept = Vec::new();
         for run in &runs {
             let keep = &mut |base: Offset, data: &[u8]| {
@@ -156,21 +166,23 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
                 }
                 true
             };
-            rig.shard.scan_run(group(1), run, keep).expect("scan");
+            harness.log_dir.scan_run(group(1), run, keep).expect("scan");
         }
-        let upto = runs.last().expect("a run").next;
-        rig.families.fail_after_ops(rig.families.ops() + ops);
-        let done = rig
-            .shard
+        let upto = runs.last().expect("a run").next_offset;
+        harness
+            .column_families
+            .fail_after_ops(harness.column_families.ops() + ops);
+        let done = harness
+            .log_dir
             .replace_runs(group(1), &runs, kept.clone(), upto)
             .is_ok();
-        let rig = rig.crash(ops).expect("reopen");
-        let (now, cleaned_to) = rig.shard.sealed_runs(group(1)).expect("runs");
-        let bases = |rig: &Rig| -> Vec<i64> {
-            let read = rig.read(1, Offset(0), upto, 1 << 20).expect("read");
+        let harness = harness.crash(ops).expect("reopen");
+        let (now, cleaned_to) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+        let bases = |harness: &Harness| -> Vec<i64> {
+            let read = harness.read(1, Offset(0), upto, 1 << 20).expect("read");
             read.iter().map(|batch| batch.base_offset).collect()
         };
-        let found = bases(&rig);
+        let found = bases(&harness);
         if cleaned_to == upto {
             assert_eq!(
                 found,
@@ -179,21 +191,23 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
             );
             let kept = kept.clone();
             assert!(
-                rig.shard
+                harness
+                    .log_dir
                     .replace_runs(group(1), &now, kept, upto)
-                    .expect("and again")
+                    .expect("compaction can be repeated")
             );
         } else {
             assert_eq!(now, runs);
             assert_eq!(found.len(), 10, "after {ops} operations");
             assert!(
-                rig.shard
+                harness
+                    .log_dir
                     .replace_runs(group(1), &now, kept, upto)
-                    .expect("compaction can be done again")
+                    .expect("compaction can be retried")
             );
-            assert_eq!(bases(&rig).len(), 5);
+            assert_eq!(bases(&harness).len(), 5);
         }
-        rig.check_every_row_is_named(1);
+        harness.check_no_orphans(1);
         if done {
             assert!(ops >= 4, "compaction has only {ops} operations");
             return;

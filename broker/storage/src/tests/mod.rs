@@ -1,8 +1,9 @@
-//! A shard on twins of disk and families: what every crash leaves must be what was promised.
+//! Tests of a log directory on a fake disk and fake column families. Acknowledged data must survive
+//! every crash.
 
 mod crash;
+mod harness;
+mod log_dir;
 mod moving;
 mod replicas;
-mod rig;
-mod shard;
 mod writer;

@@ -1,29 +1,29 @@
-//! A group that moves between two directories, under a crash at every operation of either.
+//! Moves a group between two log directories, with a crash injected at every operation on either.
 
-use super::rig::{Rig, group};
-use millrace_common::ports::GroupId;
+use super::harness::{Harness, group};
 use crate::Error;
-use crate::families::{Families as _, Family};
-use millrace_common::ids::Offset;
+use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::keys;
-use crate::moving::{Aside, Copied, Copies, Failed, settle};
+use crate::moving::{CopyStep, DuplicatePolicy, OfflineReplica, TakeOverError, resolve_moves};
 use crate::rows::MoveId;
 use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 
-/// The group that moves. The others stay where they are, and share everything with it.
+/// The group that moves. The other groups stay put, and share its log and column families.
 const MOVED: u64 = 1;
 
-const COPIES: Copies = Copies::DropOlder { except: GroupId(0) };
+const DUPLICATE_POLICY: DuplicatePolicy = DuplicatePolicy::DropOlder { except: GroupId(0) };
 
-struct Pair {
-    a: Rig,
-    b: Rig,
+struct DirPair {
+    a: Harness,
+    b: Harness,
 }
 
-/// What was promised so far: a crash must not take it back.
+/// The acknowledged state, which must survive a crash.
 #[derive(Clone, Default)]
-struct Promised {
+struct Acknowledged {
     log_end: BTreeMap<u64, Offset>,
     log_start: Offset,
 }
@@ -36,11 +36,11 @@ enum Device {
     FamiliesB,
 }
 
-impl Pair {
-    fn new() -> Pair {
-        let pair = Pair {
-            a: Rig::new(),
-            b: Rig::new(),
+impl DirPair {
+    fn new() -> DirPair {
+        let pair = DirPair {
+            a: Harness::new(),
+            b: Harness::new(),
         };
         pair.a.create(&[MOVED, 2]);
         pair.b.create(&[3]);
@@ -51,155 +51,183 @@ impl Pair {
         match device {
             Device::DiskA => self.a.disk.fail_after_ops(self.a.disk.ops() + ops),
             Device::DiskB => self.b.disk.fail_after_ops(self.b.disk.ops() + ops),
-            Device::FamiliesA => self.a.families.fail_after_ops(self.a.families.ops() + ops),
-            Device::FamiliesB => self.b.families.fail_after_ops(self.b.families.ops() + ops),
+            Device::FamiliesA => self
+                .a
+                .column_families
+                .fail_after_ops(self.a.column_families.ops() + ops),
+            Device::FamiliesB => self
+                .b
+                .column_families
+                .fail_after_ops(self.b.column_families.ops() + ops),
         }
     }
 
-    fn crash(self, seed: u64) -> Pair {
-        let open = |rig: Rig, seed| {
-            rig.crash(seed)
+    fn crash(self, seed: u64) -> DirPair {
+        let open = |harness: Harness, seed| {
+            harness
+                .crash(seed)
                 .unwrap_or_else(|error| panic!("seed {seed}: {error}"))
         };
-        Pair {
+        DirPair {
             a: open(self.a, seed),
             b: open(self.b, seed ^ 0xb),
         }
     }
 
-    fn settle(&self) -> Vec<Aside> {
-        settle(&[&self.a.shard, &self.b.shard], true, COPIES).expect("the directories can be read")
+    fn resolve_moves(&self) -> Vec<OfflineReplica> {
+        resolve_moves(&[&self.a.log_dir, &self.b.log_dir], true, DUPLICATE_POLICY)
+            .expect("the directories can be read")
     }
 
-    /// The directory that holds the group, and the other one.
-    fn sides(&self) -> (&Rig, &Rig) {
-        let here = self.a.shard.group(group(MOVED)).is_ok();
-        let there = self.b.shard.group(group(MOVED)).is_ok();
-        match (here, there) {
+    /// Returns the directory that owns the group, and the other one.
+    fn owner_and_other(&self) -> (&Harness, &Harness) {
+        let in_a = self.a.log_dir.group(group(MOVED)).is_ok();
+        let in_b = self.b.log_dir.group(group(MOVED)).is_ok();
+        match (in_a, in_b) {
             (true, false) => (&self.a, &self.b),
             (false, true) => (&self.b, &self.a),
-            both => panic!("the group must be in one directory, and is in {both:?}"),
+            both => {
+                panic!("the group must be in exactly one directory, but its presence is {both:?}")
+            }
         }
     }
 
     fn set_log_start(&mut self, offset: i64) {
-        for rig in [&mut self.a, &mut self.b] {
-            rig.log_start.insert(group(MOVED), Offset(offset));
+        for harness in [&mut self.a, &mut self.b] {
+            harness.log_start.insert(group(MOVED), Offset(offset));
         }
     }
 }
 
-fn append(rig: &Rig, id: u64, bytes: usize, promised: &mut Promised) -> Result<(), Error> {
-    let base = rig.append(id, 2, bytes)?;
-    promised.log_end.insert(id, base + 2);
+fn append(harness: &Harness, id: u64, bytes: usize, acked: &mut Acknowledged) -> Result<(), Error> {
+    let base = harness.append(id, 2, bytes)?;
+    acked.log_end.insert(id, base + 2);
     Ok(())
 }
 
-fn copy_all(from: &Rig, to: &Rig) -> Result<(), Error> {
-    while to.shard.copy_runs(&from.shard, group(MOVED), &mut |_| ())? != Copied::All {}
+fn copy_all(from: &Harness, to: &Harness) -> Result<(), Error> {
+    while to
+        .log_dir
+        .copy_runs(&from.log_dir, group(MOVED), &mut |_| ())?
+        != CopyStep::Complete
+    {}
     Ok(())
 }
 
-/// One whole move, as the engine does it.
-fn move_over(from: &Rig, to: &Rig, move_id: u64, promised: &mut Promised) -> Result<(), Error> {
+/// Performs a complete move, as the replica engine does.
+fn move_over(
+    from: &Harness,
+    to: &Harness,
+    move_id: u64,
+    acked: &mut Acknowledged,
+) -> Result<(), Error> {
     let id = group(MOVED);
-    to.shard.arrive(id, MoveId(move_id))?;
+    to.log_dir.begin_incoming(id, MoveId(move_id))?;
     copy_all(from, to)?;
     for _ in 0..3 {
-        append(from, MOVED, 1000, promised)?;
-        append(to, 3, 100, promised).or_else(|error| match error {
-            // It lives in the other directory when the group moves back.
-            Error::UnknownGroup(_) => append(from, 3, 100, promised),
+        append(from, MOVED, 1000, acked)?;
+        append(to, 3, 100, acked).or_else(|error| match error {
+            // On the move back, group 3 is in the source directory.
+            Error::UnknownGroup(_) => append(from, 3, 100, acked),
             error => Err(error),
         })?;
     }
     from.seal(&[MOVED])?;
-    from.shard.expire(&from.checkpoint(MOVED))?;
-    append(from, MOVED, 100, promised)?;
+    from.log_dir.expire(&from.checkpoint(MOVED))?;
+    append(from, MOVED, 100, acked)?;
     copy_all(from, to)?;
-    match to.shard.take_over(&from.shard, &from.checkpoint(MOVED)) {
-        Ok(_) => from.shard.delete(id),
-        Err(Failed::Behind) => panic!("nothing has changed since it was copied"),
-        Err(Failed::Kept(error) | Failed::Unknown(error)) => Err(error),
+    match to.log_dir.take_over(&from.log_dir, &from.checkpoint(MOVED)) {
+        Ok(_) => from.log_dir.delete(id),
+        Err(TakeOverError::CopyOutdated) => {
+            panic!("the copy is out of date although the source did not change")
+        }
+        Err(TakeOverError::Aborted(error) | TakeOverError::OutcomeUnknown(error)) => Err(error),
     }
 }
 
-/// Appends, seals, moves there, goes on there, and moves back; stops at the first failure.
-fn script(pair: &mut Pair, promised: &mut Promised) -> Result<(), Error> {
+/// Appends and seals, moves the group to `b`, continues there, and moves it back. Stops at the
+/// first failure.
+fn script(pair: &mut DirPair, acked: &mut Acknowledged) -> Result<(), Error> {
     for _ in 0..12 {
-        append(&pair.a, MOVED, 1000, promised)?;
-        append(&pair.a, 2, 100, promised)?;
+        append(&pair.a, MOVED, 1000, acked)?;
+        append(&pair.a, 2, 100, acked)?;
     }
     pair.a.seal(&[MOVED, 2])?;
-    append(&pair.a, MOVED, 100, promised)?;
+    append(&pair.a, MOVED, 100, acked)?;
     pair.a.seal(&[MOVED])?;
-    append(&pair.a, MOVED, 0, promised)?;
-    // A first try is given up.
-    pair.b.shard.arrive(group(MOVED), MoveId(6))?;
+    append(&pair.a, MOVED, 0, acked)?;
+    // Start a move and abandon it.
+    pair.b.log_dir.begin_incoming(group(MOVED), MoveId(6))?;
     pair.b
-        .shard
-        .copy_runs(&pair.a.shard, group(MOVED), &mut |_| ())?;
-    pair.a.shard.stay(group(MOVED))?;
-    pair.b.shard.discard(group(MOVED))?;
+        .log_dir
+        .copy_runs(&pair.a.log_dir, group(MOVED), &mut |_| ())?;
+    pair.a.log_dir.cancel_leaving(group(MOVED))?;
+    pair.b.log_dir.discard(group(MOVED))?;
     pair.set_log_start(14);
-    promised.log_start = Offset(14);
-    move_over(&pair.a, &pair.b, 7, promised)?;
+    acked.log_start = Offset(14);
+    move_over(&pair.a, &pair.b, 7, acked)?;
     for _ in 0..12 {
-        append(&pair.b, MOVED, 1000, promised)?;
-        append(&pair.a, 2, 1000, promised)?;
+        append(&pair.b, MOVED, 1000, acked)?;
+        append(&pair.a, 2, 1000, acked)?;
     }
     pair.a.seal(&[2])?;
     pair.b.seal(&[MOVED, 3])?;
-    move_over(&pair.b, &pair.a, 8, promised)?;
-    append(&pair.a, MOVED, 1000, promised)?;
+    move_over(&pair.b, &pair.a, 8, acked)?;
+    append(&pair.a, MOVED, 1000, acked)?;
     pair.a.seal(&[MOVED])
 }
 
-fn check(pair: &Pair, promised: &Promised) {
-    for rig in [&pair.a, &pair.b] {
-        assert!(rig.shard.damaged().is_empty(), "{:?}", rig.shard.damaged());
+fn check(pair: &DirPair, acked: &Acknowledged) {
+    for harness in [&pair.a, &pair.b] {
+        assert!(
+            harness.log_dir.corrupt_groups().is_empty(),
+            "{:?}",
+            harness.log_dir.corrupt_groups()
+        );
     }
-    let (owner, other) = pair.sides();
-    check_log(owner, MOVED, promised);
+    let (owner, other) = pair.owner_and_other();
+    check_log(owner, MOVED, acked);
     check_nothing_is_left(other);
-    for (rig, id) in [(&pair.a, 2), (&pair.b, 3)] {
-        check_log(rig, id, promised);
+    for (harness, id) in [(&pair.a, 2), (&pair.b, 3)] {
+        check_log(harness, id, acked);
     }
 }
 
-fn check_log(rig: &Rig, id: u64, promised: &Promised) {
+fn check_log(harness: &Harness, id: u64, acked: &Acknowledged) {
     let (end, found) = (
-        promised.log_end.get(&id).copied().unwrap_or_default(),
-        rig.log_end(id),
+        acked.log_end.get(&id).copied().unwrap_or_default(),
+        harness.log_end(id),
     );
     assert!(
         found >= end && found <= end + 2,
-        "group {id}: {found} is the end, {end} was promised, and one entry more may be there"
+        "group {id}: the log ends at {found}; expected the acknowledged end {end}, or one entry more"
     );
     let from = match id {
-        MOVED => promised.log_start,
+        MOVED => acked.log_start,
         _ => Offset(0),
     };
-    rig.check_dense(id, from.min(found), 3000);
+    harness.check_contiguous(id, from.min(found), 3000);
 }
 
-/// But for records in packed families, which a crash may bring back after any deletion: the next arrival drops them.
-fn check_nothing_is_left(rig: &Rig) {
+/// Checks that no data of the moved group remains. Ignores packed column families, where a crash
+/// can undo a drop. The next incoming copy removes those records.
+fn check_nothing_is_left(harness: &Harness) {
     let id = group(MOVED);
     let mut found = Vec::new();
-    let mut look = |family, from: &[u8], to: &[u8]| {
+    let mut scan_range = |family, from: &[u8], to: &[u8]| {
         let mut push = |key: &[u8], _: &[u8]| {
             found.push((family, key.to_vec()));
             true
         };
-        rig.families
+        harness
+            .column_families
             .scan(family, from, to, 0, &mut push)
             .expect("scan");
     };
     let record = |id| keys::record(group(id), 0, Offset(0));
-    look(keys::record_family(id), &record(MOVED), &record(MOVED + 1));
+    scan_range(keys::record_family(id), &record(MOVED), &record(MOVED + 1));
     let (from, to) = keys::runs_of(id);
-    look(Family::Rows, &from, &to);
+    scan_range(ColumnFamily::Rows, &from, &to);
     for key in [
         keys::group(id),
         keys::arriving(id),
@@ -207,214 +235,247 @@ fn check_nothing_is_left(rig: &Rig) {
         keys::deleting(id),
     ] {
         let end = [&key[..], &[0]].concat();
-        look(Family::Rows, &key, &end);
+        scan_range(ColumnFamily::Rows, &key, &end);
     }
-    assert_eq!(found, [], "of the group that is elsewhere");
+    assert_eq!(found, [], "leftovers of the moved group");
 }
 
-/// One directory alone is opened first: the group must not go on there unless all that was promised is there.
-fn open_one_first(pair: &Pair, seed: u64, promised: &mut Promised) {
-    let (rig, name) = match seed % 4 {
+/// Opens one directory without the other. The group must not resume there unless all acknowledged
+/// records are present.
+fn open_one_first(pair: &DirPair, seed: u64, acked: &mut Acknowledged) {
+    let (harness, name) = match seed % 4 {
         0 => (&pair.a, "a"),
         1 => (&pair.b, "b"),
         _ => return,
     };
-    let aside = settle(&[&rig.shard], false, COPIES).expect("the directory can be read");
-    if rig.shard.group(group(MOVED)).is_err() || !aside.is_empty() {
+    let offline = resolve_moves(&[&harness.log_dir], false, DUPLICATE_POLICY)
+        .expect("the directory can be read");
+    if harness.log_dir.group(group(MOVED)).is_err() || !offline.is_empty() {
         return;
     }
-    let end = promised.log_end.get(&MOVED).copied().unwrap_or_default();
+    let end = acked.log_end.get(&MOVED).copied().unwrap_or_default();
     assert!(
-        rig.log_end(MOVED) >= end,
-        "directory {name} alone goes on although it lacks what was promised"
+        harness.log_end(MOVED) >= end,
+        "the group resumed in directory {name} alone, although it lacks acknowledged records"
     );
-    append(rig, MOVED, 100, promised).expect("it goes on");
+    append(harness, MOVED, 100, acked).expect("the group resumes");
 }
 
-/// Runs the script with a failure after `ops` operations of `device`, crashes, checks, and goes on. True when it did not fail.
+/// Runs the script with a failure after `ops` operations on `device`. Then crashes, verifies, and
+/// continues working. Returns true if the script completed.
 fn crash_after(device: Device, ops: u64, seed: u64) -> bool {
-    let mut pair = Pair::new();
-    let mut promised = Promised::default();
+    let mut pair = DirPair::new();
+    let mut acked = Acknowledged::default();
     pair.fail_after(device, ops);
-    let ended = script(&mut pair, &mut promised).is_ok();
+    let completed = script(&mut pair, &mut acked).is_ok();
     let pair = pair.crash(seed);
-    open_one_first(&pair, seed, &mut promised);
+    open_one_first(&pair, seed, &mut acked);
     let pair = pair.crash(seed + 1);
-    let aside = pair.settle();
-    assert!(aside.is_empty(), "{device:?} after {ops}: {aside:?}");
-    check(&pair, &promised);
-    // What the crash left must not be in the way.
-    let (owner, other) = pair.sides();
-    append(owner, MOVED, 1000, &mut promised).expect("append");
+    let offline = pair.resolve_moves();
+    assert!(offline.is_empty(), "{device:?} after {ops}: {offline:?}");
+    check(&pair, &acked);
+    // Leftovers of the crash must not block further work.
+    let (owner, other) = pair.owner_and_other();
+    append(owner, MOVED, 1000, &mut acked).expect("append");
     owner.seal(&[MOVED]).expect("seal");
-    owner.check_every_row_is_named(MOVED);
+    owner.check_no_orphans(MOVED);
     let id = group(MOVED);
-    other.shard.arrive(id, MoveId(9)).expect("arrive");
+    other
+        .log_dir
+        .begin_incoming(id, MoveId(9))
+        .expect("begin the incoming copy");
     copy_all(owner, other).expect("copy");
     other
-        .shard
-        .take_over(&owner.shard, &owner.checkpoint(MOVED))
-        .expect("it can be moved again");
-    owner.shard.delete(id).expect("delete");
-    other.check_every_row_is_named(MOVED);
-    check(&pair, &promised);
+        .log_dir
+        .take_over(&owner.log_dir, &owner.checkpoint(MOVED))
+        .expect("the group can be moved again");
+    owner.log_dir.delete(id).expect("delete");
+    other.check_no_orphans(MOVED);
+    check(&pair, &acked);
     let pair = pair.crash(seed + 2);
-    assert!(pair.settle().is_empty());
-    check(&pair, &promised);
-    ended
+    assert!(pair.resolve_moves().is_empty());
+    check(&pair, &acked);
+    completed
 }
 
 fn crash_everywhere(device: Device, at_least: u64) {
     for seeds in 0..4 {
-        let ended = (0..)
+        let completed = (0..)
             .find(|ops| crash_after(device, *ops, ops * 5 + seeds))
-            .expect("the script ends");
-        assert!(ended > at_least, "the script has only {ended} operations");
+            .expect("the script completes");
+        assert!(
+            completed > at_least,
+            "the script has only {completed} operations"
+        );
     }
 }
 
 #[test]
-fn no_crash_of_the_log_it_leaves_takes_back_what_was_acknowledged() {
+fn source_log_crash_never_loses_acknowledged_records() {
     crash_everywhere(Device::DiskA, 80);
 }
 
 #[test]
-fn no_crash_of_the_log_it_enters_takes_back_what_was_acknowledged() {
+fn target_log_crash_never_loses_acknowledged_records() {
     crash_everywhere(Device::DiskB, 50);
 }
 
 #[test]
-fn no_crash_of_the_families_it_leaves_loses_or_doubles_anything() {
+fn source_column_family_crash_never_loses_or_duplicates_records() {
     crash_everywhere(Device::FamiliesA, 40);
 }
 
 #[test]
-fn no_crash_of_the_families_it_enters_loses_or_doubles_anything() {
+fn target_column_family_crash_never_loses_or_duplicates_records() {
     crash_everywhere(Device::FamiliesB, 40);
 }
 
-/// Everything but the deletion of what is left behind.
-fn taken_over(promised: &mut Promised) -> Pair {
-    let pair = Pair::new();
+/// Performs a move, except for deleting the group in the source.
+fn taken_over(acked: &mut Acknowledged) -> DirPair {
+    let pair = DirPair::new();
     for _ in 0..12 {
-        append(&pair.a, MOVED, 1000, promised).expect("append");
+        append(&pair.a, MOVED, 1000, acked).expect("append");
     }
     pair.a.seal(&[MOVED]).expect("seal");
-    append(&pair.a, MOVED, 100, promised).expect("append");
+    append(&pair.a, MOVED, 100, acked).expect("append");
     let id = group(MOVED);
-    pair.b.shard.arrive(id, MoveId(7)).expect("arrive");
+    pair.b
+        .log_dir
+        .begin_incoming(id, MoveId(7))
+        .expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
     pair.b
-        .shard
-        .take_over(&pair.a.shard, &pair.a.checkpoint(MOVED))
-        .expect("it is taken over");
+        .log_dir
+        .take_over(&pair.a.log_dir, &pair.a.checkpoint(MOVED))
+        .expect("the takeover succeeds");
     pair
 }
 
 #[test]
-fn of_two_copies_that_nobody_moved_the_one_with_the_newest_member_stays() {
-    let pair = Pair::new();
+fn duplicate_with_the_newest_member_is_kept() {
+    let pair = DirPair::new();
     let copies = [(&pair.a, vec![4, 2]), (&pair.b, vec![1, 2])];
-    for (rig, voters) in copies {
+    for (harness, voters) in copies {
         let new = [(group(7), voters.clone()), (group(8), vec![1, 2])];
-        rig.shard.create(&new).expect("they can be made");
+        harness.log_dir.create(&new).expect("create groups");
     }
-    let aside: Vec<_> = pair.settle().iter().map(|one| one.group).collect();
-    assert_eq!(aside, [group(8); 2], "nothing tells these apart");
-    assert!(pair.a.shard.group(group(7)).is_ok());
-    assert!(pair.b.shard.group(group(7)).is_err());
+    let offline: Vec<_> = pair.resolve_moves().iter().map(|one| one.group).collect();
+    assert_eq!(
+        offline,
+        [group(8); 2],
+        "identical copies cannot be told apart"
+    );
+    assert!(pair.a.log_dir.group(group(7)).is_ok());
+    assert!(pair.b.log_dir.group(group(7)).is_err());
 }
 
 #[test]
-fn a_directory_that_was_left_does_not_go_on_alone() {
-    let mut promised = Promised::default();
-    let pair = taken_over(&mut promised);
-    append(&pair.b, MOVED, 100, &mut promised).expect("append");
+fn source_does_not_resume_a_moved_group_without_the_target() {
+    let mut acked = Acknowledged::default();
+    let pair = taken_over(&mut acked);
+    append(&pair.b, MOVED, 100, &mut acked).expect("append");
     let pair = pair.crash(1);
-    let aside = settle(&[&pair.a.shard], false, COPIES).expect("it can be read");
-    let ids: Vec<_> = aside.iter().map(|aside| aside.group).collect();
+    let offline = resolve_moves(&[&pair.a.log_dir], false, DUPLICATE_POLICY)
+        .expect("the directory is readable");
+    let ids: Vec<_> = offline.iter().map(|offline| offline.group).collect();
     assert_eq!(ids, [group(MOVED)]);
     assert!(
-        settle(&[&pair.b.shard], false, COPIES)
-            .expect("it can be read")
+        resolve_moves(&[&pair.b.log_dir], false, DUPLICATE_POLICY)
+            .expect("the directory is readable")
             .is_empty()
     );
-    assert!(pair.settle().is_empty());
-    assert!(pair.b.shard.group(group(MOVED)).is_ok());
-    check_log(&pair.b, MOVED, &promised);
+    assert!(pair.resolve_moves().is_empty());
+    assert!(pair.b.log_dir.group(group(MOVED)).is_ok());
+    check_log(&pair.b, MOVED, &acked);
     check_nothing_is_left(&pair.a);
 }
 
 #[test]
-fn nothing_is_removed_while_the_owner_may_be_in_a_directory_that_is_missing() {
-    let mut promised = Promised::default();
-    let pair = Pair::new();
-    append(&pair.a, MOVED, 1000, &mut promised).expect("append");
+fn partial_copy_is_kept_while_a_directory_is_missing() {
+    let mut acked = Acknowledged::default();
+    let pair = DirPair::new();
+    append(&pair.a, MOVED, 1000, &mut acked).expect("append");
     let id = group(MOVED);
-    pair.b.shard.arrive(id, MoveId(7)).expect("arrive");
-    let mark = |pair: &Pair| {
+    pair.b
+        .log_dir
+        .begin_incoming(id, MoveId(7))
+        .expect("begin the incoming copy");
+    let has_marker = |pair: &DirPair| {
         let key = keys::arriving(id);
-        let row = pair.b.families.get(Family::Rows, &key);
-        row.expect("it can be read").is_some()
+        let row = pair.b.column_families.get(ColumnFamily::Rows, &key);
+        row.expect("the directory is readable").is_some()
     };
     let pair = pair.crash(1);
-    let alone = settle(&[&pair.b.shard], false, COPIES).expect("it can be read");
-    assert!(alone.is_empty() && mark(&pair));
-    assert!(pair.settle().is_empty());
-    assert!(!mark(&pair), "the owner is there and does not leave");
-    check(&pair, &promised);
+    let alone = resolve_moves(&[&pair.b.log_dir], false, DUPLICATE_POLICY)
+        .expect("the directory is readable");
+    assert!(alone.is_empty() && has_marker(&pair));
+    assert!(pair.resolve_moves().is_empty());
+    assert!(
+        !has_marker(&pair),
+        "the marker is removed once the owner is open and not leaving"
+    );
+    check(&pair, &acked);
 }
 
 #[test]
-fn a_copy_that_fell_behind_is_not_taken_over_and_the_group_goes_on() {
-    let mut promised = Promised::default();
-    let pair = Pair::new();
+fn outdated_copy_is_rejected_and_the_source_resumes() {
+    let mut acked = Acknowledged::default();
+    let pair = DirPair::new();
     for _ in 0..12 {
-        append(&pair.a, MOVED, 1000, &mut promised).expect("append");
+        append(&pair.a, MOVED, 1000, &mut acked).expect("append");
     }
     let id = group(MOVED);
-    pair.b.shard.arrive(id, MoveId(7)).expect("arrive");
+    pair.b
+        .log_dir
+        .begin_incoming(id, MoveId(7))
+        .expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
     pair.a.seal(&[MOVED]).expect("seal");
-    let over = |pair: &Pair| {
+    let take_over = |pair: &DirPair| {
         let checkpoint = pair.a.checkpoint(MOVED);
-        pair.b.shard.take_over(&pair.a.shard, &checkpoint).map(drop)
+        pair.b
+            .log_dir
+            .take_over(&pair.a.log_dir, &checkpoint)
+            .map(drop)
     };
-    assert!(matches!(over(&pair), Err(Failed::Behind)));
-    append(&pair.a, MOVED, 1000, &mut promised).expect("it goes on");
-    pair.a.seal(&[MOVED]).expect("it is sealed as ever");
+    assert!(matches!(take_over(&pair), Err(TakeOverError::CopyOutdated)));
+    append(&pair.a, MOVED, 1000, &mut acked).expect("the group resumes");
+    pair.a.seal(&[MOVED]).expect("sealing still works");
     copy_all(&pair.a, &pair.b).expect("copy");
-    assert!(over(&pair).is_ok());
-    check_log(&pair.b, MOVED, &promised);
+    assert!(take_over(&pair).is_ok());
+    check_log(&pair.b, MOVED, &acked);
 }
 
 #[test]
 fn a_group_that_two_directories_claim_runs_in_neither() {
-    let pair = Pair::new();
+    let pair = DirPair::new();
     pair.b.create(&[MOVED]);
-    let aside = pair.settle();
-    let found: Vec<_> = aside
+    let offline = pair.resolve_moves();
+    let found: Vec<_> = offline
         .iter()
-        .map(|aside| (aside.shard, aside.group))
+        .map(|offline| (offline.log_dir, offline.group))
         .collect();
     assert_eq!(found, [(0, group(MOVED)), (1, group(MOVED))]);
-    assert!(pair.a.shard.group(group(MOVED)).is_ok());
-    assert!(pair.b.shard.group(group(MOVED)).is_ok());
+    assert!(pair.a.log_dir.group(group(MOVED)).is_ok());
+    assert!(pair.b.log_dir.group(group(MOVED)).is_ok());
 }
 
 #[test]
-fn what_log_compaction_rewrites_during_a_move_is_what_arrives() {
-    let mut promised = Promised::default();
-    let pair = Pair::new();
+fn runs_compacted_during_a_move_reach_the_target() {
+    let mut acked = Acknowledged::default();
+    let pair = DirPair::new();
     for _ in 0..10 {
-        append(&pair.a, MOVED, 1000, &mut promised).expect("append");
+        append(&pair.a, MOVED, 1000, &mut acked).expect("append");
     }
     pair.a.seal(&[MOVED]).expect("seal");
     pair.a.seal(&[MOVED]).expect("seal the rest");
     let id = group(MOVED);
-    pair.b.shard.arrive(id, MoveId(7)).expect("arrive");
+    pair.b
+        .log_dir
+        .begin_incoming(id, MoveId(7))
+        .expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
-    let (runs, _) = pair.a.shard.sealed_runs(id).expect("runs");
+    let (runs, _) = pair.a.log_dir.sealed_runs(id).expect("runs");
     let mut kept = Vec::new();
     for run in &runs {
         let keep = &mut |base: Offset, data: &[u8]| {
@@ -423,29 +484,32 @@ fn what_log_compaction_rewrites_during_a_move_is_what_arrives() {
             }
             true
         };
-        pair.a.shard.scan_run(id, run, keep).expect("scan");
+        pair.a.log_dir.scan_run(id, run, keep).expect("scan");
     }
-    let upto = runs.last().expect("a run").next;
+    let upto = runs.last().expect("a run").next_offset;
     let bases: Vec<i64> = kept.iter().map(|(base, ..)| base.0).collect();
     assert!(
         pair.a
-            .shard
+            .log_dir
             .replace_runs(id, &runs, kept, upto)
             .expect("compact")
     );
     copy_all(&pair.a, &pair.b).expect("copy");
     pair.b
-        .shard
-        .take_over(&pair.a.shard, &pair.a.checkpoint(MOVED))
-        .expect("it is taken over");
-    pair.a.shard.delete(id).expect("delete");
+        .log_dir
+        .take_over(&pair.a.log_dir, &pair.a.checkpoint(MOVED))
+        .expect("the takeover succeeds");
+    pair.a.log_dir.delete(id).expect("delete");
     let pair = pair.crash(1);
-    assert!(pair.settle().is_empty());
-    let (arrived, cleaned_to) = pair.b.shard.sealed_runs(id).expect("runs");
-    assert!(arrived.iter().all(|run| run.generation == 1), "{arrived:?}");
+    assert!(pair.resolve_moves().is_empty());
+    let (moved_runs, cleaned_to) = pair.b.log_dir.sealed_runs(id).expect("runs");
+    assert!(
+        moved_runs.iter().all(|run| run.generation == 1),
+        "{moved_runs:?}"
+    );
     assert_eq!(cleaned_to, upto);
     let read = pair.b.read(MOVED, Offset(0), upto, 1 << 20).expect("read");
     let found: Vec<i64> = read.iter().map(|batch| batch.base_offset).collect();
     assert_eq!(found, bases);
-    pair.b.check_every_row_is_named(MOVED);
+    pair.b.check_no_orphans(MOVED);
 }

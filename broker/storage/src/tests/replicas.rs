@@ -1,12 +1,12 @@
-//! What only a replica among others meets: entries that are committed before they are durable, snapshots on their way, groups
-//! that leave and come back, records of others.
+//! Cases that arise only with replication: entries committed before they are locally durable,
+//! staged snapshots, deleted and recreated groups, and imported records.
 
-use super::rig::{Rig, batch, group};
-use millrace_common::ports::{GroupLog as _, Write};
+use super::harness::{Harness, batch, group};
+use crate::import::ImportBatch;
+use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use crate::import::Import;
-use bytes::Bytes;
+use millrace_common::ports::{GroupLog as _, GroupWrite};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 
 fn snapshot(index: u64, next_offset: Offset, log_start: Offset) -> Snapshot {
@@ -29,7 +29,7 @@ fn entry(index: u64, base: Offset, bytes: usize) -> Entry {
     let header = EntryHeader {
         kind: EntryKind::Batches,
         base_offset: base,
-        offsets: 1,
+        offset_count: 1,
         max_timestamp_ms: base.0,
     };
     Entry {
@@ -50,272 +50,321 @@ fn hard_state(commit: u64) -> HardState {
     }
 }
 
-fn assert_sound(rig: &Rig, id: u64) {
-    assert!(rig.shard.damaged().is_empty(), "{:?}", rig.shard.damaged());
-    let start = rig.shard.start(group(id)).expect("the group is there");
+fn assert_consistent(harness: &Harness, id: u64) {
+    assert!(
+        harness.log_dir.corrupt_groups().is_empty(),
+        "{:?}",
+        harness.log_dir.corrupt_groups()
+    );
+    let start = harness
+        .log_dir
+        .start_state(group(id))
+        .expect("the group exists");
     assert!(start.applied + 1 >= start.log.first_index());
     assert!(start.log.hard_state().commit <= start.log.last_index());
 }
 
 #[test]
-fn a_place_in_the_log_is_not_used_again_after_a_crash_took_what_was_there() {
+fn log_position_is_not_reused_after_a_crash() {
     for seed in 0..40 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        rig.append_unsynced(1, 1, 100).expect("append");
-        // Its row says that nothing of it lies before the place where the log ends now.
-        rig.create(&[2]);
-        let rig = rig.crash(seed).expect("reopen");
-        rig.append(2, 2, 0).expect("append");
-        let rig = rig.crash(seed).expect("reopen");
-        assert_eq!(rig.log_end(2), Offset(2), "seed {seed}");
+        let harness = Harness::new();
+        harness.create(&[1]);
+        harness.append_unsynced(1, 1, 100).expect("append");
+        // The new group's row records the current end of the log as the start of its entries.
+        harness.create(&[2]);
+        let harness = harness.crash(seed).expect("reopen");
+        harness.append(2, 2, 0).expect("append");
+        let harness = harness.crash(seed).expect("reopen");
+        assert_eq!(harness.log_end(2), Offset(2), "seed {seed}");
     }
 }
 
 #[test]
-fn what_a_crash_left_of_a_seal_is_swept_although_records_expired_meanwhile() {
-    let mut rig = Rig::new();
-    rig.create(&[1]);
-    rig.append(1, 2, 100).expect("append");
-    rig.seal(&[1]).expect("seal");
-    rig.append(1, 2, 100).expect("append");
-    // The file is ingested, its row is not written.
-    rig.families.fail_after_ops(rig.families.ops() + 1);
-    assert!(rig.seal(&[1]).is_err());
-    rig = rig.crash(1).expect("reopen");
-    rig.log_start.insert(group(1), Offset(2));
-    rig.shard.expire(&rig.checkpoint(1)).expect("expire");
-    rig.append(1, 1, 100).expect("append");
-    rig.seal(&[1]).expect("seal again");
-    assert_eq!(rig.shard.sealed_runs(group(1)).expect("runs").0.len(), 1);
-    rig.check_dense(1, Offset(2), 1 << 20);
+fn orphans_of_a_crashed_seal_are_swept_after_retention() {
+    let mut harness = Harness::new();
+    harness.create(&[1]);
+    harness.append(1, 2, 100).expect("append");
+    harness.seal(&[1]).expect("seal");
+    harness.append(1, 2, 100).expect("append");
+    // Fail after the file is ingested but before its row is written.
+    harness
+        .column_families
+        .fail_after_ops(harness.column_families.ops() + 1);
+    assert!(harness.seal(&[1]).is_err());
+    harness = harness.crash(1).expect("reopen");
+    harness.log_start.insert(group(1), Offset(2));
+    harness
+        .log_dir
+        .expire(&harness.checkpoint(1))
+        .expect("expire");
+    harness.append(1, 1, 100).expect("append");
+    harness.seal(&[1]).expect("seal again");
+    assert_eq!(
+        harness.log_dir.sealed_runs(group(1)).expect("runs").0.len(),
+        1
+    );
+    harness.check_contiguous(1, Offset(2), 1 << 20);
 }
 
 #[test]
 fn a_seal_between_staging_and_installing_a_snapshot_changes_nothing() {
-    let rig = Rig::new();
-    rig.create(&[1]);
-    rig.append(1, 2, 100).expect("append");
-    let before = rig.checkpoint(1);
-    let write = Write {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    harness.append(1, 2, 100).expect("append");
+    let before = harness.checkpoint(1);
+    let write = GroupWrite {
         snapshot: Some(snapshot(50, Offset(90), Offset(90))),
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    rig.shard.start(group(1)).expect("start").log.stage(&write);
-    rig.shard.seal(&[before]).expect("seal");
-    assert_sound(&rig.crash(1).expect("reopen"), 1);
+    harness
+        .log_dir
+        .start_state(group(1))
+        .expect("start")
+        .log
+        .stage(&write);
+    harness.log_dir.seal(&[before]).expect("seal");
+    assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
 #[test]
-fn a_checkpoint_of_a_replica_that_was_deleted_is_not_taken_for_the_next_one() {
-    let rig = Rig::new();
-    rig.create(&[1]);
-    rig.append(1, 2, 100).expect("append");
-    let old = rig.checkpoint(1);
-    rig.shard.delete(group(1)).expect("delete");
-    rig.shard.create(&[(group(1), Vec::new())]).expect("create");
-    rig.shard.seal(&[old]).expect("seal");
-    assert_sound(&rig.crash(1).expect("reopen"), 1);
+fn checkpoint_of_a_deleted_replica_is_not_applied_to_its_successor() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    harness.append(1, 2, 100).expect("append");
+    let old = harness.checkpoint(1);
+    harness.log_dir.delete(group(1)).expect("delete");
+    harness
+        .log_dir
+        .create(&[(group(1), Vec::new())])
+        .expect("create");
+    harness.log_dir.seal(&[old]).expect("seal");
+    assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
 #[test]
-fn a_row_claims_no_commit_beyond_what_was_applied() {
-    let rig = Rig::new();
-    rig.create(&[1]);
-    rig.append(1, 2, 100).expect("append");
-    let checkpoint = rig.checkpoint(1);
-    rig.append(1, 1, 100).expect("append");
-    let mut log = rig.shard.start(group(1)).expect("start").log;
+fn group_row_does_not_commit_unwritten_entries() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    harness.append(1, 2, 100).expect("append");
+    let checkpoint = harness.checkpoint(1);
+    harness.append(1, 1, 100).expect("append");
+    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
     let next = log.last_index() + 1;
-    // A follower learns that an entry is committed before it has written it.
-    log.stage(&Write {
+    // A follower can learn that an entry is committed before it has written it.
+    log.stage(&GroupWrite {
         entries: vec![entry(next, Offset(3), 0)],
-        ..Write::default()
+        ..GroupWrite::default()
     });
     log.note_commit(&hard_state(next));
-    rig.shard.seal(&[checkpoint]).expect("seal");
-    assert_sound(&rig.crash(1).expect("reopen"), 1);
+    harness.log_dir.seal(&[checkpoint]).expect("seal");
+    assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
 #[test]
-fn a_commit_written_before_its_entries_is_no_damage() {
+fn crash_between_entries_and_their_commit_is_not_corruption() {
     for ops in 0..8 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        // The rest of the segment has room for the hard state, not for the entry.
-        rig.append(1, 1, 5000).expect("append");
-        let mut log = rig.shard.start(group(1)).expect("start").log;
+        let harness = Harness::new();
+        harness.create(&[1]);
+        // The rest of the segment has space for the hard state, but not for the entry.
+        harness.append(1, 1, 5000).expect("append");
+        let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
         let next = log.last_index() + 1;
-        let write = Write {
+        let write = GroupWrite {
             entries: vec![entry(next, Offset(1), 9000)],
             hard_state: Some(hard_state(next)),
             snapshot: None,
         };
         log.stage(&write);
-        rig.disk.fail_after_ops(rig.disk.ops() + ops);
-        let _ = rig.shard.append(&[(group(1), write)]);
-        assert_sound(&rig.crash(ops).expect("reopen"), 1);
+        harness.disk.fail_after_ops(harness.disk.ops() + ops);
+        let _ = harness.log_dir.append(&[(group(1), write)]);
+        assert_consistent(&harness.crash(ops).expect("reopen"), 1);
     }
 }
 
 #[test]
-fn a_snapshot_is_installed_without_the_entries_behind_it() {
+fn snapshot_install_survives_losing_the_following_entries() {
     for ops in 0..4 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        let write = Write {
+        let harness = Harness::new();
+        harness.create(&[1]);
+        let write = GroupWrite {
             entries: vec![entry(51, Offset(90), 0)],
             hard_state: Some(hard_state(51)),
             snapshot: Some(snapshot(50, Offset(90), Offset(90))),
         };
-        rig.shard.start(group(1)).expect("start").log.stage(&write);
-        rig.disk.fail_after_ops(rig.disk.ops() + ops);
-        let _ = rig.shard.append(&[(group(1), write)]);
-        assert_sound(&rig.crash(ops).expect("reopen"), 1);
+        harness
+            .log_dir
+            .start_state(group(1))
+            .expect("start")
+            .log
+            .stage(&write);
+        harness.disk.fail_after_ops(harness.disk.ops() + ops);
+        let _ = harness.log_dir.append(&[(group(1), write)]);
+        assert_consistent(&harness.crash(ops).expect("reopen"), 1);
     }
 }
 
 #[test]
-fn what_was_written_in_one_go_before_a_snapshot_is_not_part_of_the_log_behind_it() {
-    let rig = Rig::new();
-    rig.create(&[1]);
-    let mut log = rig.shard.start(group(1)).expect("start").log;
+fn snapshot_discards_earlier_entries_of_the_same_batch() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
     let entries = (2..=4).map(|i| entry(i, Offset(i as i64 - 2), 0)).collect();
-    let old = Write {
+    let old = GroupWrite {
         entries,
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    let new = Write {
+    let new = GroupWrite {
         snapshot: Some(snapshot(3, Offset(2), Offset(2))),
         hard_state: Some(hard_state(3)),
-        ..Write::default()
+        ..GroupWrite::default()
     };
     log.stage(&old);
     log.stage(&new);
     let batch = [(group(1), old), (group(1), new)];
-    rig.shard.append(&batch).expect("append");
-    rig.shard.sync().expect("sync");
-    let rig = rig.crash(1).expect("reopen");
-    assert_sound(&rig, 1);
-    assert_eq!(rig.log_end(1), Offset(2), "entry 4 is of another history");
+    harness.log_dir.append(&batch).expect("append");
+    harness.log_dir.sync().expect("sync");
+    let harness = harness.crash(1).expect("reopen");
+    assert_consistent(&harness, 1);
+    assert_eq!(
+        harness.log_end(1),
+        Offset(2),
+        "entry 4 predates the snapshot and must be discarded"
+    );
 }
 
 #[test]
-fn what_is_replaced_is_not_recycled_before_its_replacement_is_written() {
-    let by_snapshot = Write {
+fn replaced_entries_are_kept_until_their_replacement_is_written() {
+    let by_snapshot = GroupWrite {
         snapshot: Some(snapshot(50, Offset(90), Offset(90))),
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    let by_entries = Write {
+    let by_entries = GroupWrite {
         entries: vec![Entry {
             term: 2,
             ..entry(2, Offset(0), 0)
         }],
-        ..Write::default()
+        ..GroupWrite::default()
     };
     for write in [by_snapshot, by_entries] {
-        let rig = Rig::new();
-        rig.create(&[1, 2]);
+        let harness = Harness::new();
+        harness.create(&[1, 2]);
         for id in [1, 2, 2, 2, 1] {
-            rig.append(id, 1, 5000).expect("append");
+            harness.append(id, 1, 5000).expect("append");
         }
-        rig.shard.start(group(1)).expect("start").log.stage(&write);
-        rig.seal(&[2]).expect("seal");
-        rig.seal(&[2]).expect("seal the rest");
-        let rig = rig.crash(1).expect("reopen");
-        assert_sound(&rig, 1);
-        assert_eq!(rig.log_end(1), Offset(2));
+        harness
+            .log_dir
+            .start_state(group(1))
+            .expect("start")
+            .log
+            .stage(&write);
+        harness.seal(&[2]).expect("seal");
+        harness.seal(&[2]).expect("seal the rest");
+        let harness = harness.crash(1).expect("reopen");
+        assert_consistent(&harness, 1);
+        assert_eq!(harness.log_end(1), Offset(2));
     }
 }
 
 #[test]
-fn what_a_crash_brings_back_of_a_deleted_group_is_not_in_the_way_of_the_next() {
+fn restored_records_of_a_deleted_group_do_not_block_its_successor() {
     for seed in 0..40 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        rig.append(1, 2, 100).expect("append");
-        rig.seal(&[1]).expect("seal");
-        rig.shard.delete(group(1)).expect("delete");
-        let rig = rig.crash(seed).expect("reopen");
-        rig.create(&[1]);
-        rig.append(1, 2, 100).expect("append");
-        rig.seal(&[1])
+        let harness = Harness::new();
+        harness.create(&[1]);
+        harness.append(1, 2, 100).expect("append");
+        harness.seal(&[1]).expect("seal");
+        harness.log_dir.delete(group(1)).expect("delete");
+        let harness = harness.crash(seed).expect("reopen");
+        harness.create(&[1]);
+        harness.append(1, 2, 100).expect("append");
+        harness
+            .seal(&[1])
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-        rig.check_dense(1, Offset(0), 1 << 20);
+        harness.check_contiguous(1, Offset(0), 1 << 20);
     }
 }
 
 #[test]
-fn records_whose_rows_could_not_be_made_durable_are_sealed_once_more_and_not_lost() {
+fn records_are_resealed_after_a_failed_row_flush() {
     for seed in 0..40 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        rig.append(1, 2, 100).expect("append");
-        rig.families.fail_next_flush();
-        assert!(rig.seal(&[1]).is_err());
-        // What it had ingested is swept, and then it fails again.
-        rig.families.fail_after_ops(rig.families.ops() + seed % 6);
-        let _ = rig.seal(&[1]);
-        let rig = rig.crash(seed).expect("reopen");
-        rig.check_dense(1, Offset(0), 1 << 20);
-        rig.append(1, 2, 100).expect("append");
-        rig.seal(&[1]).expect("seal");
-        rig.check_dense(1, Offset(0), 1 << 20);
+        let harness = Harness::new();
+        harness.create(&[1]);
+        harness.append(1, 2, 100).expect("append");
+        harness.column_families.fail_next_flush();
+        assert!(harness.seal(&[1]).is_err());
+        // The retry sweeps the orphaned records and then fails at various points.
+        harness
+            .column_families
+            .fail_after_ops(harness.column_families.ops() + seed % 6);
+        let _ = harness.seal(&[1]);
+        let harness = harness.crash(seed).expect("reopen");
+        harness.check_contiguous(1, Offset(0), 1 << 20);
+        harness.append(1, 2, 100).expect("append");
+        harness.seal(&[1]).expect("seal");
+        harness.check_contiguous(1, Offset(0), 1 << 20);
     }
 }
 
 #[test]
-fn what_is_left_of_entries_that_were_replaced_is_no_damage() {
-    let rig = Rig::new();
-    rig.create(&[1]);
-    let oldest = |rig: &Rig| rig.shard.log.lock().expect("no panic").oldest_segment();
-    let first = oldest(&rig);
-    // Entries 2 and 3 fill a segment, so that 4 lies in the next one; then another leader begins behind entry 1.
+fn partly_recycled_overwritten_entries_are_not_corruption() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    let oldest = |harness: &Harness| {
+        harness
+            .log_dir
+            .log
+            .lock()
+            .expect("lock poisoned")
+            .oldest_segment()
+    };
+    let first = oldest(&harness);
+    // Entries 2 and 3 fill a segment, so entry 4 is in the next one. Then a new leader overwrites
+    // everything after entry 1.
     for _ in 0..3 {
-        rig.append(1, 1, 7000).expect("append");
+        harness.append(1, 1, 7000).expect("append");
     }
-    let replacement = Write {
+    let replacement = GroupWrite {
         entries: vec![Entry {
             term: 2,
             ..entry(2, Offset(0), 0)
         }],
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    let mut log = rig.shard.start(group(1)).expect("start").log;
+    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
     log.stage(&replacement);
-    rig.shard
+    harness
+        .log_dir
         .append(&[(group(1), replacement)])
         .expect("append");
-    rig.shard.sync().expect("sync");
-    rig.create(&[2]);
-    rig.append(2, 1, 0).expect("append");
-    rig.seal(&[2]).expect("seal");
+    harness.log_dir.sync().expect("sync");
+    harness.create(&[2]);
+    harness.append(2, 1, 0).expect("append");
+    harness.seal(&[2]).expect("seal");
     assert!(
-        oldest(&rig) > first,
-        "the first of what was replaced is recycled"
+        oldest(&harness) > first,
+        "the first overwritten entries are recycled"
     );
-    let rig = rig.crash(1).expect("reopen");
-    assert_sound(&rig, 1);
-    assert_eq!(rig.log_end(1), Offset(1));
+    let harness = harness.crash(1).expect("reopen");
+    assert_consistent(&harness, 1);
+    assert_eq!(harness.log_end(1), Offset(1));
 }
 
 #[test]
 fn a_write_of_a_deleted_group_does_not_fail_the_others() {
-    let rig = Rig::new();
-    rig.create(&[1, 2]);
-    rig.shard.delete(group(1)).expect("delete");
-    let late = Write {
+    let harness = Harness::new();
+    harness.create(&[1, 2]);
+    harness.log_dir.delete(group(1)).expect("delete");
+    let late = GroupWrite {
         snapshot: Some(snapshot(50, Offset(90), Offset(90))),
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    rig.shard.append(&[(group(1), late)]).expect("append");
-    rig.append(2, 1, 0).expect("append");
+    harness.log_dir.append(&[(group(1), late)]).expect("append");
+    harness.append(2, 1, 0).expect("append");
 }
 
-fn import(from: i64, to: i64) -> Import {
-    Import {
-        base: Offset(from),
-        next: Offset(to),
+fn import(from: i64, to: i64) -> ImportBatch {
+    ImportBatch {
+        base_offset: Offset(from),
+        next_offset: Offset(to),
         entries: (from..to)
             .map(|base| (Offset(base), batch(Offset(base), 1, 100)))
             .collect(),
@@ -323,147 +372,196 @@ fn import(from: i64, to: i64) -> Import {
 }
 
 #[test]
-fn imported_records_are_read_behind_a_snapshot_and_need_no_second_import() {
-    let rig = Rig::new();
-    rig.create(&[1]);
+fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
+    let harness = Harness::new();
+    harness.create(&[1]);
     let header = SnapshotHeader {
         next_offset: Offset(8),
         log_start: Offset(0),
     };
-    let wanted = rig.shard.import_from(group(1), &header).expect("look");
-    assert_eq!(wanted, Some(Offset(0)));
-    for (made, import) in [
+    let import_start = harness
+        .log_dir
+        .import_start_offset(group(1), &header)
+        .expect("query the import start");
+    assert_eq!(import_start, Some(Offset(0)));
+    for (expect_imported, import) in [
         (true, import(0, 5)),
         (false, import(1, 5)),
         (true, import(3, 8)),
     ] {
-        let done = rig.shard.import_run(group(1), import).expect("import");
-        assert_eq!(done, made);
+        let done = harness
+            .log_dir
+            .import_run(group(1), import)
+            .expect("import");
+        assert_eq!(done, expect_imported);
     }
     assert_eq!(
-        rig.shard.import_from(group(1), &header).expect("look"),
+        harness
+            .log_dir
+            .import_start_offset(group(1), &header)
+            .expect("query the import start"),
         None
     );
-    let write = Write {
+    let write = GroupWrite {
         snapshot: Some(snapshot(50, Offset(8), Offset(0))),
-        ..Write::default()
+        ..GroupWrite::default()
     };
-    rig.shard.start(group(1)).expect("start").log.stage(&write);
-    rig.shard.append(&[(group(1), write)]).expect("install");
-    let rig = rig.crash(1).expect("reopen");
-    rig.append(1, 2, 100).expect("append");
-    rig.check_dense(1, Offset(0), 300);
-    rig.seal(&[1]).expect("seal");
-    rig.check_dense(1, Offset(0), 300);
+    harness
+        .log_dir
+        .start_state(group(1))
+        .expect("start")
+        .log
+        .stage(&write);
+    harness
+        .log_dir
+        .append(&[(group(1), write)])
+        .expect("install");
+    let harness = harness.crash(1).expect("reopen");
+    harness.append(1, 2, 100).expect("append");
+    harness.check_contiguous(1, Offset(0), 300);
+    harness.seal(&[1]).expect("seal");
+    harness.check_contiguous(1, Offset(0), 300);
 }
 
 #[test]
-fn what_was_imported_is_not_sealed_again_when_the_log_catches_up() {
-    let rig = Rig::new();
-    rig.create(&[1]);
+fn imported_records_are_not_sealed_again() {
+    let harness = Harness::new();
+    harness.create(&[1]);
     for _ in 0..3 {
-        rig.append(1, 1, 100).expect("append");
+        harness.append(1, 1, 100).expect("append");
     }
-    rig.shard
+    harness
+        .log_dir
         .import_run(group(1), import(0, 2))
         .expect("import");
-    let rig = rig.crash(1).expect("reopen");
-    rig.append(1, 1, 100).expect("append");
-    rig.seal(&[1]).expect("seal");
-    rig.check_dense(1, Offset(0), 300);
-    let (runs, _) = rig.shard.sealed_runs(group(1)).expect("runs");
-    let ranges: Vec<_> = runs.iter().map(|run| (run.base.0, run.next.0)).collect();
+    let harness = harness.crash(1).expect("reopen");
+    harness.append(1, 1, 100).expect("append");
+    harness.seal(&[1]).expect("seal");
+    harness.check_contiguous(1, Offset(0), 300);
+    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let ranges: Vec<_> = runs
+        .iter()
+        .map(|run| (run.base_offset.0, run.next_offset.0))
+        .collect();
     assert_eq!(ranges, [(0, 2), (2, 4)]);
 }
 
 #[test]
-fn a_crash_in_an_import_leaves_nothing_in_the_way() {
+fn import_can_be_retried_after_a_crash() {
     for ops in 0..3 {
-        let rig = Rig::new();
-        rig.create(&[1]);
-        rig.families.fail_after_ops(rig.families.ops() + ops);
-        assert!(rig.shard.import_run(group(1), import(0, 5)).is_err());
-        let rig = rig.crash(ops).expect("reopen");
-        rig.shard
+        let harness = Harness::new();
+        harness.create(&[1]);
+        harness
+            .column_families
+            .fail_after_ops(harness.column_families.ops() + ops);
+        assert!(harness.log_dir.import_run(group(1), import(0, 5)).is_err());
+        let harness = harness.crash(ops).expect("reopen");
+        harness
+            .log_dir
             .import_run(group(1), import(0, 5))
             .expect("import");
-        rig.append(1, 1, 100).expect("append");
+        harness.append(1, 1, 100).expect("append");
     }
 }
 
-/// All that is exported from `from` on, with the pieces' bounds.
-fn exported(rig: &Rig, from: i64, upto: Offset, max_bytes: u64) -> Option<(Vec<i64>, Vec<Offset>)> {
+/// Exports everything from `from` to `upto`. Returns the base offsets of the entries and the end
+/// offset of each export.
+fn exported(
+    harness: &Harness,
+    from: i64,
+    upto: Offset,
+    max_bytes: u64,
+) -> Option<(Vec<i64>, Vec<Offset>)> {
     let (mut at, mut bounds, mut bases) = (Offset(from), Vec::new(), Vec::new());
     while at < upto {
-        let piece = rig.shard.export(group(1), at, upto, max_bytes);
-        let piece = piece.expect("it is read")?;
-        assert!(piece.base <= at && at < piece.next && piece.next <= upto);
-        let bytes: usize = piece.entries.iter().map(|(_, data)| data.len()).sum();
-        assert!(piece.entries.len() == 1 || bytes as u64 <= max_bytes);
-        bases.extend(piece.entries.iter().map(|(base, _)| base.0));
-        at = piece.next;
+        let chunk = harness.log_dir.export(group(1), at, upto, max_bytes);
+        let chunk = chunk.expect("the read succeeds")?;
+        assert!(chunk.base_offset <= at && at < chunk.next_offset && chunk.next_offset <= upto);
+        let bytes: usize = chunk.entries.iter().map(|(_, data)| data.len()).sum();
+        assert!(chunk.entries.len() == 1 || bytes as u64 <= max_bytes);
+        bases.extend(chunk.entries.iter().map(|(base, _)| base.0));
+        at = chunk.next_offset;
         bounds.push(at);
     }
     Some((bases, bounds))
 }
 
 #[test]
-fn entries_are_exported_whole_once_and_in_order_wherever_they_lie() {
-    let rig = Rig::new();
-    rig.create(&[1]);
+fn export_returns_whole_entries_once_and_in_order() {
+    let harness = Harness::new();
+    harness.create(&[1]);
     let mut entries = Vec::new();
     for n in 0..40 {
-        entries.push(rig.append(1, 3, 400).expect("append").0);
-        // Runs of several sizes, and a tail.
+        entries.push(harness.append(1, 3, 400).expect("append").0);
+        // Create runs of several sizes, and leave an unsealed tail.
         if [1, 2, 20, 30].contains(&n) {
-            rig.seal(&[1]).expect("seal");
+            harness.seal(&[1]).expect("seal");
         }
     }
-    let (runs, _) = rig.shard.sealed_runs(group(1)).expect("there are some");
+    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("list runs");
     assert!(runs.len() >= 4, "{runs:?}");
-    let end = rig.log_end(1);
+    let end = harness.log_end(1);
     for max_bytes in [1, 2_000, 5_000, 1 << 20] {
-        let (bases, bounds) = exported(&rig, 0, end, max_bytes).expect("all is there");
+        let (bases, bounds) = exported(&harness, 0, end, max_bytes).expect("the range exists");
         assert_eq!(bases, entries, "{max_bytes}");
         assert_eq!(bounds.last(), Some(&end));
-        let is_cut_there = |at: &Offset| *at == end || entries.contains(&at.0);
-        assert!(bounds.iter().all(is_cut_there), "{bounds:?}");
+        let is_entry_boundary = |at: &Offset| *at == end || entries.contains(&at.0);
+        assert!(bounds.iter().all(is_entry_boundary), "{bounds:?}");
     }
-    assert_eq!(exported(&rig, 0, end, 1 << 20).expect("there").1, [end]);
-    // From the middle of an entry, which comes whole; and not beyond what is asked for.
+    assert_eq!(
+        exported(&harness, 0, end, 1 << 20)
+            .expect("the range exists")
+            .1,
+        [end]
+    );
+    // An export from the middle of an entry returns the whole entry, and stops at the requested
+    // end.
     for middle in [4, 100] {
-        let (bases, _) = exported(&rig, middle, Offset(111), 1 << 20).expect("there");
+        let (bases, _) =
+            exported(&harness, middle, Offset(111), 1 << 20).expect("the range exists");
         assert_eq!(bases[0], middle - middle % 3);
         assert_eq!(bases.last(), Some(&108));
     }
 }
 
 #[test]
-fn what_the_log_start_has_passed_is_not_exported_as_if_it_had_been_empty() {
-    let mut rig = Rig::new();
-    rig.create(&[1]);
+fn export_below_the_log_start_returns_none() {
+    let mut harness = Harness::new();
+    harness.create(&[1]);
     for _ in 0..10 {
-        rig.append(1, 1, 400).expect("append");
-        rig.seal(&[1]).expect("seal");
+        harness.append(1, 1, 400).expect("append");
+        harness.seal(&[1]).expect("seal");
     }
-    rig.append(1, 1, 400).expect("append");
-    rig.log_start.insert(group(1), Offset(5));
-    rig.shard.expire(&rig.checkpoint(1)).expect("expire");
-    let end = rig.log_end(1);
-    assert_eq!(exported(&rig, 4, end, 1 << 20), None);
+    harness.append(1, 1, 400).expect("append");
+    harness.log_start.insert(group(1), Offset(5));
+    harness
+        .log_dir
+        .expire(&harness.checkpoint(1))
+        .expect("expire");
+    let end = harness.log_end(1);
+    assert_eq!(exported(&harness, 4, end, 1 << 20), None);
     assert_eq!(
-        exported(&rig, 5, end, 1 << 20).expect("there").0,
+        exported(&harness, 5, end, 1 << 20)
+            .expect("the range exists")
+            .0,
         [5, 6, 7, 8, 9, 10]
     );
-    rig.log_start.insert(group(1), end);
-    rig.seal(&[1]).expect("seal");
-    rig.shard.expire(&rig.checkpoint(1)).expect("expire");
-    assert_eq!(exported(&rig, 5, end, 1 << 20), None, "no run, and no tail");
+    harness.log_start.insert(group(1), end);
+    harness.seal(&[1]).expect("seal");
+    harness
+        .log_dir
+        .expire(&harness.checkpoint(1))
+        .expect("expire");
+    assert_eq!(
+        exported(&harness, 5, end, 1 << 20),
+        None,
+        "no run, and no tail"
+    );
 }
 
 #[test]
-fn a_replica_that_imports_what_another_exports_reads_the_same() {
-    let source = Rig::new();
+fn export_and_import_round_trip() {
+    let source = Harness::new();
     source.create(&[1]);
     for n in 0..30 {
         source.append(1, 2, 100).expect("append");
@@ -477,21 +575,27 @@ fn a_replica_that_imports_what_another_exports_reads_the_same() {
         log_start: Offset(0),
     };
     for max_bytes in [1, 3_000, 1 << 20] {
-        let target = Rig::new();
+        let target = Harness::new();
         target
-            .shard
+            .log_dir
             .create(&[(group(1), Vec::new())])
-            .expect("made");
-        while let Some(from) = target.shard.import_from(group(1), &header).expect("look") {
-            let piece = source.shard.export(group(1), from, end, max_bytes);
-            let piece = piece.expect("it is read").expect("it is there");
-            assert!(target.shard.import_run(group(1), piece).expect("import"));
+            .expect("create");
+        while let Some(from) = target
+            .log_dir
+            .import_start_offset(group(1), &header)
+            .expect("query the import start")
+        {
+            let chunk = source.log_dir.export(group(1), from, end, max_bytes);
+            let chunk = chunk.expect("the read succeeds").expect("the range exists");
+            assert!(target.log_dir.import_run(group(1), chunk).expect("import"));
         }
-        let target = target.crash(7).expect("it opens");
-        // Until the snapshot is installed readers look into the log.
-        let all = |rig: &Rig| {
-            let all = rig.shard.export(group(1), Offset(0), end, 1 << 20);
-            all.expect("it is read").expect("it is there").entries
+        let target = target.crash(7).expect("open");
+        // Compare exports, because ordinary reads use the log until the snapshot is installed.
+        let all = |harness: &Harness| {
+            let all = harness.log_dir.export(group(1), Offset(0), end, 1 << 20);
+            all.expect("the read succeeds")
+                .expect("the range exists")
+                .entries
         };
         assert_eq!(all(&target), all(&source), "{max_bytes}");
     }

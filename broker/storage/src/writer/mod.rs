@@ -1,20 +1,24 @@
-//! The log thread of a shard: takes everything that is queued, writes it in one go, syncs once, and tells whose it was.
+//! The log thread of a log directory. It implements group commit: it takes all queued writes,
+//! appends them together, syncs once, and notifies their submitters.
 //!
-//! Groups form while the disk is busy. While it is idle more is waited for only where producers are known to come back together. When the log has outgrown its limit it waits
-//! for the sealer, and with it every producer of this shard: that is the back-pressure of a disk that cannot keep up.
+//! Commit groups form naturally while the disk is busy. When the disk is idle, the thread lingers
+//! for more writes only if producers are known to send at the same time. When the log exceeds its
+//! limit, the thread stalls to let sealing catch up. That delays every producer of this directory,
+//! and is the backpressure of a disk that cannot keep up.
 //!
-//! A large group takes long to write even before it is synced. So a second thread syncs it while the next one is written; a small one has less to gain
-//! from that than a change of threads costs.
+//! A large commit group takes a long time to write even before it is synced, so a second thread
+//! syncs it while the next one is written. For a small group, the thread handoff would cost more
+//! than it saves.
 
-mod company;
+mod linger;
 
-use self::company::{Company, FEW_BYTES};
+use self::linger::{LARGE_GROUP_BYTES, Linger};
 use super::error::Error;
 use super::group_log::GroupLog;
 use super::log;
-use super::shard::Shard;
-use millrace_common::planted;
-use millrace_common::ports::{GroupId, LogStore, Write};
+use super::log_dir::LogDir;
+use millrace_common::injected;
+use millrace_common::ports::{GroupId, GroupWrite, LogStore};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
@@ -22,35 +26,36 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// What one fdatasync covers at most, about. More gains nothing and makes the first one wait.
-pub const GROUP_BYTES: usize = 1 << 20;
+/// The approximate maximum size of a commit group. A larger one gains no throughput and delays its
+/// first write.
+pub const MAX_COMMIT_GROUP_BYTES: usize = 1 << 20;
 
-/// How long one batch waits at most for the sealer when the log is over its limit. Votes and heartbeats' answers wait in the
-/// same queue, so it is well below an election time-out.
+/// The longest that a commit group stalls for sealing. Votes and heartbeat responses wait on the
+/// same queue, so this is well below the election timeout.
 const MAX_STALL: Duration = Duration::from_millis(200);
-const STALL_NAP: Duration = Duration::from_millis(1);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// How often a write that found the disk full is tried again.
-const FULL_RETRY: Duration = Duration::from_millis(100);
+/// The interval between retries of a write that found the disk full.
+const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the disk's free space is looked at while nothing is written.
-const ROOM_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between free space checks while no writes arrive.
+const FREE_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Told, in the order of submission, when a batch is durable or will never be.
+/// Called with a batch's token, in submission order, when the batch is durable or has failed.
 pub type Completion = Arc<dyn Fn(u64, Result<(), Error>) + Send + Sync>;
 
-/// A worker's way to the log thread.
+/// A raft worker's handle for submitting writes to the log thread.
 #[derive(Clone)]
 pub struct Submitter {
     shared: Arc<Shared>,
     completion: Completion,
 }
 
-/// Makes submitters, one for each worker.
+/// Creates one [`Submitter`] for each raft worker.
 #[derive(Clone)]
-pub struct Submitters(Arc<Shared>);
+pub struct SubmitterFactory(Arc<Shared>);
 
-impl Submitters {
+impl SubmitterFactory {
     pub fn submitter(&self, completion: Completion) -> Submitter {
         Submitter {
             shared: self.0.clone(),
@@ -61,58 +66,59 @@ impl Submitters {
 
 struct Batch {
     token: u64,
-    writes: Vec<(GroupId, Write)>,
+    writes: Vec<(GroupId, GroupWrite)>,
     bytes: usize,
     completion: Completion,
 }
 
 struct Shared {
-    shard: Arc<Shard>,
+    log_dir: Arc<LogDir>,
     queue: Mutex<Queue>,
-    /// For the log thread: more is queued, or a sync has ended.
+    /// Wakes the log thread when more is queued or a sync has finished.
     changed: Condvar,
-    /// For the thread that syncs.
+    /// Wakes the sync thread when a commit group has been written.
     written: Condvar,
-    under_way: Mutex<UnderWay>,
-    /// How far [`Shard::written_bytes`] may get; `u64::MAX` when it does not matter.
+    in_flight: Mutex<InFlight>,
+    /// Writes stall while [`LogDir::written_bytes`] exceeds this value. `u64::MAX` means no limit.
     allowance: AtomicU64,
-    /// The first one: after it nothing is written any more.
+    /// The first write or sync error. Nothing is written after it.
     failure: OnceLock<Error>,
-    /// Who is to hear of it.
-    tell: Mutex<Option<Tell>>,
+    /// Called once, with the first error.
+    on_failure: Mutex<Option<FailureCallback>>,
 }
 
-type Tell = Box<dyn FnOnce(&Error) + Send>;
+type FailureCallback = Box<dyn FnOnce(&Error) + Send>;
 
 #[derive(Default)]
 struct Queue {
-    /// Bounded by the workers: each has only so many batches in flight.
+    /// Bounded, because each worker limits its batches in flight.
     batches: VecDeque<Batch>,
-    /// While the log thread waits for company, less is not worth waking it.
+    /// While the log thread lingers, it is woken only when this many bytes are queued.
     awaited_bytes: usize,
     stopping: bool,
-    /// The group that is to be synced next by the other thread, and whether that is at one.
-    written: Option<Group>,
+    /// The next commit group for the sync thread, and whether that thread is currently syncing one.
+    written: Option<CommitGroup>,
     is_syncing: bool,
-    /// No more will be written.
-    has_ended: bool,
+    /// Set once the log thread has exited.
+    writer_exited: bool,
 }
 
-/// What is written and synced in one go.
-struct Group {
+/// Batches that are written and synced together.
+struct CommitGroup {
     tokens: Vec<(u64, Completion)>,
-    writes: Vec<(GroupId, Write)>,
+    writes: Vec<(GroupId, GroupWrite)>,
     bytes: usize,
 }
 
-/// The groups that are taken and not told of yet, and since when the first of them has kept the disk.
+/// The number of commit groups being written or synced, and since when the oldest has been
+/// occupying the disk.
 #[derive(Default)]
-struct UnderWay {
+struct InFlight {
     groups: usize,
     since: Option<Instant>,
 }
 
-/// The threads; they end, after all that is queued, when this is dropped.
+/// Owns the log thread and the sync thread. Dropping it finishes all queued writes and joins both.
 pub struct LogThread {
     shared: Arc<Shared>,
     writes: Option<JoinHandle<()>>,
@@ -120,25 +126,25 @@ pub struct LogThread {
 }
 
 impl LogThread {
-    /// `failed` is called, once, when a write or a sync has failed.
+    /// Starts the threads. `on_failure` is called once if a write or sync fails.
     pub fn spawn(
-        shard: Arc<Shard>,
+        log_dir: Arc<LogDir>,
         directory: &str,
-        failed: impl FnOnce(&Error) + Send + 'static,
+        on_failure: impl FnOnce(&Error) + Send + 'static,
     ) -> std::io::Result<LogThread> {
         let shared = Arc::new(Shared {
-            shard,
+            log_dir,
             queue: Mutex::default(),
             changed: Condvar::new(),
             written: Condvar::new(),
-            under_way: Mutex::default(),
+            in_flight: Mutex::default(),
             allowance: AtomicU64::new(u64::MAX),
             failure: OnceLock::new(),
-            tell: Mutex::new(Some(Box::new(failed))),
+            on_failure: Mutex::new(Some(Box::new(on_failure))),
         });
         let spawn = |name: &str, run: fn(&Shared)| {
             let inner = shared.clone();
-            // One of several directories fills up or fails; each line says which.
+            // Log directories fill up or fail independently, so each log line names the directory.
             let span = tracing::error_span!("directory", path = directory);
             std::thread::Builder::new()
                 .name(format!("{name} {directory}"))
@@ -154,29 +160,30 @@ impl LogThread {
         Ok(threads)
     }
 
-    /// What workers are given to reach this thread.
-    pub fn submitters(&self) -> Submitters {
-        Submitters(self.shared.clone())
+    /// Returns the factory from which workers get their submitters.
+    pub fn submitters(&self) -> SubmitterFactory {
+        SubmitterFactory(self.shared.clone())
     }
 
-    /// Whether a write or a sync failed: from then on nothing is written any more.
+    /// Returns true if a write or sync has failed. Nothing is written after that.
     pub fn has_failed(&self) -> bool {
         self.shared.failure.get().is_some()
     }
 
-    /// Somebody else found the log failed.
-    pub fn failed(&self, error: &Error) {
+    /// Marks the log as failed because of an error detected outside these threads.
+    pub fn mark_failed(&self, error: &Error) {
         self.shared.fail(error);
     }
 
-    /// For how long the write that is under way has been. Of a disk that hangs nothing else is heard.
-    pub fn writing_for(&self) -> Duration {
-        let since = self.shared.under_way.lock().expect(LOCK).since;
+    /// Returns how long the current write has been in progress. This is the only sign of a hung
+    /// disk.
+    pub fn current_write_duration(&self) -> Duration {
+        let since = self.shared.in_flight.lock().expect(LOCK_POISONED).since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Returns when all that was queued before is written, or could not be; false when that takes too long.
-    pub fn drain(&self, patience: Duration) -> bool {
+    /// Waits until all previously queued writes have completed or failed. Returns false on timeout.
+    pub fn drain(&self, timeout: Duration) -> bool {
         let (done, wait) = channel();
         let batch = Batch {
             token: 0,
@@ -186,15 +193,16 @@ impl LogThread {
                 let _ = done.send(());
             }),
         };
-        let mut queue = self.shared.queue.lock().expect(LOCK);
+        let mut queue = self.shared.queue.lock().expect(LOCK_POISONED);
         queue.batches.push_back(batch);
         drop(queue);
         self.shared.changed.notify_all();
-        wait.recv_timeout(patience).is_ok()
+        wait.recv_timeout(timeout).is_ok()
     }
 
-    /// Beyond so many [`Shard::written_bytes`] records wait for the sealer.
-    pub fn allow(&self, written_bytes: Option<u64>) {
+    /// Sets the value of [`LogDir::written_bytes`] above which writes of records stall for sealing.
+    /// `None` removes the limit.
+    pub fn set_write_allowance(&self, written_bytes: Option<u64>) {
         let allowance = written_bytes.unwrap_or(u64::MAX);
         self.shared.allowance.store(allowance, Ordering::Relaxed);
     }
@@ -202,12 +210,12 @@ impl LogThread {
 
 impl Drop for LogThread {
     fn drop(&mut self) {
-        self.shared.queue.lock().expect(LOCK).stopping = true;
+        self.shared.queue.lock().expect(LOCK_POISONED).stopping = true;
         self.shared.changed.notify_all();
         if let Some(thread) = self.writes.take() {
             let _ = thread.join();
         }
-        self.shared.queue.lock().expect(LOCK).has_ended = true;
+        self.shared.queue.lock().expect(LOCK_POISONED).writer_exited = true;
         self.shared.written.notify_all();
         if let Some(thread) = self.syncs.take() {
             let _ = thread.join();
@@ -218,7 +226,7 @@ impl Drop for LogThread {
 impl LogStore for Submitter {
     type Log = GroupLog;
 
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, Write)>) {
+    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
         let entries = writes.iter().flat_map(|(_, write)| &write.entries);
         let bytes = entries.map(|entry| entry.data.len()).sum();
         let batch = Batch {
@@ -227,23 +235,23 @@ impl LogStore for Submitter {
             bytes,
             completion: self.completion.clone(),
         };
-        let mut queue = self.shared.queue.lock().expect(LOCK);
+        let mut queue = self.shared.queue.lock().expect(LOCK_POISONED);
         queue.batches.push_back(batch);
-        let wakes = queue.is_due() && queue.bytes() >= queue.awaited_bytes;
+        let should_wake = queue.should_write() && queue.bytes() >= queue.awaited_bytes;
         drop(queue);
-        if wakes {
+        if should_wake {
             self.shared.changed.notify_all();
         }
     }
 }
 
-const LOCK: &str = "no holder of this lock panics";
+const LOCK_POISONED: &str = "lock poisoned";
 
-/// The log thread.
+/// The main loop of the log thread.
 fn write_queued(shared: &Shared) {
-    let mut company = Company::default();
-    while let Some(group) = next_group(shared, &mut company) {
-        let began = Instant::now();
+    let mut linger = Linger::default();
+    while let Some(group) = next_group(shared, &mut linger) {
+        let started = Instant::now();
         shared.begin();
         if shared.failure.get().is_none() {
             stall(shared, group.bytes);
@@ -251,89 +259,91 @@ fn write_queued(shared: &Shared) {
                 shared.fail(&error);
             }
         }
-        if group.bytes < FEW_BYTES {
+        if group.bytes < LARGE_GROUP_BYTES {
             finish(shared, group);
         } else {
-            let mut queue = shared.queue.lock().expect(LOCK);
+            let mut queue = shared.queue.lock().expect(LOCK_POISONED);
             while queue.written.is_some() {
-                queue = shared.changed.wait(queue).expect(LOCK);
+                queue = shared.changed.wait(queue).expect(LOCK_POISONED);
             }
             queue.written = Some(group);
             drop(queue);
             shared.written.notify_one();
         }
-        company.took = began.elapsed();
+        linger.last_write_duration = started.elapsed();
     }
 }
 
-/// The thread that syncs what the log thread leaves to it.
+/// The main loop of the sync thread, which syncs the large commit groups.
 fn sync_written(shared: &Shared) {
-    let mut queue = shared.queue.lock().expect(LOCK);
+    let mut queue = shared.queue.lock().expect(LOCK_POISONED);
     loop {
         if let Some(group) = queue.written.take() {
             queue.is_syncing = true;
             drop(queue);
             shared.changed.notify_all();
             finish(shared, group);
-            queue = shared.queue.lock().expect(LOCK);
+            queue = shared.queue.lock().expect(LOCK_POISONED);
             queue.is_syncing = false;
             shared.changed.notify_all();
-        } else if queue.has_ended {
+        } else if queue.writer_exited {
             return;
         } else {
-            queue = shared.written.wait(queue).expect(LOCK);
+            queue = shared.written.wait(queue).expect(LOCK_POISONED);
         }
     }
 }
 
-/// Makes a group durable, and tells whose it was. One after the other, in the order in which they were written.
-fn finish(shared: &Shared, group: Group) {
+/// Syncs a commit group and notifies its submitters. Groups are finished one at a time, in write
+/// order.
+fn finish(shared: &Shared, group: CommitGroup) {
     let result = match shared.failure.get() {
         Some(error) => Err(error.clone()),
-        None => sync(&shared.shard).inspect_err(|error| shared.fail(error)),
+        None => sync(&shared.log_dir).inspect_err(|error| shared.fail(error)),
     };
     if result.is_ok() {
-        shared.shard.remember(&group.writes);
+        shared.log_dir.cache_entries(&group.writes);
     }
     shared.end();
-    // Every time: a fast disk fills up between two looks of a clock, and this costs nothing beside a sync.
-    shared.shard.refresh_room();
+    // Check after every group. A fast disk can fill up between periodic checks, and the cost is
+    // negligible next to a sync.
+    shared.log_dir.refresh_free_space();
     for (token, completion) in group.tokens {
         completion(token, result.clone());
     }
 }
 
-fn sync(shard: &Shard) -> Result<(), Error> {
-    if planted::leaves_unsynced() {
+fn sync(log_dir: &LogDir) -> Result<(), Error> {
+    if injected::should_skip_sync() {
         return Ok(());
     }
-    let began = Instant::now();
-    shard.sync()?;
-    shard.sync_took(began.elapsed());
+    let started = Instant::now();
+    log_dir.sync()?;
+    log_dir.record_sync_time(started.elapsed());
     Ok(())
 }
 
 impl Shared {
     fn begin(&self) {
-        let mut under_way = self.under_way.lock().expect(LOCK);
-        under_way.groups += 1;
-        under_way.since.get_or_insert_with(Instant::now);
+        let mut in_flight = self.in_flight.lock().expect(LOCK_POISONED);
+        in_flight.groups += 1;
+        in_flight.since.get_or_insert_with(Instant::now);
     }
 
     fn end(&self) {
-        let mut under_way = self.under_way.lock().expect(LOCK);
-        under_way.groups -= 1;
-        under_way.since = (under_way.groups > 0).then(Instant::now);
+        let mut in_flight = self.in_flight.lock().expect(LOCK_POISONED);
+        in_flight.groups -= 1;
+        in_flight.since = (in_flight.groups > 0).then(Instant::now);
     }
 
     fn fail(&self, error: &Error) {
         if self.failure.set(error.clone()).is_err() {
             return;
         }
-        tracing::error!(%error, "log shard failed, its partitions go offline");
-        let tell = self.tell.lock().expect(LOCK).take();
-        if let Some(tell) = tell {
-            tell(error);
+        tracing::error!(%error, "log directory failed, its partitions go offline");
+        let on_failure = self.on_failure.lock().expect(LOCK_POISONED).take();
+        if let Some(on_failure) = on_failure {
+            on_failure(error);
         }
     }
 }
@@ -343,78 +353,87 @@ impl Queue {
         self.batches.iter().map(|batch| batch.bytes).sum()
     }
 
-    /// While the disk is busy only what takes long to write is written ahead: the rest is better written in one go with what comes meanwhile.
-    fn is_due(&self) -> bool {
+    /// Returns true if the log thread should write now. While a sync is in progress, only large
+    /// groups are written ahead. Small ones are better combined with the writes that arrive in the
+    /// meantime.
+    fn should_write(&self) -> bool {
         let is_disk_busy = self.written.is_some() || self.is_syncing;
-        !self.batches.is_empty() && (!is_disk_busy || self.bytes() >= FEW_BYTES)
+        !self.batches.is_empty() && (!is_disk_busy || self.bytes() >= LARGE_GROUP_BYTES)
     }
 }
 
-/// Everything that is queued, up to a group's size; `None` when stopping and nothing is left.
-fn next_group(shared: &Shared, company: &mut Company) -> Option<Group> {
-    let mut queue = shared.queue.lock().expect(LOCK);
-    let (since, expected) = (Instant::now(), company.bytes + queue.bytes());
-    while !queue.is_due() {
+/// Waits for queued batches and takes up to [`MAX_COMMIT_GROUP_BYTES`] of them. Returns `None` when
+/// stopping with an empty queue.
+fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
+    let mut queue = shared.queue.lock().expect(LOCK_POISONED);
+    let (since, expected) = (Instant::now(), linger.last_group_bytes + queue.bytes());
+    while !queue.should_write() {
         if queue.stopping && queue.batches.is_empty() {
             return None;
         }
         let (guard, timeout) = shared
             .changed
-            .wait_timeout(queue, ROOM_INTERVAL)
-            .expect(LOCK);
+            .wait_timeout(queue, FREE_SPACE_CHECK_INTERVAL)
+            .expect(LOCK_POISONED);
         queue = guard;
         if timeout.timed_out() && queue.batches.is_empty() {
             drop(queue);
-            shared.shard.refresh_room();
-            queue = shared.queue.lock().expect(LOCK);
+            shared.log_dir.refresh_free_space();
+            queue = shared.queue.lock().expect(LOCK_POISONED);
         }
     }
-    queue = company.gather(shared, queue, expected, since);
+    queue = linger.wait_for_more(shared, queue, expected, since);
     let (mut tokens, mut writes, mut bytes) = (Vec::new(), Vec::new(), 0);
-    while bytes < GROUP_BYTES
+    while bytes < MAX_COMMIT_GROUP_BYTES
         && let Some(batch) = queue.batches.pop_front()
     {
         bytes += batch.bytes;
         tokens.push((batch.token, batch.completion));
         writes.extend(batch.writes);
     }
-    company.bytes = bytes;
-    Some(Group {
+    linger.last_group_bytes = bytes;
+    Some(CommitGroup {
         tokens,
         writes,
         bytes,
     })
 }
 
-fn write(shared: &Shared, writes: &[(GroupId, Write)]) -> Result<(), Error> {
+fn write(shared: &Shared, writes: &[(GroupId, GroupWrite)]) -> Result<(), Error> {
     loop {
-        match shared.shard.append(writes) {
+        match shared.log_dir.append(writes) {
             Ok(()) => return Ok(()),
-            // Nothing was written. Space may come back; until then nobody is told that anything is safe.
+            // Nothing was written. Retry until space is available, and acknowledge nothing in the
+            // meantime.
             Err(Error::Log(error @ log::Error::Full { .. })) => {
-                if shared.queue.lock().expect(LOCK).stopping {
+                if shared.queue.lock().expect(LOCK_POISONED).stopping {
                     return Err(Error::Log(error));
                 }
-                shared.shard.refresh_room();
-                std::thread::sleep(FULL_RETRY);
+                shared.log_dir.refresh_free_space();
+                std::thread::sleep(DISK_FULL_RETRY_INTERVAL);
             }
             Err(error) => return Err(error),
         }
     }
 }
 
-/// Waits while the log is over its limit, or has written more than the sealer allows.
+/// Waits while the log is over its size limit or has written more than sealing allows, for at most
+/// [`MAX_STALL`].
 fn stall(shared: &Shared, bytes: usize) {
-    let shard = &shared.shard;
-    // Votes and terms are no load.
-    let is_ahead = || bytes > 0 && shard.written_bytes() > shared.allowance.load(Ordering::Relaxed);
-    let must_wait = || is_ahead() || shard.log_bytes() > shard.options().log_limit_bytes;
+    let log_dir = &shared.log_dir;
+    // Writes without records, such as votes and term changes, are exempt from the allowance.
+    let is_ahead =
+        || bytes > 0 && log_dir.written_bytes() > shared.allowance.load(Ordering::Relaxed);
+    let must_wait = || is_ahead() || log_dir.log_bytes() > log_dir.options().log_limit_bytes;
     if !must_wait() {
         return;
     }
-    let began = Instant::now();
-    while must_wait() && began.elapsed() < MAX_STALL && !shared.queue.lock().expect(LOCK).stopping {
-        std::thread::sleep(STALL_NAP);
+    let started = Instant::now();
+    while must_wait()
+        && started.elapsed() < MAX_STALL
+        && !shared.queue.lock().expect(LOCK_POISONED).stopping
+    {
+        std::thread::sleep(STALL_POLL_INTERVAL);
     }
-    shard.counters.stalled(began.elapsed());
+    log_dir.counters.stalled(started.elapsed());
 }

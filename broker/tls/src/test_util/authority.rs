@@ -1,4 +1,4 @@
-//! An authority and the certificates that it signs, made anew for each test.
+//! A certificate authority for TLS tests. Each test generates its own CA and certificates.
 
 use std::path::Path;
 
@@ -7,59 +7,66 @@ use rcgen::{
     date_time_ymd,
 };
 
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
-    /// What who believes it has in `ssl.truststore.location`.
+    /// The CA certificate, as stored in the file at `ssl.truststore.location`.
     pub pem: String,
 }
 
-/// What differs from a certificate that is fine.
-#[allow(dead_code, reason = "not every test has them all")]
+/// A deliberate defect in a generated certificate.
+#[allow(dead_code, reason = "not every test uses every variant")]
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Flaw {
+pub enum CertificateFlaw {
     None,
     Expired,
-    /// It is a user's.
-    OnlyForClients,
+    /// The certificate allows client authentication only, like a user's certificate.
+    ClientAuthOnly,
 }
 
-impl Authority {
-    pub fn new(name: &str) -> Authority {
-        let mut params = CertificateParams::new(Vec::new()).expect("no names are fine");
+impl CertificateAuthority {
+    pub fn new(name: &str) -> CertificateAuthority {
+        let mut params = CertificateParams::new(Vec::new()).expect("an empty name list is valid");
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        let pem = params.self_signed(&key).expect("it signs itself").pem();
-        Authority {
+        let key = KeyPair::generate().expect("generate CA key");
+        let pem = params
+            .self_signed(&key)
+            .expect("self-sign CA certificate")
+            .pem();
+        CertificateAuthority {
             issuer: Issuer::new(params, key),
             pem,
         }
     }
 
-    /// What a broker at `host` has in `ssl.keystore.location`.
-    pub fn sign(&self, host: &str, flaw: Flaw) -> String {
-        let mut params = CertificateParams::new(vec![host.to_owned()]).expect("a host");
+    /// Returns a private key and a signed certificate for a broker at `host`, as stored in the file
+    /// at `ssl.keystore.location`.
+    pub fn sign(&self, host: &str, flaw: CertificateFlaw) -> String {
+        let mut params = CertificateParams::new(vec![host.to_owned()]).expect("valid host name");
         params.extended_key_usages = match flaw {
-            Flaw::OnlyForClients => vec![ExtendedKeyUsagePurpose::ClientAuth],
+            CertificateFlaw::ClientAuthOnly => vec![ExtendedKeyUsagePurpose::ClientAuth],
             _ => vec![
                 ExtendedKeyUsagePurpose::ClientAuth,
                 ExtendedKeyUsagePurpose::ServerAuth,
             ],
         };
-        if flaw == Flaw::Expired {
+        if flaw == CertificateFlaw::Expired {
             params.not_after = date_time_ymd(2020, 2, 2);
         }
-        let key = KeyPair::generate().expect("a key");
-        let signed = params.signed_by(&key, &self.issuer).expect("it signs");
+        let key = KeyPair::generate().expect("generate key");
+        let signed = params
+            .signed_by(&key, &self.issuer)
+            .expect("sign certificate");
         format!("{}{}", key.serialize_pem(), signed.pem())
     }
 
-    /// Settings of a listener, with files for them in `folder`.
-    #[allow(dead_code, reason = "some tests have no settings")]
-    pub fn settings(&self, folder: &Path, keystore: &str) -> String {
-        let (keys, trusted) = (folder.join("keystore.pem"), folder.join("truststore.pem"));
-        std::fs::write(&keys, keystore).expect("written");
-        std::fs::write(&trusted, &self.pem).expect("written");
+    /// Writes the keystore and truststore to `dir` and returns the listener settings that refer to
+    /// them.
+    #[allow(dead_code, reason = "not every test uses settings")]
+    pub fn settings(&self, dir: &Path, keystore: &str) -> String {
+        let (keys, trusted) = (dir.join("keystore.pem"), dir.join("truststore.pem"));
+        std::fs::write(&keys, keystore).expect("write keystore");
+        std::fs::write(&trusted, &self.pem).expect("write truststore");
         format!(
             "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
             keys.display(),

@@ -11,7 +11,7 @@ pub fn settings(keystore: String, truststore: String) -> TlsSettings {
         keystore: Pem::Text(keystore),
         key_password: None,
         truststore: Pem::Text(truststore),
-        checks_hosts: true,
+        verifies_hostnames: true,
     }
 }
 
@@ -24,5 +24,5 @@ pub fn certificate(pem: &str) -> rustls::pki_types::CertificateDer<'static> {
     let sections = super::pem::sections(pem).expect("it is PEM");
     let mut sections = sections.into_iter();
     let found = sections.find(|one| one.label == "CERTIFICATE");
-    found.expect("it has one").der.into()
+    found.expect("the PEM has a certificate").der.into()
 }

@@ -14,15 +14,20 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Produce BOOTSTRAP JOURNAL NAME TOPICS RATE: the Java client's idempotent producer, another one every so often. role.py has the numbers' reasons. */
+/**
+ * Usage: Produce BOOTSTRAP JOURNAL NAME TOPICS RATE
+ *
+ * <p>Runs an idempotent Java producer, and periodically replaces it with a new instance. The
+ * constants are explained in worker.py.
+ */
 final class Produce {
     private static final int VALUE_BYTES = 64;
-    private static final int VALUE_MORE_BYTES = 512;
+    private static final int VALUE_EXTRA_BYTES = 512;
     private static final int PENDING_LIMIT = 400;
-    private static final int[] DELIVERY_S = {11, 120, 120, 120};
-    private static final int REQUEST_S = 10;
-    private static final int REOPEN_S = 15;
-    private static final int REOPEN_MORE_S = 25;
+    private static final int[] DELIVERY_TIMEOUT_S = {11, 120, 120, 120};
+    private static final int REQUEST_TIMEOUT_S = 10;
+    private static final int LIFETIME_S = 15;
+    private static final int LIFETIME_EXTRA_S = 25;
 
     private record Partition(String topic, int number) {
         String name() {
@@ -30,23 +35,24 @@ final class Produce {
         }
     }
 
-    private static volatile boolean leaving;
+    private static volatile boolean stopping;
     private static PrintWriter journal;
 
     private Produce() {}
 
     public static void main(String[] arguments) throws Exception {
-        Thread end = new Thread(() -> {
+        Thread stdinWatcher = new Thread(() -> {
             try {
                 System.in.readAllBytes();
-            } catch (IOException gone) {
-                // As good as its end.
+            } catch (IOException ignored) {
+                // Treat a read error like the end of the input.
             }
-            leaving = true;
+            stopping = true;
         });
-        end.setDaemon(true);
-        end.start();
-        journal = new PrintWriter(Files.newBufferedWriter(Path.of(arguments[1]), StandardOpenOption.CREATE, StandardOpenOption.APPEND));
+        stdinWatcher.setDaemon(true);
+        stdinWatcher.start();
+        journal = new PrintWriter(Files.newBufferedWriter(
+                Path.of(arguments[1]), StandardOpenOption.CREATE, StandardOpenOption.APPEND));
         List<Partition> partitions = new ArrayList<>();
         for (String topic : arguments[3].split(",")) {
             String[] parts = topic.split(":");
@@ -55,22 +61,33 @@ final class Produce {
             }
         }
         double rate = Double.parseDouble(arguments[4]);
-        for (int life = 0; !leaving; life++) {
-            live(arguments[0], arguments[2] + "." + life, partitions, rate);
+        for (int session = 0; !stopping; session++) {
+            runSession(arguments[0], arguments[2] + "." + session, partitions, rate);
         }
         journal.flush();
     }
 
-    private static void live(String bootstrap, String name, List<Partition> partitions, double rate) throws InterruptedException {
+    private static void runSession(
+            String bootstrap, String name, List<Partition> partitions, double rate)
+            throws InterruptedException {
         Random random = new Random();
         Map<String, Object> settings = Map.of(
-                "bootstrap.servers", bootstrap, "enable.idempotence", true, "acks", "all", "linger.ms", 5, "request.timeout.ms", REQUEST_S * 1000,
-                "delivery.timeout.ms", DELIVERY_S[random.nextInt(DELIVERY_S.length)] * 1000, "max.block.ms", 5000, "metadata.max.age.ms", 5000);
+                "bootstrap.servers", bootstrap,
+                "enable.idempotence", true,
+                "acks", "all",
+                "linger.ms", 5,
+                "request.timeout.ms", REQUEST_TIMEOUT_S * 1000,
+                "delivery.timeout.ms",
+                        DELIVERY_TIMEOUT_S[random.nextInt(DELIVERY_TIMEOUT_S.length)] * 1000,
+                "max.block.ms", 5000,
+                "metadata.max.age.ms", 5000);
         int[] next = new int[partitions.size()];
         AtomicInteger pending = new AtomicInteger();
-        long until = System.nanoTime() + (REOPEN_S * 1_000_000_000L) + (long) (random.nextDouble() * REOPEN_MORE_S * 1e9);
-        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
-            while (!leaving && System.nanoTime() < until) {
+        long until = System.nanoTime() + (LIFETIME_S * 1_000_000_000L)
+                + (long) (random.nextDouble() * LIFETIME_EXTRA_S * 1e9);
+        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(
+                settings, new ByteArraySerializer(), new ByteArraySerializer())) {
+            while (!stopping && System.nanoTime() < until) {
                 if (pending.get() < PENDING_LIMIT) {
                     int chosen = random.nextInt(next.length);
                     send(producer, name, partitions.get(chosen), next[chosen]++, pending);
@@ -78,44 +95,50 @@ final class Produce {
                 journal.flush();
                 Thread.sleep((long) (1000 / rate));
             }
-            producer.close(Duration.ofSeconds(DELIVERY_S[1] + REQUEST_S));
+            producer.close(Duration.ofSeconds(DELIVERY_TIMEOUT_S[1] + REQUEST_TIMEOUT_S));
         }
         if (pending.get() > 0) {
-            System.err.println(name + ": " + pending + " records have no fate");
+            System.err.println(name + ": " + pending + " records are still pending");
         }
     }
 
-    private static void send(KafkaProducer<byte[], byte[]> producer, String name, Partition partition, int sequence, AtomicInteger pending) {
+    private static void send(KafkaProducer<byte[], byte[]> producer, String name,
+            Partition partition, int sequence, AtomicInteger pending) {
         String record = partition.name() + " " + name + " " + sequence;
         write("s " + record);
         pending.incrementAndGet();
-        String value = name + " " + partition.name() + " " + sequence + " " + ".".repeat(VALUE_BYTES + sequence * 37 % VALUE_MORE_BYTES);
+        String value = name + " " + partition.name() + " " + sequence + " "
+                + ".".repeat(VALUE_BYTES + sequence * 37 % VALUE_EXTRA_BYTES);
         try {
-            producer.send(new ProducerRecord<>(partition.topic(), partition.number(), name.getBytes(StandardCharsets.UTF_8), value.getBytes(StandardCharsets.UTF_8)),
-                    (told, refused) -> {
+            producer.send(
+                    new ProducerRecord<>(partition.topic(), partition.number(),
+                            name.getBytes(StandardCharsets.UTF_8),
+                            value.getBytes(StandardCharsets.UTF_8)),
+                    (metadata, error) -> {
                         pending.decrementAndGet();
-                        if (refused != null) {
-                            write("u " + record + " " + now() + " " + refused.getClass().getSimpleName());
-                        } else if (told.hasOffset()) {
-                            write("a " + record + " " + told.offset() + " " + now());
+                        if (error != null) {
+                            write("u " + record + " " + now() + " "
+                                    + error.getClass().getSimpleName());
+                        } else if (metadata.hasOffset()) {
+                            write("a " + record + " " + metadata.offset() + " " + now());
                         } else {
-                            // A duplicate, and where the first one lies is forgotten.
+                            // A duplicate whose original offset the broker no longer knows.
                             write("w " + record + " " + now());
                         }
                     });
-        } catch (RuntimeException refusal) {
-            // It is told by the callback as well when it came that far; otherwise it was not sent.
+        } catch (RuntimeException error) {
+            // The record may or may not have been queued, so its outcome is unknown.
             pending.decrementAndGet();
-            write("u " + record + " " + now() + " " + refusal.getClass().getSimpleName());
+            write("u " + record + " " + now() + " " + error.getClass().getSimpleName());
         }
     }
 
     private static void write(String line) {
-        // One write a line, for callbacks come on another thread.
+        // Write each line in a single call, because callbacks run on another thread.
         journal.write(line + "\n");
     }
 
-    /** The machine's monotonic clock, as Python's time.monotonic() has it. */
+    /** Returns the machine's monotonic clock, the same as Python's time.monotonic(). */
     private static String now() {
         return String.format("%.6f", System.nanoTime() / 1e9);
     }

@@ -1,4 +1,5 @@
-// Package statements prints what is stated of Kafka, one line each: `ok <statement>` or `FAIL <statement>: why`.
+// Package statements is a minimal test harness. Each check prints one line, which run.sh parses:
+// `ok <description>` or `FAIL <description>: <reason>`.
 package statements
 
 import (
@@ -14,21 +15,21 @@ import (
 )
 
 const (
-	Patience  = 60 * time.Second
-	statement = 180 * time.Second
+	WaitTimeout  = 60 * time.Second
+	checkTimeout = 180 * time.Second
 )
 
 var (
-	Bootstrap, Peer     string
-	Compressions        = []string{"none", "gzip", "snappy", "lz4", "zstd"}
-	run                 = fmt.Sprintf("%x", time.Now().UnixNano())
-	held, failed, names int
+	Bootstrap, Peer             string
+	Compressions                = []string{"none", "gzip", "snappy", "lz4", "zstd"}
+	runID                       = fmt.Sprintf("%x", time.Now().UnixNano())
+	passed, failed, nameCounter int
 )
 
-// Begin takes the arguments, and says which version of the library this is.
-func Begin(title, module string) {
+// StartSuite parses the command line and prints the version of the client library.
+func StartSuite(title, module string) {
 	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "arguments: BOOTSTRAP PEER")
+		fmt.Fprintln(os.Stderr, "usage: PROGRAM BOOTSTRAP PEER")
 		os.Exit(2)
 	}
 	Bootstrap, Peer = os.Args[1], os.Args[2]
@@ -45,30 +46,31 @@ func Begin(title, module string) {
 
 type mismatch string
 
-// States runs a body; the statement holds if it returns in time.
-func States(what string, body func(ctx context.Context)) {
-	ctx, cancel := context.WithTimeout(context.Background(), statement)
+// RunCheck runs one check with a context that has a deadline. The check fails if body panics.
+func RunCheck(what string, body func(ctx context.Context)) {
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	defer func() {
-		why := recover()
-		if why == nil {
-			held++
+		failure := recover()
+		if failure == nil {
+			passed++
 			fmt.Printf("ok %s\n", what)
 			return
 		}
 		failed++
-		fmt.Printf("FAIL %s: %s\n", what, strings.ReplaceAll(fmt.Sprint(why), "\n", " "))
+		fmt.Printf("FAIL %s: %s\n", what, strings.ReplaceAll(fmt.Sprint(failure), "\n", " "))
 	}()
 	body(ctx)
 }
 
 func Expect(what string, expected, actual any) {
 	if !reflect.DeepEqual(expected, actual) {
-		panic(mismatch(fmt.Sprintf("%s: expected %s, got %s", what, shown(expected), shown(actual))))
+		panic(mismatch(fmt.Sprintf("%s: expected %s, got %s", what, formatValue(expected),
+			formatValue(actual))))
 	}
 }
 
-func shown(value any) string {
+func formatValue(value any) string {
 	text := fmt.Sprintf("%+v", value)
 	if len(text) > 200 {
 		return text[:200] + "..."
@@ -76,22 +78,22 @@ func shown(value any) string {
 	return text
 }
 
-func Check(err error) {
+func ExpectNoError(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// Must gives what was asked for, or fails the statement.
+// Must returns value, or fails the current check if err is not nil.
 func Must[T any](value T, err error) T {
-	Check(err)
+	ExpectNoError(err)
 	return value
 }
 
-// Refused is for what must fail with exactly this error's text at its beginning, Kafka's name for it.
-func Refused(name string, err error) {
+// ExpectErrorCode fails the check unless the error text starts with the given Kafka error name.
+func ExpectErrorCode(name string, err error) {
 	if err == nil {
-		panic(mismatch("expected " + name + ", but it was accepted"))
+		panic(mismatch("expected " + name + ", but the call succeeded"))
 	}
 	if !strings.HasPrefix(err.Error(), name) {
 		panic(mismatch("expected " + name + ", got " + err.Error()))
@@ -99,37 +101,37 @@ func Refused(name string, err error) {
 }
 
 func Eventually(what string, condition func() bool) {
-	for deadline := time.Now().Add(Patience); !condition(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(WaitTimeout); !condition(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			panic(mismatch(fmt.Sprintf("not within %s: %s", Patience, what)))
+			panic(mismatch(fmt.Sprintf("timed out after %s waiting until: %s", WaitTimeout, what)))
 		}
 	}
 }
 
-// Name is of a topic or group no run used before.
-func Name(client, hint string) string {
-	names++
-	return fmt.Sprintf("%s-%s-%s-%d", client, run, hint, names)
+// UniqueName returns a topic or group name that is unique across runs.
+func UniqueName(client, hint string) string {
+	nameCounter++
+	return fmt.Sprintf("%s-%s-%s-%d", client, runID, hint, nameCounter)
 }
 
-// Noise is bytes no compressor makes smaller, the same in every run.
-func Noise(length int) []byte {
+// RandomBytes returns incompressible pseudorandom bytes that are the same in every run.
+func RandomBytes(length int) []byte {
 	bytes := make([]byte, length)
 	rand.New(rand.NewSource(42)).Read(bytes)
 	return bytes
 }
 
-func End() {
-	fmt.Printf("%d statements hold, %d do not\n", held, failed)
+func FinishSuite() {
+	fmt.Printf("%d checks passed, %d failed\n", passed, failed)
 	if failed > 0 {
 		os.Exit(1)
 	}
 }
 
-// RefusedAs is for what must fail with exactly this error, whoever wraps it.
-func RefusedAs(expected, err error) {
+// ExpectErrorIs fails the check unless err is or wraps the expected error.
+func ExpectErrorIs(expected, err error) {
 	if err == nil {
-		panic(mismatch("expected " + expected.Error() + ", but it was accepted"))
+		panic(mismatch("expected " + expected.Error() + ", but the call succeeded"))
 	}
 	if !errors.Is(err, expected) {
 		panic(mismatch("expected " + expected.Error() + ", got " + err.Error()))

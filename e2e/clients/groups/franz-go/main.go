@@ -1,4 +1,5 @@
-// A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean.
+// A consumer group member that reports its events on standard output.
+// See groups/member_pool.py for the arguments and the output format.
 package main
 
 import (
@@ -18,27 +19,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-var saying sync.Mutex
+var stdoutLock sync.Mutex
 
-func say(words ...any) {
-	saying.Lock()
-	defer saying.Unlock()
+func report(words ...any) {
+	stdoutLock.Lock()
+	defer stdoutLock.Unlock()
 	fmt.Fprintln(os.Stdout, words...)
 }
 
-// What it owns, as told by the callbacks, which tell differences.
-type owned struct {
+// assignment tracks the owned partitions, since the callbacks report only changes.
+type assignment struct {
 	sync.Mutex
 	partitions map[string]bool
 }
 
-func (o *owned) change(some map[string][]int32, held bool) string {
+func (o *assignment) change(byTopic map[string][]int32, isOwned bool) string {
 	o.Lock()
 	defer o.Unlock()
-	for topic, partitions := range some {
+	for topic, partitions := range byTopic {
 		for _, partition := range partitions {
 			name := fmt.Sprintf("%s:%d", topic, partition)
-			if held {
+			if isOwned {
 				o.partitions[name] = true
 			} else {
 				delete(o.partitions, name)
@@ -49,10 +50,10 @@ func (o *owned) change(some map[string][]int32, held bool) string {
 	for name := range o.partitions {
 		all = append(all, name)
 	}
-	return text(all)
+	return joinSorted(all)
 }
 
-func text(partitions []string) string {
+func joinSorted(partitions []string) string {
 	if len(partitions) == 0 {
 		return "-"
 	}
@@ -60,14 +61,14 @@ func text(partitions []string) string {
 	return strings.Join(partitions, ",")
 }
 
-func names(some map[string][]int32) string {
+func formatPartitions(byTopic map[string][]int32) string {
 	var all []string
-	for topic, partitions := range some {
+	for topic, partitions := range byTopic {
 		for _, partition := range partitions {
 			all = append(all, fmt.Sprintf("%s:%d", topic, partition))
 		}
 	}
-	return text(all)
+	return joinSorted(all)
 }
 
 func main() {
@@ -80,7 +81,7 @@ func main() {
 	if assignor == "cooperative-sticky" {
 		balancer = kgo.CooperativeStickyBalancer()
 	}
-	mine := &owned{partitions: map[string]bool{}}
+	current := &assignment{partitions: map[string]bool{}}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap), kgo.ClientID(name), kgo.ConsumerGroup(group), kgo.ConsumeTopics(strings.Split(topics, ",")...),
 		kgo.Balancers(balancer), kgo.SessionTimeout(time.Duration(sessionMs) * time.Millisecond), kgo.HeartbeatInterval(time.Second),
@@ -88,15 +89,15 @@ func main() {
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.FetchMaxWait(200 * time.Millisecond),
 		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, added map[string][]int32) {
 			member, generation := client.GroupMetadata()
-			say("assigned", generation, member, mine.change(added, true))
+			report("assigned", generation, member, current.change(added, true))
 		}),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-			mine.change(gone, false)
-			say("revoked", names(gone))
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, removed map[string][]int32) {
+			current.change(removed, false)
+			report("revoked", formatPartitions(removed))
 		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-			mine.change(gone, false)
-			say("lost", names(gone))
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, removed map[string][]int32) {
+			current.change(removed, false)
+			report("lost", formatPartitions(removed))
 		}),
 	}
 	if instance != "-" {
@@ -112,38 +113,38 @@ func main() {
 		leave()
 	}()
 	for running.Err() == nil {
-		turn(running, client, name)
+		pollOnce(running, client, name)
 	}
 	client.CloseAllowingRebalance()
-	say("left")
+	report("left")
 }
 
-func turn(running context.Context, client *kgo.Client, name string) {
+func pollOnce(running context.Context, client *kgo.Client, name string) {
 	poll, cancel := context.WithTimeout(running, 200*time.Millisecond)
 	fetches := client.PollFetches(poll)
 	cancel()
 	defer client.AllowRebalance()
 	for _, failure := range fetches.Errors() {
 		if errors.Is(failure.Err, kerr.FencedInstanceID) {
-			say("fenced", failure.Err)
+			report("fenced", failure.Err)
 			os.Exit(3)
 		}
 		if !errors.Is(failure.Err, context.DeadlineExceeded) && !errors.Is(failure.Err, context.Canceled) {
-			say("refused", strings.ReplaceAll(failure.Err.Error(), "\n", " "))
+			report("refused", strings.ReplaceAll(failure.Err.Error(), "\n", " "))
 		}
 	}
 	_, generation := client.GroupMetadata()
 	offsets := map[string]map[int32]kgo.EpochOffset{}
-	fetches.EachPartition(func(some kgo.FetchTopicPartition) {
-		if len(some.Records) == 0 {
+	fetches.EachPartition(func(fetched kgo.FetchTopicPartition) {
+		if len(fetched.Records) == 0 {
 			return
 		}
-		last := some.Records[len(some.Records)-1]
-		say("read", generation, some.Topic, some.Partition, some.Records[0].Offset, last.Offset)
-		if offsets[some.Topic] == nil {
-			offsets[some.Topic] = map[int32]kgo.EpochOffset{}
+		last := fetched.Records[len(fetched.Records)-1]
+		report("read", generation, fetched.Topic, fetched.Partition, fetched.Records[0].Offset, last.Offset)
+		if offsets[fetched.Topic] == nil {
+			offsets[fetched.Topic] = map[int32]kgo.EpochOffset{}
 		}
-		offsets[some.Topic][some.Partition] = kgo.EpochOffset{Epoch: -1, Offset: last.Offset + 1}
+		offsets[fetched.Topic][fetched.Partition] = kgo.EpochOffset{Epoch: -1, Offset: last.Offset + 1}
 	})
 	if len(offsets) > 0 {
 		commit(client, name, generation, offsets)
@@ -151,26 +152,26 @@ func turn(running context.Context, client *kgo.Client, name string) {
 }
 
 func commit(client *kgo.Client, name string, generation int32, offsets map[string]map[int32]kgo.EpochOffset) {
-	by := "by " + name
-	described := kgo.PreCommitFnContext(context.Background(), func(request *kmsg.OffsetCommitRequest) error {
+	metadata := "by " + name
+	withMetadata := kgo.PreCommitFnContext(context.Background(), func(request *kmsg.OffsetCommitRequest) error {
 		for t := range request.Topics {
 			for p := range request.Topics[t].Partitions {
-				request.Topics[t].Partitions[p].Metadata = &by
+				request.Topics[t].Partitions[p].Metadata = &metadata
 			}
 		}
 		return nil
 	})
-	client.CommitOffsetsSync(described, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
+	client.CommitOffsetsSync(withMetadata, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, err error) {
 		if err != nil {
-			say("refused", strings.ReplaceAll(err.Error(), "\n", " "))
+			report("refused", strings.ReplaceAll(err.Error(), "\n", " "))
 			return
 		}
-		for _, topic := range answer.Topics {
+		for _, topic := range response.Topics {
 			for _, partition := range topic.Partitions {
 				if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
-					say("refused", err)
+					report("refused", err)
 				} else {
-					say("committed", generation, topic.Topic, partition.Partition, offsets[topic.Topic][partition.Partition].Offset)
+					report("committed", generation, topic.Topic, partition.Partition, offsets[topic.Topic][partition.Partition].Offset)
 				}
 			}
 		}

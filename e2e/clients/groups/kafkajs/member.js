@@ -1,11 +1,13 @@
-// A member of a group that says what happens to it; groups/crew.py tells what it is called with and what the lines mean.
+// A consumer group member that reports its events on standard output.
+// See groups/member_pool.py for the arguments and the output format.
 const { Kafka, logLevel, AssignerProtocol: { MemberAssignment, MemberMetadata } } = require('kafkajs')
 
 const [bootstrap, groupId, name, topics, assignor, sessionMs] = process.argv.slice(2)
-const say = (...words) => process.stdout.write(words.join(' ') + '\n')
+const report = (...words) => process.stdout.write(words.join(' ') + '\n')
 let generation = -1
 
-// KafkaJS has no assignor that others know. Only topics it is subscribed to itself are shared out when it leads.
+// KafkaJS has no assignor in common with the other clients, so this implements "range". As the
+// leader, it assigns only the topics that it subscribes to itself.
 const range = ({ cluster }) => ({
   name: assignor,
   version: 1,
@@ -17,11 +19,11 @@ const range = ({ cluster }) => ({
         .map(({ memberId }) => memberId)
         .sort()
       const partitions = cluster.findTopicPartitionMetadata(topic).map(p => p.partitionId).sort((a, b) => a - b)
-      const each = Math.floor(partitions.length / subscribers.length)
-      const more = partitions.length % subscribers.length
+      const perMember = Math.floor(partitions.length / subscribers.length)
+      const remainder = partitions.length % subscribers.length
       subscribers.forEach((member, i) => {
-        const start = i * each + Math.min(i, more)
-        assignments.get(member)[topic] = partitions.slice(start, start + each + (i < more ? 1 : 0))
+        const start = i * perMember + Math.min(i, remainder)
+        assignments.get(member)[topic] = partitions.slice(start, start + perMember + (i < remainder ? 1 : 0))
       })
     }
     return [...assignments].map(([memberId, assignment]) => ({
@@ -32,7 +34,7 @@ const range = ({ cluster }) => ({
   protocol: ({ topics: subscribed }) => ({ name: assignor, metadata: MemberMetadata.encode({ version: 0, topics: subscribed }) }),
 })
 
-// The generation is told to the log only.
+// KafkaJS exposes the generation only in its log messages.
 const logCreator = () => ({ level, log }) => {
   if (log.message === 'Received assignment' || log.message === 'Received invalid assignment') generation = log.generationId
   if (level <= logLevel.WARN) process.stderr.write(`${log.message} ${log.error || ''}\n`)
@@ -50,10 +52,10 @@ async function main() {
     allowAutoTopicCreation: false,
   })
   consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
-    const partitions = Object.entries(payload.memberAssignment).flatMap(([topic, some]) => some.map(p => `${topic}:${p}`))
-    say('assigned', generation, payload.memberId, partitions.join(',') || '-')
+    const partitions = Object.entries(payload.memberAssignment).flatMap(([topic, ids]) => ids.map(p => `${topic}:${p}`))
+    report('assigned', generation, payload.memberId, partitions.join(',') || '-')
   })
-  const begin = async () => {
+  const startConsumer = async () => {
     await consumer.connect()
     await consumer.subscribe({ topics: topics.split(','), fromBeginning: true })
     await consumer.run({
@@ -61,38 +63,39 @@ async function main() {
       eachBatchAutoResolve: false,
       eachBatch: async ({ batch: { topic, partition, messages }, resolveOffset, heartbeat, isStale, isRunning }) => {
         if (isStale() || !isRunning()) return
-        const now = generation
+        const readGeneration = generation
         const last = messages[messages.length - 1].offset
-        say('read', now, topic, partition, messages[0].offset, last)
+        report('read', readGeneration, topic, partition, messages[0].offset, last)
         const offset = (BigInt(last) + 1n).toString()
         try {
           await consumer.commitOffsets([{ topic, partition, offset, metadata: `by ${name}` }])
-          say('committed', now, topic, partition, offset)
-        } catch (refusal) {
-          say('refused', refusal.type || refusal.name)
-          throw refusal
+          report('committed', readGeneration, topic, partition, offset)
+        } catch (error) {
+          report('refused', error.type || error.name)
+          throw error
         }
         resolveOffset(last)
         await heartbeat()
       },
     })
   }
-  // It gives up when it finds no coordinator: the first refusal of a broker that is being ended. Whoever uses it begins again.
-  const again = () => begin().catch(() => setTimeout(again, 1000))
+  // KafkaJS does not restart itself when it cannot find the coordinator, which is the first error
+  // it sees during a broker shutdown. The application has to restart it.
+  const restart = () => startConsumer().catch(() => setTimeout(restart, 1000))
   consumer.on(consumer.events.CRASH, ({ payload }) => {
-    if (!payload.restart) setTimeout(again, 1000)
+    if (!payload.restart) setTimeout(restart, 1000)
   })
-  await begin()
+  await startConsumer()
   const leave = async () => {
     await consumer.disconnect()
-    say('left')
+    report('left')
     process.exit(0)
   }
   process.stdin.once('data', leave)
   process.stdin.once('end', leave)
 }
 
-main().catch(why => {
-  process.stderr.write(`${why.stack}\n`)
+main().catch(error => {
+  process.stderr.write(`${error.stack}\n`)
   process.exit(1)
 })

@@ -1,22 +1,46 @@
-// clients.mjs BOOTSTRAP PEER: what KafkaJS expects of Kafka.
+// Checks the behavior that KafkaJS expects of a Kafka broker.
+// Usage: clients.mjs BOOTSTRAP PEER
 import { createRequire } from 'node:module'
 import zlib from 'node:zlib'
 import kafkajs from 'kafkajs'
 import lz4 from 'lz4-napi'
 import snappy from 'snappyjs'
-import { COMPRESSIONS, count, end, eventually, expect, name, noise, PATIENCE_MS, refused as refusedBy, states, within } from '../statements.mjs'
+import {
+  COMPRESSIONS,
+  generate,
+  finishSuite,
+  eventually,
+  expect,
+  uniqueName,
+  randomBytes,
+  WAIT_TIMEOUT_MS,
+  expectError as expectErrorWith,
+  runCheck,
+  withTimeout
+} from '../statements.mjs'
 
-const { Kafka, logLevel, CompressionTypes, CompressionCodecs, ConfigResourceTypes, Partitioners, AssignerProtocol } = kafkajs
+const {
+  Kafka,
+  logLevel,
+  CompressionTypes,
+  CompressionCodecs,
+  ConfigResourceTypes,
+  Partitioners,
+  AssignerProtocol
+} = kafkajs
 const [bootstrap, peer] = process.argv.slice(2)
-console.log(`# KafkaJS ${createRequire(import.meta.url)('kafkajs/package.json').version} against ${peer}`)
+console.log(
+  `# KafkaJS ${createRequire(import.meta.url)('kafkajs/package.json').version} against ${peer}`
+)
 
-// KafkaJS has gzip only, and takes the others from whoever has them. Java writes snappy in blocks behind a header, so it must be read.
+// KafkaJS includes only gzip, so the other codecs are registered here. The Java client writes
+// snappy in the xerial block format, which the decoder must also accept.
 const XERIAL = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0])
 const codec = (compress, decompress) => () => ({
   compress: async encoder => compress(encoder.buffer),
   decompress: async bytes => decompress(bytes)
 })
-function unsnap (bytes) {
+function decompressSnappy(bytes) {
   if (!bytes.subarray(0, 8).equals(XERIAL)) return Buffer.from(snappy.uncompress(bytes))
   const blocks = []
   for (let at = 16; at < bytes.length;) {
@@ -26,27 +50,53 @@ function unsnap (bytes) {
   }
   return Buffer.concat(blocks)
 }
-CompressionCodecs[CompressionTypes.Snappy] = codec(bytes => Buffer.from(snappy.compress(bytes)), unsnap)
+CompressionCodecs[CompressionTypes.Snappy] = codec(
+  bytes => Buffer.from(snappy.compress(bytes)),
+  decompressSnappy
+)
 CompressionCodecs[CompressionTypes.LZ4] = codec(lz4.compressFrame, lz4.decompressFrame)
-CompressionCodecs[CompressionTypes.ZSTD] = codec(b => zlib.zstdCompressSync(b), b => zlib.zstdDecompressSync(b))
-const types = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP, snappy: CompressionTypes.Snappy, lz4: CompressionTypes.LZ4, zstd: CompressionTypes.ZSTD }
+CompressionCodecs[CompressionTypes.ZSTD] = codec(
+  b => zlib.zstdCompressSync(b),
+  b => zlib.zstdDecompressSync(b)
+)
+const types = {
+  none: CompressionTypes.None,
+  gzip: CompressionTypes.GZIP,
+  snappy: CompressionTypes.Snappy,
+  lz4: CompressionTypes.LZ4,
+  zstd: CompressionTypes.ZSTD
+}
 
-const kafka = new Kafka({ clientId: 'kafkajs', brokers: [bootstrap], logLevel: logLevel.NOTHING, retry: { retries: 5, initialRetryTime: 100, maxRetryTime: 1000 } })
+const kafka = new Kafka({
+  clientId: 'kafkajs',
+  brokers: [bootstrap],
+  logLevel: logLevel.NOTHING,
+  retry: { retries: 5, initialRetryTime: 100, maxRetryTime: 1000 }
+})
 const admin = kafka.admin()
 await admin.connect()
 
-// What Kafka calls it: it may be wrapped, as the cause of a last try or as one of several.
-const code = why => why.type ?? why.errors?.[0]?.type ?? why.groups?.[0]?.error?.type ?? why.partitions?.[0]?.error?.type ?? (why.cause ? code(why.cause) : why.name)
-const refused = (expected, body) => refusedBy(expected, code, body)
-// For topics whose records have timestamps of long ago: by default Kafka would delete them, at a moment nobody knows.
-const KEPT = { 'retention.ms': '-1' }
+// Extracts the Kafka error name, which may be nested in a retry error or an aggregate error.
+const errorCodeOf = thrown =>
+  thrown.type ??
+  thrown.errors?.[0]?.type ??
+  thrown.groups?.[0]?.error?.type ??
+  thrown.partitions?.[0]?.error?.type ??
+  (thrown.cause ? errorCodeOf(thrown.cause) : thrown.name)
+const expectError = (expected, body) => expectErrorWith(expected, errorCodeOf, body)
+// Disables retention for topics with old record timestamps. Otherwise Kafka would delete those
+// records at an unpredictable time.
+const NO_RETENTION = { 'retention.ms': '-1' }
 
-async function topic (hint, numPartitions = 1, config = {}) {
-  const created = name('kafkajs', hint)
+async function createTestTopic(hint, numPartitions = 1, config = {}) {
+  const created = uniqueName('kafkajs', hint)
   const configEntries = Object.entries(config).map(([key, value]) => ({ name: key, value }))
-  await admin.createTopics({ waitForLeaders: true, topics: [{ topic: created, numPartitions, replicationFactor: 1, configEntries }] })
-  // Kafka's controller answers before the broker leads the partitions.
-  await eventually('the topic is led', async () => {
+  await admin.createTopics({
+    waitForLeaders: true,
+    topics: [{ topic: created, numPartitions, replicationFactor: 1, configEntries }]
+  })
+  // Kafka's controller responds before the broker has become the partition leader.
+  await eventually('every partition has a leader', async () => {
     try {
       return (await admin.fetchTopicOffsets(created)).length === numPartitions
     } catch {
@@ -56,22 +106,43 @@ async function topic (hint, numPartitions = 1, config = {}) {
   return created
 }
 
-async function send (of, messages, { compression = 'none', acks = -1, ...settings } = {}) {
-  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...settings })
+async function send(testTopic, messages, { compression = 'none', acks = -1, ...settings } = {}) {
+  const producer = kafka.producer({
+    createPartitioner: Partitioners.DefaultPartitioner,
+    ...settings
+  })
   await producer.connect()
   try {
-    return await producer.send({ topic: of, messages, compression: types[compression], acks })
+    return await producer.send({
+      topic: testTopic,
+      messages,
+      compression: types[compression],
+      acks
+    })
   } finally {
     await producer.disconnect()
   }
 }
 
-const numbered = (n, partition = 0) => count(n, i => ({ partition, key: `k${i}`, value: `v${i}` }))
+const numberedRecords = (n, partition = 0) =>
+  generate(n, i => ({ partition, key: `k${i}`, value: `v${i}` }))
 
-// KafkaJS reads in groups only.
-async function member (groupId, of, { fromBeginning = true, run = {}, ...settings } = {}) {
-  const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100, heartbeatInterval: 500, metadataMaxAge: 2000, sessionTimeout: 10_000, rebalanceTimeout: 10_000, ...settings })
-  const got = []
+// Starts a group member. KafkaJS can consume only as part of a group.
+async function startMember(
+  groupId,
+  testTopic,
+  { fromBeginning = true, run = {}, ...settings } = {}
+) {
+  const consumer = kafka.consumer({
+    groupId,
+    maxWaitTimeInMs: 100,
+    heartbeatInterval: 500,
+    metadataMaxAge: 2000,
+    sessionTimeout: 10_000,
+    rebalanceTimeout: 10_000,
+    ...settings
+  })
+  const received = []
   const joined = { partitions: [], generation: 0 }
   consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
     joined.partitions = Object.values(payload.memberAssignment).flat()
@@ -79,430 +150,802 @@ async function member (groupId, of, { fromBeginning = true, run = {}, ...setting
     joined.id = payload.memberId
   })
   await consumer.connect()
-  for (const one of [of].flat()) await consumer.subscribe({ topic: one, fromBeginning })
-  await consumer.run({ eachMessage: async ({ topic, partition, message }) => { got.push({ topic, partition, ...message }) }, ...run })
-  await eventually('the member joined', () => joined.generation > 0)
-  return { consumer, got, joined, close: () => within(PATIENCE_MS, 'the member leaves', consumer.disconnect()) }
+  for (const one of [testTopic].flat()) await consumer.subscribe({ topic: one, fromBeginning })
+  await consumer.run({
+    eachMessage: async ({ topic, partition, message }) => {
+      received.push({ topic, partition, ...message })
+    },
+    ...run
+  })
+  await eventually('the member has joined', () => joined.generation > 0)
+  return {
+    consumer,
+    received,
+    joined,
+    close: () => withTimeout(WAIT_TIMEOUT_MS, 'the member leaves', consumer.disconnect())
+  }
 }
 
-async function read (of, n, settings = {}) {
-  const reader = await member(name('kafkajs', 'reader'), of, settings)
+async function read(testTopic, n, settings = {}) {
+  const reader = await startMember(uniqueName('kafkajs', 'reader'), testTopic, settings)
   try {
-    await eventually(`${n} records of ${of}`, () => reader.got.length >= n)
-    return reader.got
+    await eventually(
+      `${n} records are consumed from ${testTopic}`,
+      () => reader.received.length >= n
+    )
+    return reader.received
   } finally {
     await reader.close()
   }
 }
 
-const text = message => message.value && message.value.toString()
+const valueText = message => message.value && message.value.toString()
 
 for (const compression of COMPRESSIONS) {
-  await states(`${compression}: keys, values, headers, timestamps and order come back as sent`, async () => {
-    const of = await topic(compression, 1, KEPT)
-    const sent = count(200, i => ({
-      partition: 0,
-      timestamp: String(1_600_000_000_000 + i * 37 % 101),
-      headers: Object.fromEntries(count(i % 4, h => [`h${h}`, h === 2 ? [Buffer.from('twice'), Buffer.from(`${i}`)] : Buffer.from(`h${i}${h}`)])),
-      key: i % 5 === 1 ? null : Buffer.from(i % 7 === 0 ? '' : `key${i}`),
-      value: i % 5 === 2 ? null : i % 13 === 0 ? Buffer.alloc(0) : Buffer.concat([noise(i * 10), Buffer.alloc(i * 10)])
-    }))
-    await send(of, sent, { compression })
-    const got = await read(of, 200)
-    sent.forEach((theirs, i) => {
-      const { offset, key, value, headers, timestamp } = got[i]
-      expect(`record ${i}`, { offset: String(i), key: theirs.key, value: theirs.value, headers: theirs.headers, timestamp: theirs.timestamp },
-        { offset, key, value, headers: { ...headers }, timestamp })
-    })
-  })
+  await runCheck(
+    `${compression}: keys, values, headers, timestamps and order are preserved`,
+    async () => {
+      const testTopic = await createTestTopic(compression, 1, NO_RETENTION)
+      const sent = generate(200, i => ({
+        partition: 0,
+        timestamp: String(1_600_000_000_000 + ((i * 37) % 101)),
+        headers: Object.fromEntries(
+          generate(i % 4, h => [
+            `h${h}`,
+            h === 2 ? [Buffer.from('twice'), Buffer.from(`${i}`)] : Buffer.from(`h${i}${h}`)
+          ])
+        ),
+        key: i % 5 === 1 ? null : Buffer.from(i % 7 === 0 ? '' : `key${i}`),
+        value:
+          i % 5 === 2
+            ? null
+            : i % 13 === 0
+              ? Buffer.alloc(0)
+              : Buffer.concat([randomBytes(i * 10), Buffer.alloc(i * 10)])
+      }))
+      await send(testTopic, sent, { compression })
+      const received = await read(testTopic, 200)
+      sent.forEach((produced, i) => {
+        const { offset, key, value, headers, timestamp } = received[i]
+        expect(
+          `record ${i}`,
+          {
+            offset: String(i),
+            key: produced.key,
+            value: produced.value,
+            headers: produced.headers,
+            timestamp: produced.timestamp
+          },
+          { offset, key, value, headers: { ...headers }, timestamp }
+        )
+      })
+    }
+  )
 
-  await states(`${compression}: a record of 1 MB comes back as sent`, async () => {
-    const of = await topic(compression)
-    const value = noise(1_000_000)
-    await send(of, [{ value }], { compression })
-    expect('the value is the same', true, (await read(of, 1))[0].value.equals(value))
+  await runCheck(`${compression}: a 1 MB record is consumed unchanged`, async () => {
+    const testTopic = await createTestTopic(compression)
+    const value = randomBytes(1_000_000)
+    await send(testTopic, [{ value }], { compression })
+    expect('the value is unchanged', true, (await read(testTopic, 1))[0].value.equals(value))
   })
 }
 
-for (const [shown, settings] of [['acks=1', { acks: 1 }], ['acks=-1', {}], ['idempotent', { idempotent: true, maxInFlightRequests: 1 }]]) {
-  await states(`${shown}: base offsets are told, and records come in order`, async () => {
-    const of = await topic('acks')
-    const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...settings })
+for (const [label, settings] of [
+  ['acks=1', { acks: 1 }],
+  ['acks=-1', {}],
+  ['idempotent', { idempotent: true, maxInFlightRequests: 1 }]
+]) {
+  await runCheck(`${label}: base offsets are reported and records keep their order`, async () => {
+    const testTopic = await createTestTopic('acks')
+    const producer = kafka.producer({
+      createPartitioner: Partitioners.DefaultPartitioner,
+      ...settings
+    })
     await producer.connect()
-    const told = []
+    const response = []
     try {
-      for (let i = 0; i < 50; i++) told.push((await producer.send({ topic: of, acks: settings.acks ?? -1, messages: numbered(20) }))[0].baseOffset)
+      for (let i = 0; i < 50; i++)
+        response.push(
+          (
+            await producer.send({
+              topic: testTopic,
+              acks: settings.acks ?? -1,
+              messages: numberedRecords(20)
+            })
+          )[0].baseOffset
+        )
     } finally {
       await producer.disconnect()
     }
-    expect('base offsets', count(50, i => String(i * 20)), told)
-    expect('values', count(1000, i => `v${i % 20}`), (await read(of, 1000)).map(text))
+    expect(
+      'base offsets',
+      generate(50, i => String(i * 20)),
+      response
+    )
+    expect(
+      'values',
+      generate(1000, i => `v${i % 20}`),
+      (await read(testTopic, 1000)).map(valueText)
+    )
   })
 }
 
-await states('acks=0: records are stored in order', async () => {
-  const of = await topic('acks')
-  await send(of, numbered(100), { acks: 0 })
-  expect('values', count(100, i => `v${i}`), (await read(of, 100)).map(text))
+await runCheck('acks=0: records are stored in order', async () => {
+  const testTopic = await createTestTopic('acks')
+  await send(testTopic, numberedRecords(100), { acks: 0 })
+  expect(
+    'values',
+    generate(100, i => `v${i}`),
+    (await read(testTopic, 100)).map(valueText)
+  )
 })
 
-await states('several topics in one request: each gets its own', async () => {
-  const [one, two] = [await topic('many', 2), await topic('many')]
+await runCheck('one produce request can write to several topics', async () => {
+  const [one, two] = [await createTestTopic('many', 2), await createTestTopic('many')]
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
   await producer.connect()
-  const told = await producer.sendBatch({ topicMessages: [{ topic: one, messages: [...numbered(3, 0), ...numbered(2, 1)] }, { topic: two, messages: numbered(4) }] })
+  const response = await producer.sendBatch({
+    topicMessages: [
+      { topic: one, messages: [...numberedRecords(3, 0), ...numberedRecords(2, 1)] },
+      { topic: two, messages: numberedRecords(4) }
+    ]
+  })
   await producer.disconnect()
-  expect('told', [`${one}:0:0`, `${one}:1:0`, `${two}:0:0`], told.map(t => `${t.topicName}:${t.partition}:${t.baseOffset}`).sort())
+  expect(
+    'produce result',
+    [`${one}:0:0`, `${one}:1:0`, `${two}:0:0`],
+    response.map(t => `${t.topicName}:${t.partition}:${t.baseOffset}`).sort()
+  )
   expect('records', [5, 4], [(await read(one, 5)).length, (await read(two, 4)).length])
 })
 
-await states('records of one key go to one partition, as many keys to all', async () => {
-  const of = await topic('keys', 4)
-  await send(of, count(400, i => ({ key: `key${i % 40}`, value: 'v' })))
-  const homes = {}
-  for (const { key, partition } of await read(of, 400)) (homes[key] ??= new Set()).add(partition)
-  expect('partitions of each key', true, Object.values(homes).every(some => some.size === 1))
-  expect('partitions', 4, new Set(Object.values(homes).flatMap(some => [...some])).size)
+await runCheck('each key maps to one partition, and the keys cover all partitions', async () => {
+  const testTopic = await createTestTopic('keys', 4)
+  await send(
+    testTopic,
+    generate(400, i => ({ key: `key${i % 40}`, value: 'v' }))
+  )
+  const partitionsByKey = {}
+  for (const { key, partition } of await read(testTopic, 400))
+    (partitionsByKey[key] ??= new Set()).add(partition)
+  expect(
+    'each key maps to one partition',
+    true,
+    Object.values(partitionsByKey).every(some => some.size === 1)
+  )
+  expect('partitions', 4, new Set(Object.values(partitionsByKey).flatMap(some => [...some])).size)
 })
 
-await states('a record above max.message.bytes is refused: MESSAGE_TOO_LARGE', async () => {
-  const of = await topic('large')
-  await refused('MESSAGE_TOO_LARGE', () => send(of, [{ value: noise(1_100_000) }]))
-  expect('offset of the next', '0', (await send(of, [{ value: 'small' }]))[0].baseOffset)
+await runCheck('a record larger than max.message.bytes fails with MESSAGE_TOO_LARGE', async () => {
+  const testTopic = await createTestTopic('large')
+  await expectError('MESSAGE_TOO_LARGE', () => send(testTopic, [{ value: randomBytes(1_100_000) }]))
+  expect(
+    'offset of the next record',
+    '0',
+    (await send(testTopic, [{ value: 'small' }]))[0].baseOffset
+  )
 })
 
-await states("LogAppendTime: the broker's clock replaces the record's timestamp, and is told", async () => {
-  const of = await topic('append-time', 1, { 'message.timestamp.type': 'LogAppendTime' })
-  const before = Date.now()
-  for (const compression of COMPRESSIONS) {
-    const [told] = await send(of, [{ value: 'v', timestamp: '1000' }], { compression })
-    expect('told timestamp is of now', true, before <= Number(told.logAppendTime) && Number(told.logAppendTime) <= Date.now())
-  }
-  for (const { timestamp } of await read(of, 5)) expect('timestamp is of now', true, before <= Number(timestamp) && Number(timestamp) <= Date.now())
-})
-
-await states('a timestamp two hours ahead is refused by default: INVALID_TIMESTAMP', async () => {
-  const of = await topic('ahead')
-  await refused('INVALID_TIMESTAMP', () => send(of, [{ value: 'v', timestamp: String(Date.now() + 7_200_000) }]))
-})
-
-await states('50 partitions: each keeps its order, and nothing is lost or doubled', async () => {
-  const of = await topic('fifty', 50)
-  await send(of, count(3000, i => ({ partition: i % 50, value: String(i) })), { compression: 'lz4' })
-  const seen = count(50, () => [])
-  for (const message of await read(of, 3000)) seen[message.partition].push(Number(text(message)))
-  expect('values', count(50, p => count(60, i => i * 50 + p)), seen)
-})
-
-await states('producing to a topic that does not exist creates it', async () => {
-  const of = name('kafkajs', 'sprung')
-  expect('offset', '0', (await send(of, [{ value: 'v' }]))[0].baseOffset)
-  expect('value', 'v', text((await read(of, 1))[0]))
-})
-
-await states('seek: reading goes on at exactly that offset, within a batch too', async () => {
-  const of = await topic('seek')
-  await send(of, numbered(100), { compression: 'gzip' })
-  const reader = await member(name('kafkajs', 'group'), of)
-  try {
-    await eventually('all is read', () => reader.got.length === 100)
-    for (const offset of [57, 3, 99, 0]) {
-      reader.got.length = 0
-      reader.consumer.seek({ topic: of, partition: 0, offset: String(offset) })
-      await eventually(`the rest from ${offset}`, () => reader.got.length === 100 - offset)
-      expect('first', [String(offset), `v${offset}`], [reader.got[0].offset, text(reader.got[0])])
-    }
-  } finally {
-    await reader.close()
-  }
-})
-
-await states('a paused partition gives nothing until it is resumed, and the others go on', async () => {
-  const of = await topic('pause', 2)
-  const reader = await member(name('kafkajs', 'group'), of)
-  try {
-    reader.consumer.pause([{ topic: of, partitions: [0] }])
-    await send(of, [...numbered(5, 0), ...numbered(5, 1)])
-    await eventually('five records', () => reader.got.length >= 5)
-    expect('partitions', [1, 1, 1, 1, 1], reader.got.map(m => m.partition))
-    reader.consumer.resume([{ topic: of, partitions: [0] }])
-    await eventually('five more', () => reader.got.length === 10)
-    expect('partitions', [0, 0, 0, 0, 0], reader.got.slice(5).map(m => m.partition))
-  } finally {
-    await reader.close()
-  }
-})
-
-await states('latest: a new group without fromBeginning reads only what comes from then on', async () => {
-  const of = await topic('latest')
-  await send(of, numbered(10))
-  const reader = await member(name('kafkajs', 'group'), of, { fromBeginning: false })
-  try {
-    // It looks up where the end is with its first fetch, and says nothing of it.
-    await eventually('a record that was written later is read', async () => {
-      await send(of, [{ value: 'new' }])
-      return reader.got.length > 0
+await runCheck(
+  'LogAppendTime puts the broker time in the record and the produce response',
+  async () => {
+    const testTopic = await createTestTopic('append-time', 1, {
+      'message.timestamp.type': 'LogAppendTime'
     })
-    expect('first', [true, 'new'], [Number(reader.got[0].offset) >= 10, text(reader.got[0])])
+    const before = Date.now()
+    for (const compression of COMPRESSIONS) {
+      const [response] = await send(testTopic, [{ value: 'v', timestamp: '1000' }], { compression })
+      expect(
+        'the reported timestamp is the current time',
+        true,
+        before <= Number(response.logAppendTime) && Number(response.logAppendTime) <= Date.now()
+      )
+    }
+    for (const { timestamp } of await read(testTopic, 5))
+      expect(
+        'the timestamp is the current time',
+        true,
+        before <= Number(timestamp) && Number(timestamp) <= Date.now()
+      )
+  }
+)
+
+await runCheck('by default, a timestamp two hours ahead fails with INVALID_TIMESTAMP', async () => {
+  const testTopic = await createTestTopic('ahead')
+  await expectError('INVALID_TIMESTAMP', () =>
+    send(testTopic, [{ value: 'v', timestamp: String(Date.now() + 7_200_000) }])
+  )
+})
+
+await runCheck(
+  '50 partitions each keep their order, with no lost or duplicate records',
+  async () => {
+    const testTopic = await createTestTopic('fifty', 50)
+    await send(
+      testTopic,
+      generate(3000, i => ({ partition: i % 50, value: String(i) })),
+      { compression: 'lz4' }
+    )
+    const seen = generate(50, () => [])
+    for (const message of await read(testTopic, 3000))
+      seen[message.partition].push(Number(valueText(message)))
+    expect(
+      'values',
+      generate(50, p => generate(60, i => i * 50 + p)),
+      seen
+    )
+  }
+)
+
+await runCheck('producing to a missing topic auto-creates it', async () => {
+  const testTopic = uniqueName('kafkajs', 'auto-created')
+  expect('offset', '0', (await send(testTopic, [{ value: 'v' }]))[0].baseOffset)
+  expect('value', 'v', valueText((await read(testTopic, 1))[0]))
+})
+
+await runCheck(
+  'after a seek, consumption continues at exactly that offset, even mid-batch',
+  async () => {
+    const testTopic = await createTestTopic('seek')
+    await send(testTopic, numberedRecords(100), { compression: 'gzip' })
+    const reader = await startMember(uniqueName('kafkajs', 'group'), testTopic)
+    try {
+      await eventually('all records are consumed', () => reader.received.length === 100)
+      for (const offset of [57, 3, 99, 0]) {
+        reader.received.length = 0
+        reader.consumer.seek({ topic: testTopic, partition: 0, offset: String(offset) })
+        await eventually(
+          `all records from offset ${offset} are consumed`,
+          () => reader.received.length === 100 - offset
+        )
+        expect(
+          'first record',
+          [String(offset), `v${offset}`],
+          [reader.received[0].offset, valueText(reader.received[0])]
+        )
+      }
+    } finally {
+      await reader.close()
+    }
+  }
+)
+
+await runCheck(
+  'a paused partition returns no records until resumed, while others continue',
+  async () => {
+    const testTopic = await createTestTopic('pause', 2)
+    const reader = await startMember(uniqueName('kafkajs', 'group'), testTopic)
+    try {
+      reader.consumer.pause([{ topic: testTopic, partitions: [0] }])
+      await send(testTopic, [...numberedRecords(5, 0), ...numberedRecords(5, 1)])
+      await eventually('five records are consumed', () => reader.received.length >= 5)
+      expect(
+        'partitions',
+        [1, 1, 1, 1, 1],
+        reader.received.map(m => m.partition)
+      )
+      reader.consumer.resume([{ topic: testTopic, partitions: [0] }])
+      await eventually('five more records are consumed', () => reader.received.length === 10)
+      expect(
+        'partitions',
+        [0, 0, 0, 0, 0],
+        reader.received.slice(5).map(m => m.partition)
+      )
+    } finally {
+      await reader.close()
+    }
+  }
+)
+
+await runCheck('a new group without fromBeginning receives only new records', async () => {
+  const testTopic = await createTestTopic('latest')
+  await send(testTopic, numberedRecords(10))
+  const reader = await startMember(uniqueName('kafkajs', 'group'), testTopic, {
+    fromBeginning: false
+  })
+  try {
+    // KafkaJS resolves the end offset on its first fetch and emits no event for it, so keep
+    // producing until a record arrives.
+    await eventually('a record produced after joining is consumed', async () => {
+      await send(testTopic, [{ value: 'new' }])
+      return reader.received.length > 0
+    })
+    expect(
+      'first record',
+      [true, 'new'],
+      [Number(reader.received[0].offset) >= 10, valueText(reader.received[0])]
+    )
   } finally {
     await reader.close()
   }
 })
 
-await states('out of range: the group goes back to the beginning', async () => {
-  const of = await topic('range')
-  await send(of, numbered(10))
-  const group = name('kafkajs', 'group')
-  await admin.setOffsets({ groupId: group, topic: of, partitions: [{ partition: 0, offset: '1000' }] })
-  const reader = await member(group, of)
+await runCheck('a group with an out-of-range offset resets to the beginning', async () => {
+  const testTopic = await createTestTopic('range')
+  await send(testTopic, numberedRecords(10))
+  const group = uniqueName('kafkajs', 'group')
+  await admin.setOffsets({
+    groupId: group,
+    topic: testTopic,
+    partitions: [{ partition: 0, offset: '1000' }]
+  })
+  const reader = await startMember(group, testTopic)
   try {
-    await eventually('all is read', () => reader.got.length === 10)
-    expect('first', '0', reader.got[0].offset)
+    await eventually('all records are consumed', () => reader.received.length === 10)
+    expect('first record', '0', reader.received[0].offset)
   } finally {
     await reader.close()
   }
 })
 
 for (const readUncommitted of [true, false]) {
-  await states(`readUncommitted=${readUncommitted} on plain records: the same records, and the high watermark`, async () => {
-    const of = await topic('committed')
-    await send(of, numbered(50))
-    let high
-    const reader = await member(name('kafkajs', 'group'), of, {
-      readUncommitted,
-      run: { eachMessage: null, eachBatch: async ({ batch, resolveOffset }) => { high = batch.highWatermark; batch.messages.forEach(m => { reader.got.push(m); resolveOffset(m.offset) }) } }
-    })
-    try {
-      await eventually('all is read', () => reader.got.length === 50)
-      expect('high watermark', '50', high)
-    } finally {
-      await reader.close()
+  await runCheck(
+    `readUncommitted=${readUncommitted} returns all non-transactional records and the high watermark`,
+    async () => {
+      const testTopic = await createTestTopic('committed')
+      await send(testTopic, numberedRecords(50))
+      let high
+      const reader = await startMember(uniqueName('kafkajs', 'group'), testTopic, {
+        readUncommitted,
+        run: {
+          eachMessage: null,
+          eachBatch: async ({ batch, resolveOffset }) => {
+            high = batch.highWatermark
+            batch.messages.forEach(m => {
+              reader.received.push(m)
+              resolveOffset(m.offset)
+            })
+          }
+        }
+      })
+      try {
+        await eventually('all records are consumed', () => reader.received.length === 50)
+        expect('high watermark', '50', high)
+      } finally {
+        await reader.close()
+      }
     }
-  })
+  )
 }
 
-await states('long polling: a record produced while a consumer waits arrives well before maxWaitTimeInMs', async () => {
-  const of = await topic('long-poll')
-  const reader = await member(name('kafkajs', 'group'), of, { maxWaitTimeInMs: 20_000, sessionTimeout: 60_000 })
+await runCheck('long polling returns a new record well before maxWaitTimeInMs', async () => {
+  const testTopic = await createTestTopic('long-poll')
+  const reader = await startMember(uniqueName('kafkajs', 'group'), testTopic, {
+    maxWaitTimeInMs: 20_000,
+    sessionTimeout: 60_000
+  })
   try {
     for (let i = 1; i <= 3; i++) {
       const start = Date.now()
-      await send(of, [{ value: `v${i}` }])
-      await eventually('it came', () => reader.got.length === i)
-      expect('prompt', true, Date.now() - start < 5000)
+      await send(testTopic, [{ value: `v${i}` }])
+      await eventually('the record arrives', () => reader.received.length === i)
+      expect('the record arrived within 5 s', true, Date.now() - start < 5000)
     }
   } finally {
     await reader.close()
   }
 })
 
-await states('a batch larger than every fetch limit is delivered all the same', async () => {
-  const of = await topic('tight', 3)
-  await send(of, count(3, partition => ({ partition, value: noise(50_000) })))
-  expect('partitions', [0, 1, 2], (await read(of, 3, { maxBytesPerPartition: 1, maxBytes: 1 })).map(m => m.partition).sort())
+await runCheck('a batch larger than every fetch size limit is still delivered', async () => {
+  const testTopic = await createTestTopic('tight', 3)
+  await send(
+    testTopic,
+    generate(3, partition => ({ partition, value: randomBytes(50_000) }))
+  )
+  expect(
+    'partitions',
+    [0, 1, 2],
+    (await read(testTopic, 3, { maxBytesPerPartition: 1, maxBytes: 1 }))
+      .map(m => m.partition)
+      .sort()
+  )
 })
 
-await states("offsets of a topic: low, high, by time, and the end for a time after the last", async () => {
-  const of = await topic('times', 2, KEPT)
-  await send(of, count(30, i => ({ partition: 0, value: `v${i}`, timestamp: String(10_000 + 100 * i) })))
-  const sorted = (await admin.fetchTopicOffsets(of)).sort((a, b) => a.partition - b.partition)
-  expect('low and high', [['0', '30'], ['0', '0']], sorted.map(p => [p.low, p.high]))
-  for (const [time, offset] of [[1, '0'], [10_000, '0'], [10_001, '1'], [10_700, '7'], [12_900, '29'], [12_901, '30']]) {
-    const found = (await admin.fetchTopicOffsetsByTimestamp(of, time)).find(p => p.partition === 0)
-    expect(`for ${time}`, offset, found.offset)
+await runCheck(
+  'the admin client returns watermarks and looks up timestamps; a timestamp after the last record maps to the end offset',
+  async () => {
+    const testTopic = await createTestTopic('times', 2, NO_RETENTION)
+    await send(
+      testTopic,
+      generate(30, i => ({ partition: 0, value: `v${i}`, timestamp: String(10_000 + 100 * i) }))
+    )
+    const sorted = (await admin.fetchTopicOffsets(testTopic)).sort(
+      (a, b) => a.partition - b.partition
+    )
+    expect(
+      'low and high watermarks',
+      [
+        ['0', '30'],
+        ['0', '0']
+      ],
+      sorted.map(p => [p.low, p.high])
+    )
+    for (const [time, offset] of [
+      [1, '0'],
+      [10_000, '0'],
+      [10_001, '1'],
+      [10_700, '7'],
+      [12_900, '29'],
+      [12_901, '30']
+    ]) {
+      const found = (await admin.fetchTopicOffsetsByTimestamp(testTopic, time)).find(
+        p => p.partition === 0
+      )
+      expect(`offset for timestamp ${time}`, offset, found.offset)
+    }
   }
-})
+)
 
-await states('deleted records are gone, -1 deletes all, and beyond the end is refused: OFFSET_OUT_OF_RANGE', async () => {
-  const of = await topic('delete')
-  await send(of, numbered(20))
-  const low = async () => (await admin.fetchTopicOffsets(of))[0].low
-  const remove = offset => admin.deleteTopicRecords({ topic: of, partitions: [{ partition: 0, offset: String(offset) }] })
-  await remove(6)
-  expect('low', '6', await low())
-  expect('first that is left', '6', (await read(of, 14))[0].offset)
-  await refused('OFFSET_OUT_OF_RANGE', () => remove(21))
-  await remove(-1)
-  expect('low', '20', await low())
-})
+await runCheck(
+  'DeleteRecords advances the log start offset, -1 deletes all records, and an offset past the end fails with OFFSET_OUT_OF_RANGE',
+  async () => {
+    const testTopic = await createTestTopic('delete')
+    await send(testTopic, numberedRecords(20))
+    const low = async () => (await admin.fetchTopicOffsets(testTopic))[0].low
+    const remove = offset =>
+      admin.deleteTopicRecords({
+        topic: testTopic,
+        partitions: [{ partition: 0, offset: String(offset) }]
+      })
+    await remove(6)
+    expect('low', '6', await low())
+    expect('first remaining offset', '6', (await read(testTopic, 14))[0].offset)
+    await expectError('OFFSET_OUT_OF_RANGE', () => remove(21))
+    await remove(-1)
+    expect('low', '20', await low())
+  }
+)
 
-await states('topics: created, described, grown, deleted', async () => {
-  const of = await topic('topics', 3)
-  const partitions = async () => (await admin.fetchTopicMetadata({ topics: [of] })).topics[0].partitions.length
+await runCheck('a topic can be created, described, expanded and deleted', async () => {
+  const testTopic = await createTestTopic('topics', 3)
+  const partitions = async () =>
+    (await admin.fetchTopicMetadata({ topics: [testTopic] })).topics[0].partitions.length
   expect('partitions', 3, await partitions())
-  expect('listed', true, (await admin.listTopics()).includes(of))
-  await admin.createPartitions({ topicPartitions: [{ topic: of, count: 5 }] })
-  await eventually('five partitions', async () => await partitions() === 5)
-  await refused('INVALID_PARTITIONS', () => admin.createPartitions({ topicPartitions: [{ topic: of, count: 4 }] }))
-  await admin.deleteTopics({ topics: [of] })
-  await eventually('it is gone', async () => !(await admin.listTopics()).includes(of))
-  await refused('UNKNOWN_TOPIC_OR_PARTITION', () => admin.deleteTopics({ topics: [of] }))
-  await refused('UNKNOWN_TOPIC_OR_PARTITION', () => admin.fetchTopicMetadata({ topics: [of] }))
+  expect('listed', true, (await admin.listTopics()).includes(testTopic))
+  await admin.createPartitions({ topicPartitions: [{ topic: testTopic, count: 5 }] })
+  await eventually('the topic has five partitions', async () => (await partitions()) === 5)
+  await expectError('INVALID_PARTITIONS', () =>
+    admin.createPartitions({ topicPartitions: [{ topic: testTopic, count: 4 }] })
+  )
+  await admin.deleteTopics({ topics: [testTopic] })
+  await eventually(
+    'the topic is deleted',
+    async () => !(await admin.listTopics()).includes(testTopic)
+  )
+  await expectError('UNKNOWN_TOPIC_OR_PARTITION', () => admin.deleteTopics({ topics: [testTopic] }))
+  await expectError('UNKNOWN_TOPIC_OR_PARTITION', () =>
+    admin.fetchTopicMetadata({ topics: [testTopic] })
+  )
 })
 
-await states('bad topics are refused: bad name, too many replicas, bad setting; an existing one is told; validateOnly creates nothing', async () => {
-  const of = await topic('exists')
-  const create = (topic, more = {}, validateOnly = false) => admin.createTopics({ waitForLeaders: false, validateOnly, topics: [{ topic, ...more }] })
-  expect('created again', false, await create(of))
-  await refused('INVALID_TOPIC_EXCEPTION', () => create('bad name'))
-  await refused('INVALID_REPLICATION_FACTOR', () => create(of + 'rf', { replicationFactor: 4 }))
-  await refused('INVALID_PARTITIONS', () => create(of + 'p', { numPartitions: 0 }))
-  await refused('INVALID_CONFIG', () => create(of + 'c', { configEntries: [{ name: 'retention.ms', value: 'soon' }] }))
-  expect('validated', true, await create(of + 'v', {}, true))
-  expect('listed', false, (await admin.listTopics()).includes(of + 'v'))
-})
-
-await states('a topic with assigned replicas gets them, and one with unknown brokers is refused: INVALID_REPLICA_ASSIGNMENT', async () => {
-  const of = name('kafkajs', 'assigned')
-  const { controller } = await admin.describeCluster()
-  const create = replicas => admin.createTopics({ waitForLeaders: false, topics: [{ topic: of, numPartitions: -1, replicationFactor: -1, replicaAssignment: [{ partition: 0, replicas: [replicas] }] }] })
-  await refused('INVALID_REPLICA_ASSIGNMENT', () => create(controller + 4711))
-  await create(controller)
-  await eventually('it is there', async () => (await admin.fetchTopicMetadata()).topics.some(t => t.name === of && t.partitions[0]?.replicas[0] === controller))
-})
-
-await states('settings: described, replaced as a whole (AlterConfigs); a bad value is refused: INVALID_CONFIG', async () => {
-  const of = await topic('settings', 1, { 'retention.ms': '4711' })
-  const value = async key => {
-    const { resources } = await admin.describeConfigs({ includeSynonyms: false, resources: [{ type: ConfigResourceTypes.TOPIC, name: of, configNames: [key] }] })
-    return resources[0].configEntries[0].configValue
+await runCheck(
+  'createTopics rejects invalid topics, returns false for an existing topic, and creates nothing with validateOnly',
+  async () => {
+    const testTopic = await createTestTopic('exists')
+    const create = (topic, more = {}, validateOnly = false) =>
+      admin.createTopics({ waitForLeaders: false, validateOnly, topics: [{ topic, ...more }] })
+    expect('result of creating an existing topic', false, await create(testTopic))
+    await expectError('INVALID_TOPIC_EXCEPTION', () => create('bad name'))
+    await expectError('INVALID_REPLICATION_FACTOR', () =>
+      create(testTopic + 'rf', { replicationFactor: 4 })
+    )
+    await expectError('INVALID_PARTITIONS', () => create(testTopic + 'p', { numPartitions: 0 }))
+    await expectError('INVALID_CONFIG', () =>
+      create(testTopic + 'c', { configEntries: [{ name: 'retention.ms', value: 'soon' }] })
+    )
+    expect('validated', true, await create(testTopic + 'v', {}, true))
+    expect('listed', false, (await admin.listTopics()).includes(testTopic + 'v'))
   }
-  const alter = (name, value) => admin.alterConfigs({ validateOnly: false, resources: [{ type: ConfigResourceTypes.TOPIC, name: of, configEntries: [{ name, value }] }] })
-  expect('retention.ms', '4711', await value('retention.ms'))
-  expect('max.message.bytes', '1048588', await value('max.message.bytes'))
-  await alter('cleanup.policy', 'compact')
-  await eventually('what is not named goes back to its default', async () => await value('cleanup.policy') === 'compact' && await value('retention.ms') === '604800000')
-  await refused('INVALID_CONFIG', () => alter('retention.ms', 'soon'))
-})
+)
 
-await states('the cluster is described: its id, its node, its controller', async () => {
-  const { brokers: [broker], controller, clusterId } = await admin.describeCluster()
+await runCheck(
+  'an explicit replica assignment is applied; one with an unknown broker fails with INVALID_REPLICA_ASSIGNMENT',
+  async () => {
+    const testTopic = uniqueName('kafkajs', 'assigned')
+    const { controller } = await admin.describeCluster()
+    const create = replicas =>
+      admin.createTopics({
+        waitForLeaders: false,
+        topics: [
+          {
+            topic: testTopic,
+            numPartitions: -1,
+            replicationFactor: -1,
+            replicaAssignment: [{ partition: 0, replicas: [replicas] }]
+          }
+        ]
+      })
+    await expectError('INVALID_REPLICA_ASSIGNMENT', () => create(controller + 4711))
+    await create(controller)
+    await eventually('the topic is auto-created', async () =>
+      (await admin.fetchTopicMetadata()).topics.some(
+        t => t.name === testTopic && t.partitions[0]?.replicas[0] === controller
+      )
+    )
+  }
+)
+
+await runCheck(
+  'topic configs can be described and replaced with AlterConfigs; an invalid value fails with INVALID_CONFIG',
+  async () => {
+    const testTopic = await createTestTopic('settings', 1, { 'retention.ms': '4711' })
+    const value = async key => {
+      const { resources } = await admin.describeConfigs({
+        includeSynonyms: false,
+        resources: [{ type: ConfigResourceTypes.TOPIC, name: testTopic, configNames: [key] }]
+      })
+      return resources[0].configEntries[0].configValue
+    }
+    const alter = (name, value) =>
+      admin.alterConfigs({
+        validateOnly: false,
+        resources: [
+          { type: ConfigResourceTypes.TOPIC, name: testTopic, configEntries: [{ name, value }] }
+        ]
+      })
+    expect('retention.ms', '4711', await value('retention.ms'))
+    expect('max.message.bytes', '1048588', await value('max.message.bytes'))
+    await alter('cleanup.policy', 'compact')
+    await eventually(
+      'omitted configs revert to their defaults',
+      async () =>
+        (await value('cleanup.policy')) === 'compact' &&
+        (await value('retention.ms')) === '604800000'
+    )
+    await expectError('INVALID_CONFIG', () => alter('retention.ms', 'soon'))
+  }
+)
+
+await runCheck('metadata reports the cluster id, the broker and the controller', async () => {
+  const {
+    brokers: [broker],
+    controller,
+    clusterId
+  } = await admin.describeCluster()
   expect('address', bootstrap, `${broker.host}:${broker.port}`)
   expect('controller', broker.nodeId, controller)
-  expect('length of the id', 22, clusterId.length)
+  expect('length of the cluster id', 22, clusterId.length)
 })
 
-await states('no partition is being reassigned', async () => {
-  expect('reassignments', [], (await admin.listPartitionReassignments({})).topics)
-})
+await runCheck(
+  'ListPartitionReassignments is empty when no reassignment is in progress',
+  async () => {
+    expect('reassignments', [], (await admin.listPartitionReassignments({})).topics)
+  }
+)
 
-await states('groups: a commit is read back with its metadata, and a member that comes later reads on there', async () => {
-  const [of, group] = [await topic('resume', 2), name('kafkajs', 'group')]
-  await send(of, numbered(10))
-  let reader = await member(group, of, { run: { autoCommit: false } })
-  await eventually('all is read', () => reader.got.length === 10)
-  await reader.consumer.commitOffsets([{ topic: of, partition: 0, offset: '7', metadata: 'schön ✓' }])
-  await reader.close()
-  const [{ partitions }] = await admin.fetchOffsets({ groupId: group, topics: [of] })
-  expect('the administrator’s view', [{ partition: 0, offset: '7', metadata: 'schön ✓' }, { partition: 1, offset: '-1', metadata: null }],
-    partitions.sort((a, b) => a.partition - b.partition).map(p => ({ ...p, metadata: p.metadata || null })))
-  reader = await member(group, of)
-  try {
-    await eventually('the rest is read', () => reader.got.length === 3)
-    expect('offsets', ['7', '8', '9'], reader.got.map(m => m.offset))
-  } finally {
+await runCheck(
+  'groups: a commit keeps its metadata, and a new member resumes from it',
+  async () => {
+    const [testTopic, group] = [await createTestTopic('resume', 2), uniqueName('kafkajs', 'group')]
+    await send(testTopic, numberedRecords(10))
+    let reader = await startMember(group, testTopic, { run: { autoCommit: false } })
+    await eventually('all records are consumed', () => reader.received.length === 10)
+    await reader.consumer.commitOffsets([
+      { topic: testTopic, partition: 0, offset: '7', metadata: 'schön ✓' }
+    ])
     await reader.close()
+    const [{ partitions }] = await admin.fetchOffsets({ groupId: group, topics: [testTopic] })
+    expect(
+      'offsets fetched by the admin client',
+      [
+        { partition: 0, offset: '7', metadata: 'schön ✓' },
+        { partition: 1, offset: '-1', metadata: null }
+      ],
+      partitions
+        .sort((a, b) => a.partition - b.partition)
+        .map(p => ({ ...p, metadata: p.metadata || null }))
+    )
+    reader = await startMember(group, testTopic)
+    try {
+      await eventually('the remaining records are consumed', () => reader.received.length === 3)
+      expect(
+        'offsets',
+        ['7', '8', '9'],
+        reader.received.map(m => m.offset)
+      )
+    } finally {
+      await reader.close()
+    }
   }
-})
+)
 
-await states('groups: what was read is committed when the member leaves', async () => {
-  const [of, group] = [await topic('auto'), name('kafkajs', 'group')]
-  await send(of, numbered(20))
-  const reader = await member(group, of)
-  await eventually('all is read', () => reader.got.length === 20)
+await runCheck('groups: consumed offsets are committed when the member leaves', async () => {
+  const [testTopic, group] = [await createTestTopic('auto'), uniqueName('kafkajs', 'group')]
+  await send(testTopic, numberedRecords(20))
+  const reader = await startMember(group, testTopic)
+  await eventually('all records are consumed', () => reader.received.length === 20)
   await reader.close()
-  expect('committed', [{ partition: 0, offset: '20', metadata: '' }], (await admin.fetchOffsets({ groupId: group, topics: [of] }))[0].partitions.map(p => ({ ...p, metadata: p.metadata || '' })))
+  expect(
+    'committed',
+    [{ partition: 0, offset: '20', metadata: '' }],
+    (await admin.fetchOffsets({ groupId: group, topics: [testTopic] }))[0].partitions.map(p => ({
+      ...p,
+      metadata: p.metadata || ''
+    }))
+  )
 })
 
-await states('groups: a second member gets half of the partitions, and they are given back when it leaves', async () => {
-  const [of, group] = [await topic('shared', 4), name('kafkajs', 'group')]
-  const first = await member(group, of)
-  let second
-  try {
-    await eventually('it owns four', () => first.joined.partitions.length === 4)
-    second = await member(group, of)
-    await eventually('each owns two', () => first.joined.partitions.length === 2 && second.joined.partitions.length === 2)
-    expect('shared out', [0, 1, 2, 3], [...first.joined.partitions, ...second.joined.partitions].sort())
-    await send(of, count(4, p => numbered(5, p)).flat())
-    await eventually('all is read', () => first.got.length + second.got.length >= 20)
-    const seen = [...first.got, ...second.got].map(m => `${m.partition}:${m.offset}`)
-    expect('everything is read once', [20, 20], [seen.length, new Set(seen).size])
-    await second.close()
-    second = undefined
-    await eventually('it owns four again', () => first.joined.partitions.length === 4)
-  } finally {
-    await first.close()
-    await second?.close()
+await runCheck(
+  'groups: a second member takes half of the partitions and releases them when it leaves',
+  async () => {
+    const [testTopic, group] = [await createTestTopic('shared', 4), uniqueName('kafkajs', 'group')]
+    const first = await startMember(group, testTopic)
+    let second
+    try {
+      await eventually(
+        'the member owns four partitions',
+        () => first.joined.partitions.length === 4
+      )
+      second = await startMember(group, testTopic)
+      await eventually(
+        'each member owns two partitions',
+        () => first.joined.partitions.length === 2 && second.joined.partitions.length === 2
+      )
+      expect(
+        'partitions assigned to the two members',
+        [0, 1, 2, 3],
+        [...first.joined.partitions, ...second.joined.partitions].sort()
+      )
+      await send(testTopic, generate(4, p => numberedRecords(5, p)).flat())
+      await eventually(
+        'all records are consumed',
+        () => first.received.length + second.received.length >= 20
+      )
+      const seen = [...first.received, ...second.received].map(m => `${m.partition}:${m.offset}`)
+      expect('number of records consumed', [20, 20], [seen.length, new Set(seen).size])
+      await second.close()
+      second = undefined
+      await eventually(
+        'the member owns all four partitions again',
+        () => first.joined.partitions.length === 4
+      )
+    } finally {
+      await first.close()
+      await second?.close()
+    }
   }
-})
+)
 
-await states('groups: an assignor of the application’s own, with user data, is asked and obeyed', async () => {
-  const [of, group] = [await topic('own', 3), name('kafkajs', 'group')]
-  const { MemberMetadata, MemberAssignment } = AssignerProtocol
-  const own = () => ({
-    name: 'LastOnly',
-    version: 1,
-    assign: async ({ members }) => members.map(({ memberId, memberMetadata }) => ({
-      memberId,
-      memberAssignment: MemberAssignment.encode({ version: 1, assignment: { [of]: [2] }, userData: MemberMetadata.decode(memberMetadata).userData })
-    })),
-    protocol: ({ topics }) => ({ name: 'LastOnly', metadata: MemberMetadata.encode({ version: 1, topics, userData: Buffer.from('mine') }) })
+await runCheck(
+  'groups: a custom assignor decides the assignment, and its user data is kept',
+  async () => {
+    const [testTopic, group] = [await createTestTopic('own', 3), uniqueName('kafkajs', 'group')]
+    const { MemberMetadata, MemberAssignment } = AssignerProtocol
+    const customAssignor = () => ({
+      name: 'LastOnly',
+      version: 1,
+      assign: async ({ members }) =>
+        members.map(({ memberId, memberMetadata }) => ({
+          memberId,
+          memberAssignment: MemberAssignment.encode({
+            version: 1,
+            assignment: { [testTopic]: [2] },
+            userData: MemberMetadata.decode(memberMetadata).userData
+          })
+        })),
+      protocol: ({ topics }) => ({
+        name: 'LastOnly',
+        metadata: MemberMetadata.encode({ version: 1, topics, userData: Buffer.from('mine') })
+      })
+    })
+    const reader = await startMember(group, testTopic, { partitionAssigners: [customAssignor] })
+    try {
+      expect('assigned', [2], reader.joined.partitions)
+      const {
+        groups: [response]
+      } = await admin.describeGroups([group])
+      expect('assignor', 'LastOnly', response.protocol)
+      expect(
+        'user data',
+        'mine',
+        MemberMetadata.decode(response.members[0].memberMetadata).userData.toString()
+      )
+      expect(
+        'user data in the assignment',
+        'mine',
+        MemberAssignment.decode(response.members[0].memberAssignment).userData.toString()
+      )
+    } finally {
+      await reader.close()
+    }
+  }
+)
+
+await runCheck(
+  'groups: a group is listed and described with its state and members; an unknown group is Dead',
+  async () => {
+    const [testTopic, group] = [
+      await createTestTopic('describe', 3),
+      uniqueName('kafkajs', 'group')
+    ]
+    const reader = await startMember(group, testTopic)
+    try {
+      const {
+        groups: [response]
+      } = await admin.describeGroups([group])
+      expect(
+        'group',
+        [group, 'Stable', 'consumer', 'RoundRobinAssigner'],
+        [response.groupId, response.state, response.protocolType, response.protocol]
+      )
+      expect(
+        'member',
+        [[reader.joined.id, 'kafkajs', '/127.0.0.1']],
+        response.members.map(m => [m.memberId, m.clientId, m.clientHost])
+      )
+      expect(
+        'listed',
+        [{ groupId: group, protocolType: 'consumer' }],
+        (await admin.listGroups()).groups.filter(g => g.groupId === group)
+      )
+    } finally {
+      await reader.close()
+    }
+    await eventually(
+      'the group is Empty after its member has left',
+      async () => (await admin.describeGroups([group])).groups[0].state === 'Empty'
+    )
+    expect(
+      'state of an unknown group',
+      'Dead',
+      (await admin.describeGroups([uniqueName('kafkajs', 'unknown')])).groups[0].state
+    )
+  }
+)
+
+await runCheck('groups: offsets can be set and reset only while the group is empty', async () => {
+  const [testTopic, group] = [await createTestTopic('set'), uniqueName('kafkajs', 'group')]
+  await send(testTopic, numberedRecords(10))
+  const committed = async () =>
+    (await admin.fetchOffsets({ groupId: group, topics: [testTopic] }))[0].partitions[0].offset
+  await admin.setOffsets({
+    groupId: group,
+    topic: testTopic,
+    partitions: [{ partition: 0, offset: '4' }]
   })
-  const reader = await member(group, of, { partitionAssigners: [own] })
-  try {
-    expect('assigned', [2], reader.joined.partitions)
-    const { groups: [told] } = await admin.describeGroups([group])
-    expect('assignor', 'LastOnly', told.protocol)
-    expect('user data', 'mine', MemberMetadata.decode(told.members[0].memberMetadata).userData.toString())
-    expect('user data assigned', 'mine', MemberAssignment.decode(told.members[0].memberAssignment).userData.toString())
-  } finally {
-    await reader.close()
-  }
-})
-
-await states('groups: describe tells the state and the members; the group is listed; unknown is Dead', async () => {
-  const [of, group] = [await topic('describe', 3), name('kafkajs', 'group')]
-  const reader = await member(group, of)
-  try {
-    const { groups: [told] } = await admin.describeGroups([group])
-    expect('group', [group, 'Stable', 'consumer', 'RoundRobinAssigner'], [told.groupId, told.state, told.protocolType, told.protocol])
-    expect('member', [[reader.joined.id, 'kafkajs', '/127.0.0.1']], told.members.map(m => [m.memberId, m.clientId, m.clientHost]))
-    expect('listed', [{ groupId: group, protocolType: 'consumer' }], (await admin.listGroups()).groups.filter(g => g.groupId === group))
-  } finally {
-    await reader.close()
-  }
-  await eventually('the group is empty when its member has left', async () => (await admin.describeGroups([group])).groups[0].state === 'Empty')
-  expect('state of what nobody knows', 'Dead', (await admin.describeGroups([name('kafkajs', 'nobody')])).groups[0].state)
-})
-
-await states('groups: offsets are set and reset while nobody is in the group, and refused while somebody is', async () => {
-  const [of, group] = [await topic('set'), name('kafkajs', 'group')]
-  await send(of, numbered(10))
-  const committed = async () => (await admin.fetchOffsets({ groupId: group, topics: [of] }))[0].partitions[0].offset
-  await admin.setOffsets({ groupId: group, topic: of, partitions: [{ partition: 0, offset: '4' }] })
   expect('set', '4', await committed())
-  await admin.resetOffsets({ groupId: group, topic: of, earliest: false })
+  await admin.resetOffsets({ groupId: group, topic: testTopic, earliest: false })
   expect('reset to latest', '-1', await committed())
-  await admin.setOffsets({ groupId: group, topic: of, partitions: [{ partition: 0, offset: '4' }] })
-  const reader = await member(group, of)
+  await admin.setOffsets({
+    groupId: group,
+    topic: testTopic,
+    partitions: [{ partition: 0, offset: '4' }]
+  })
+  const reader = await startMember(group, testTopic)
   try {
-    const refusal = await admin.setOffsets({ groupId: group, topic: of, partitions: [{ partition: 0, offset: '5' }] }).then(() => 'accepted', why => why.message)
-    expect('the refusal', true, /must have no running instances/.test(refusal))
-    await eventually('read on', () => reader.got.length === 6)
+    const rejection = await admin
+      .setOffsets({ groupId: group, topic: testTopic, partitions: [{ partition: 0, offset: '5' }] })
+      .then(
+        () => 'accepted',
+        thrown => thrown.message
+      )
+    expect('error code', true, /must have no running instances/.test(rejection))
+    await eventually(
+      'the member resumes from the offset that was set',
+      () => reader.received.length === 6
+    )
   } finally {
     await reader.close()
   }
 })
 
-await states('groups: a group is deleted with its offsets, but not while it has members (NON_EMPTY_GROUP), nor when it is unknown (GROUP_ID_NOT_FOUND)', async () => {
-  const [of, group] = [await topic('delete'), name('kafkajs', 'group')]
-  const reader = await member(group, of)
-  await refused('NON_EMPTY_GROUP', () => admin.deleteGroups([group]))
-  await reader.consumer.commitOffsets([{ topic: of, partition: 0, offset: '0' }])
-  await reader.close()
-  expect('deleted', [{ groupId: group, errorCode: 0 }], (await admin.deleteGroups([group])).map(({ groupId, errorCode }) => ({ groupId, errorCode })))
-  await refused('GROUP_ID_NOT_FOUND', () => admin.deleteGroups([group]))
-})
+await runCheck(
+  'groups: DeleteGroups deletes an empty group, and otherwise fails with NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND',
+  async () => {
+    const [testTopic, group] = [await createTestTopic('delete'), uniqueName('kafkajs', 'group')]
+    const reader = await startMember(group, testTopic)
+    await expectError('NON_EMPTY_GROUP', () => admin.deleteGroups([group]))
+    await reader.consumer.commitOffsets([{ topic: testTopic, partition: 0, offset: '0' }])
+    await reader.close()
+    expect(
+      'deleted',
+      [{ groupId: group, errorCode: 0 }],
+      (await admin.deleteGroups([group])).map(({ groupId, errorCode }) => ({ groupId, errorCode }))
+    )
+    await expectError('GROUP_ID_NOT_FOUND', () => admin.deleteGroups([group]))
+  }
+)
 
 await admin.disconnect()
-end()
+finishSuite()

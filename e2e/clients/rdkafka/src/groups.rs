@@ -1,7 +1,7 @@
-//! Consumer groups, of either protocol.
+//! Consumer group checks, for both the classic and the consumer (KIP-848) protocol.
 
-use crate::peer::{Peer, numbered, poll};
-use crate::statements::{Outcome, PATIENCE, Statements, eventually, expect, name};
+use crate::peer::{Peer, numbered_records, poll};
+use crate::statements::{CheckResult, Harness, WAIT_TIMEOUT, eventually, expect, unique_name};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::types::RDKafkaErrorCode;
@@ -37,18 +37,24 @@ const PROTOCOLS: [(&str, &[(&str, &str)]); 4] = [
     ("consumer", &[("group.protocol", "consumer")]),
 ];
 
-fn join(peer: &Peer, group: &str, of: &str, settings: &[(&str, &str)]) -> Outcome<BaseConsumer> {
+fn join(
+    peer: &Peer,
+    group: &str,
+    topic_name: &str,
+    settings: &[(&str, &str)],
+) -> CheckResult<BaseConsumer> {
     let reader = peer.consumer(&[&[("group.id", group)], settings].concat())?;
-    reader.subscribe(&[of])?;
+    reader.subscribe(&[topic_name])?;
     Ok(reader)
 }
 
-fn owned(reader: &BaseConsumer) -> Outcome<usize> {
+fn owned_count(reader: &BaseConsumer) -> CheckResult<usize> {
     Ok(reader.assignment()?.count())
 }
 
-/// Polls both, and keeps what came: who does not poll does not take part.
-fn turn(readers: &[&BaseConsumer], seen: &mut Vec<(i32, i64)>) -> Outcome {
+/// Polls each consumer once and appends the partition and offset of any record to `seen`. A member
+/// must keep polling to take part in rebalances.
+fn poll_once(readers: &[&BaseConsumer], seen: &mut Vec<(i32, i64)>) -> CheckResult {
     for reader in readers {
         if let Some(message) = reader.poll(Duration::from_millis(20)) {
             let message = message?;
@@ -58,84 +64,180 @@ fn turn(readers: &[&BaseConsumer], seen: &mut Vec<(i32, i64)>) -> Outcome {
     Ok(())
 }
 
-pub fn state(statements: &Statements, peer: &Peer) {
-    for (shown, settings) in PROTOCOLS {
-        statements.states(&format!("groups, {shown}: a second member gets half of the partitions, they are given back when it leaves, and everything is read once"), || {
-            let (of, group) = (peer.topic("shared", 4, &[])?, name("group"));
-            let one = join(peer, &group, &of, settings)?;
-            let mut seen = vec![];
-            eventually("it owns four", || turn(&[&one], &mut seen).and_then(|()| Ok(owned(&one)? == 4)))?;
-            let two = join(peer, &group, &of, settings)?;
-            eventually("each owns two", || turn(&[&one, &two], &mut seen).and_then(|()| Ok(owned(&one)? == 2 && owned(&two)? == 2)))?;
-            peer.sent(&of, &(0..4).flat_map(|p| numbered(p, 5)).collect::<Vec<_>>(), &[])?;
-            eventually("all is read", || turn(&[&one, &two], &mut seen).map(|()| seen.len() >= 20))?;
-            expect("records", 20, seen.iter().collect::<BTreeSet<_>>().len())?;
-            drop(two);
-            eventually("it owns four again", || turn(&[&one], &mut seen).and_then(|()| Ok(owned(&one)? == 4)))
-        });
-        statements.states(&format!("groups, {shown}: a commit is read back with its metadata, and a member that comes later reads on there"), || {
-            let (of, group) = (peer.topic("resume", 2, &[])?, name("group"));
-            peer.sent(&of, &numbered(0, 10), &[])?;
-            let one = join(peer, &group, &of, settings)?;
-            poll(&one, 10)?;
-            let mut offsets = TopicPartitionList::new();
-            let mut kept = offsets.add_partition(&of, 0);
-            kept.set_offset(Offset::Offset(7))?;
-            kept.set_metadata("schön ✓");
-            one.commit(&offsets, CommitMode::Sync)?;
-            drop((offsets, one));
-            let two = join(peer, &group, &of, settings)?;
-            expect("read again", vec![7, 8, 9], poll(&two, 3)?.iter().map(|m| m.offset()).collect())?;
-            let mut asked = TopicPartitionList::new();
-            asked.add_partition_range(&of, 0, 1);
-            let told = two.committed_offsets(asked, PATIENCE)?;
-            let shown: Vec<_> = told.elements().iter().map(|p| (p.offset(), p.metadata().to_owned())).collect();
-            expect("committed", vec![(Offset::Offset(7), "schön ✓".to_owned()), (Offset::Invalid, String::new())], shown)
-        });
-        statements.states(
-            &format!("groups, {shown}: a static member that comes back owns its share again"),
+pub fn run_checks(harness: &Harness, peer: &Peer) {
+    for (label, settings) in PROTOCOLS {
+        harness.check(
+            &format!(
+                "groups, {label}: a second member takes half of the partitions and releases \
+                 them when it leaves; all records are consumed"
+            ),
             || {
-                let (of, group) = (peer.topic("static", 2, &[])?, name("group"));
-                let instance = |id| [settings, &[("group.instance.id", id)]].concat();
-                let one = join(peer, &group, &of, &instance("one"))?;
-                let two = join(peer, &group, &of, &instance("two"))?;
+                let (topic_name, group) = (
+                    peer.create_test_topic("shared", 4, &[])?,
+                    unique_name("group"),
+                );
+                let one = join(peer, &group, &topic_name, settings)?;
                 let mut seen = vec![];
-                eventually("each owns one", || {
-                    turn(&[&one, &two], &mut seen)
-                        .and_then(|()| Ok(owned(&one)? == 1 && owned(&two)? == 1))
+                eventually("the member owns four partitions", || {
+                    poll_once(&[&one], &mut seen).and_then(|()| Ok(owned_count(&one)? == 4))
                 })?;
-                // The list itself would hold on to its client.
-                let had = one.assignment()?.elements()[0].partition();
+                let two = join(peer, &group, &topic_name, settings)?;
+                eventually("each member owns two partitions", || {
+                    poll_once(&[&one, &two], &mut seen)
+                        .and_then(|()| Ok(owned_count(&one)? == 2 && owned_count(&two)? == 2))
+                })?;
+                peer.send_checked(
+                    &topic_name,
+                    &(0..4)
+                        .flat_map(|p| numbered_records(p, 5))
+                        .collect::<Vec<_>>(),
+                    &[],
+                )?;
+                eventually("all records are consumed", || {
+                    poll_once(&[&one, &two], &mut seen).map(|()| seen.len() >= 20)
+                })?;
+                expect("records", 20, seen.iter().collect::<BTreeSet<_>>().len())?;
+                drop(two);
+                eventually("the member owns all four partitions again", || {
+                    poll_once(&[&one], &mut seen).and_then(|()| Ok(owned_count(&one)? == 4))
+                })
+            },
+        );
+        harness.check(
+            &format!(
+                "groups, {label}: a commit keeps its metadata, and a new member resumes from it"
+            ),
+            || {
+                let (topic_name, group) = (
+                    peer.create_test_topic("resume", 2, &[])?,
+                    unique_name("group"),
+                );
+                peer.send_checked(&topic_name, &numbered_records(0, 10), &[])?;
+                let one = join(peer, &group, &topic_name, settings)?;
+                poll(&one, 10)?;
+                let mut offsets = TopicPartitionList::new();
+                let mut element = offsets.add_partition(&topic_name, 0);
+                element.set_offset(Offset::Offset(7))?;
+                element.set_metadata("schön ✓");
+                one.commit(&offsets, CommitMode::Sync)?;
+                drop((offsets, one));
+                let two = join(peer, &group, &topic_name, settings)?;
+                expect(
+                    "offsets consumed after resuming",
+                    vec![7, 8, 9],
+                    poll(&two, 3)?.iter().map(|m| m.offset()).collect(),
+                )?;
+                let mut requested = TopicPartitionList::new();
+                requested.add_partition_range(&topic_name, 0, 1);
+                let response = two.committed_offsets(requested, WAIT_TIMEOUT)?;
+                let committed: Vec<_> = response
+                    .elements()
+                    .iter()
+                    .map(|p| (p.offset(), p.metadata().to_owned()))
+                    .collect();
+                expect(
+                    "committed",
+                    vec![
+                        (Offset::Offset(7), "schön ✓".to_owned()),
+                        (Offset::Invalid, String::new()),
+                    ],
+                    committed,
+                )
+            },
+        );
+        harness.check(
+            &format!("groups, {label}: a static member keeps its assignment when it rejoins"),
+            || {
+                let (topic_name, group) = (
+                    peer.create_test_topic("static", 2, &[])?,
+                    unique_name("group"),
+                );
+                let instance = |id| [settings, &[("group.instance.id", id)]].concat();
+                let one = join(peer, &group, &topic_name, &instance("one"))?;
+                let two = join(peer, &group, &topic_name, &instance("two"))?;
+                let mut seen = vec![];
+                eventually("each member owns one partition", || {
+                    poll_once(&[&one, &two], &mut seen)
+                        .and_then(|()| Ok(owned_count(&one)? == 1 && owned_count(&two)? == 1))
+                })?;
+                // Keep only the partition number, because the list holds references into the
+                // client.
+                let previous_partition = one.assignment()?.elements()[0].partition();
                 drop(one);
-                let one = join(peer, &group, &of, &instance("one"))?;
-                eventually("each owns one again", || {
-                    turn(&[&one, &two], &mut seen)
-                        .and_then(|()| Ok(owned(&one)? == 1 && owned(&two)? == 1))
+                let one = join(peer, &group, &topic_name, &instance("one"))?;
+                eventually("each member owns one partition again", || {
+                    poll_once(&[&one, &two], &mut seen)
+                        .and_then(|()| Ok(owned_count(&one)? == 1 && owned_count(&two)? == 1))
                 })?;
                 expect(
                     "partition",
-                    had,
+                    previous_partition,
                     one.assignment()?.elements()[0].partition(),
                 )
             },
         );
     }
-    statements.states("groups: listed with state, assignor and members; deleted, but not while it has members (NON_EMPTY_GROUP), nor when it is unknown (GROUP_ID_NOT_FOUND)", || {
-        let (of, group) = (peer.topic("delete", 1, &[])?, name("group"));
-        let delete = || -> Outcome<Result<(), RDKafkaErrorCode>> {
-            let told = peer.runtime.block_on(peer.admin.delete_groups(&[&group], &peer.options()))?;
-            Ok(told.into_iter().next().ok_or("no answer")?.map(|_| ()).map_err(|(_, code)| code))
-        };
-        let one = join(peer, &group, &of, &[("client.id", "described"), ("session.timeout.ms", "10000")])?;
-        let mut seen = vec![];
-        eventually("it owns one", || turn(&[&one], &mut seen).and_then(|()| Ok(owned(&one)? == 1)))?;
-        let listed = one.fetch_group_list(Some(&group), PATIENCE)?;
-        let told = listed.groups().first().ok_or("it is not listed")?;
-        expect("group", ("Stable", "consumer", "range"), (told.state(), told.protocol_type(), told.protocol()))?;
-        expect("member", ("described", "/127.0.0.1"), (told.members()[0].client_id(), told.members()[0].client_host()))?;
-        expect("with a member", Err(RDKafkaErrorCode::NonEmptyGroup), delete()?)?;
-        drop(one);
-        eventually("deleted once it is empty", || Ok(delete()? == Ok(())))?;
-        expect("again", Err(RDKafkaErrorCode::GroupIdNotFound), delete()?)
-    });
+    harness.check(
+        "groups: a group is listed with its state, assignor and members; DeleteGroups \
+         deletes an empty group, and otherwise fails with NON_EMPTY_GROUP or \
+         GROUP_ID_NOT_FOUND",
+        || {
+            let (topic_name, group) = (
+                peer.create_test_topic("delete", 1, &[])?,
+                unique_name("group"),
+            );
+            let delete = || -> CheckResult<Result<(), RDKafkaErrorCode>> {
+                let response = peer
+                    .runtime
+                    .block_on(peer.admin.delete_groups(&[&group], &peer.options()))?;
+                Ok(response
+                    .into_iter()
+                    .next()
+                    .ok_or("the response has no results")?
+                    .map(|_| ())
+                    .map_err(|(_, code)| code))
+            };
+            let one = join(
+                peer,
+                &group,
+                &topic_name,
+                &[("client.id", "described"), ("session.timeout.ms", "10000")],
+            )?;
+            let mut seen = vec![];
+            eventually("the member owns one partition", || {
+                poll_once(&[&one], &mut seen).and_then(|()| Ok(owned_count(&one)? == 1))
+            })?;
+            let listed = one.fetch_group_list(Some(&group), WAIT_TIMEOUT)?;
+            let response = listed.groups().first().ok_or("the group is not listed")?;
+            expect(
+                "group",
+                ("Stable", "consumer", "range"),
+                (
+                    response.state(),
+                    response.protocol_type(),
+                    response.protocol(),
+                ),
+            )?;
+            expect(
+                "member",
+                ("described", "/127.0.0.1"),
+                (
+                    response.members()[0].client_id(),
+                    response.members()[0].client_host(),
+                ),
+            )?;
+            expect(
+                "deleting a non-empty group",
+                Err(RDKafkaErrorCode::NonEmptyGroup),
+                delete()?,
+            )?;
+            drop(one);
+            eventually("the empty group is deleted", || Ok(delete()? == Ok(())))?;
+            expect(
+                "deleting the group a second time",
+                Err(RDKafkaErrorCode::GroupIdNotFound),
+                delete()?,
+            )
+        },
+    );
 }

@@ -1,6 +1,6 @@
-//! The broker under test, and how crate rdkafka's programs reach it.
+//! Helpers that create clients and topics on the broker under test, and produce and consume.
 
-use crate::statements::{Outcome, PATIENCE, eventually, name};
+use crate::statements::{CheckResult, WAIT_TIMEOUT, eventually, unique_name};
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::config::ClientConfig;
@@ -27,7 +27,7 @@ pub struct Record {
     pub timestamp: Option<i64>,
 }
 
-pub fn numbered(partition: i32, count: usize) -> Vec<Record> {
+pub fn numbered_records(partition: i32, count: usize) -> Vec<Record> {
     let record = |i| Record {
         partition,
         key: Some(format!("k{i}").into_bytes()),
@@ -57,29 +57,34 @@ impl Peer {
         &self,
         topic: &NewTopic<'_>,
         validate: bool,
-    ) -> Outcome<Result<(), RDKafkaErrorCode>> {
+    ) -> CheckResult<Result<(), RDKafkaErrorCode>> {
         let options = self.options().validate_only(validate);
-        let told = self
+        let response = self
             .runtime
             .block_on(self.admin.create_topics([topic], &options))?;
-        Ok(told
+        Ok(response
             .into_iter()
             .next()
-            .ok_or("no answer for the topic")?
+            .ok_or("the response has no result for the topic")?
             .map(|_| ())
             .map_err(|(_, code)| code))
     }
 
-    pub fn topic(&self, hint: &str, partitions: i32, settings: &[(&str, &str)]) -> Outcome<String> {
-        let created = name(hint);
+    pub fn create_test_topic(
+        &self,
+        hint: &str,
+        partitions: i32,
+        settings: &[(&str, &str)],
+    ) -> CheckResult<String> {
+        let created = unique_name(hint);
         let mut topic = NewTopic::new(&created, partitions, TopicReplication::Fixed(1));
         for (key, value) in settings {
             topic = topic.set(key, value);
         }
         self.create(&topic, false)??;
         let reader = self.consumer(&[])?;
-        // Kafka's controller answers before the broker leads the partitions.
-        eventually("the topic is led", || {
+        // Kafka's controller responds before the broker has become the partition leader.
+        eventually("every partition has a leader", || {
             Ok((0..partitions).all(|p| {
                 reader
                     .fetch_watermarks(&created, p, Duration::from_secs(5))
@@ -89,13 +94,13 @@ impl Peer {
         Ok(created)
     }
 
-    /// Gives what was told of each: partition and offset, or its refusal.
+    /// Produces the records and returns, for each, its partition and offset or its error code.
     pub fn send(
         &self,
         topic: &str,
         records: &[Record],
         settings: &[(&str, &str)],
-    ) -> Outcome<Vec<Result<(i32, i64), RDKafkaErrorCode>>> {
+    ) -> CheckResult<Vec<Result<(i32, i64), RDKafkaErrorCode>>> {
         let producer: FutureProducer = self.config(settings).create()?;
         let sent = records.iter().map(|record| {
             let mut one = FutureRecord::<Vec<u8>, Vec<u8>>::to(topic);
@@ -106,36 +111,36 @@ impl Peer {
             one.payload = record.value.as_ref();
             one.timestamp = record.timestamp;
             one.headers = record.headers.clone();
-            producer.send_result(one).map_err(|(why, _)| why)
+            producer.send_result(one).map_err(|(cause, _)| cause)
         });
-        let mut told = vec![];
+        let mut response = vec![];
         for delivery in sent.collect::<Result<Vec<_>, _>>()? {
-            told.push(
+            response.push(
                 match self
                     .runtime
-                    .block_on(async { tokio::time::timeout(PATIENCE, delivery).await })??
+                    .block_on(async { tokio::time::timeout(WAIT_TIMEOUT, delivery).await })??
                 {
                     Ok(delivery) => Ok((delivery.partition, delivery.offset)),
-                    Err((why, _)) => Err(code(&why)?),
+                    Err((cause, _)) => Err(code(&cause)?),
                 },
             );
         }
-        Ok(told)
+        Ok(response)
     }
 
-    pub fn sent(
+    pub fn send_checked(
         &self,
         topic: &str,
         records: &[Record],
         settings: &[(&str, &str)],
-    ) -> Outcome<Vec<(i32, i64)>> {
+    ) -> CheckResult<Vec<(i32, i64)>> {
         Ok(self
             .send(topic, records, settings)?
             .into_iter()
             .collect::<Result<_, _>>()?)
     }
 
-    pub fn consumer(&self, settings: &[(&str, &str)]) -> Outcome<BaseConsumer> {
+    pub fn consumer(&self, settings: &[(&str, &str)]) -> CheckResult<BaseConsumer> {
         let mut config = self.config(&[
             ("group.id", "unused"),
             ("enable.auto.commit", "false"),
@@ -156,7 +161,7 @@ impl Peer {
         offset: Offset,
         count: usize,
         settings: &[(&str, &str)],
-    ) -> Outcome<Vec<OwnedMessage>> {
+    ) -> CheckResult<Vec<OwnedMessage>> {
         let reader = self.consumer(settings)?;
         let mut assigned = TopicPartitionList::new();
         for p in 0..partitions {
@@ -167,27 +172,28 @@ impl Peer {
     }
 }
 
-pub fn poll(reader: &BaseConsumer, count: usize) -> Outcome<Vec<OwnedMessage>> {
-    let deadline = Instant::now() + PATIENCE;
-    let mut got = vec![];
-    while got.len() < count {
+pub fn poll(reader: &BaseConsumer, count: usize) -> CheckResult<Vec<OwnedMessage>> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    let mut received = vec![];
+    while received.len() < count {
         if Instant::now() > deadline {
             return Err(format!(
-                "only {} of {count} records came within {} s",
-                got.len(),
-                PATIENCE.as_secs()
+                "received only {} of {count} records within {} s",
+                received.len(),
+                WAIT_TIMEOUT.as_secs()
             )
             .into());
         }
         if let Some(message) = reader.poll(Duration::from_millis(200)) {
-            got.push(message?.detach());
+            received.push(message?.detach());
         }
     }
-    Ok(got)
+    Ok(received)
 }
 
-/// What Kafka calls it.
-pub fn code(why: &KafkaError) -> Outcome<RDKafkaErrorCode> {
-    why.rdkafka_error_code()
-        .ok_or_else(|| format!("no error of Kafka's: {why}").into())
+/// Extracts the Kafka error code from a client error.
+pub fn code(cause: &KafkaError) -> CheckResult<RDKafkaErrorCode> {
+    cause
+        .rdkafka_error_code()
+        .ok_or_else(|| format!("the error has no Kafka error code: {cause}").into())
 }

@@ -1,86 +1,94 @@
-//! What is stated of Kafka, one line each: `ok <statement>` or `FAIL <statement>: why`.
+//! A minimal test harness. Each check prints one line, which run.sh parses:
+//! `ok <description>` or `FAIL <description>: <reason>`.
 
 use std::cell::Cell;
 use std::fmt::Debug;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Why a statement does not hold.
-pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+/// The result of a check or of one of its steps. The error is the reason for the failure.
+pub type CheckResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 #[derive(Default)]
-pub struct Statements {
-    held: Cell<usize>,
+pub struct Harness {
+    passed: Cell<usize>,
     failed: Cell<usize>,
 }
 
-impl Statements {
-    pub fn states(&self, statement: &str, body: impl FnOnce() -> Outcome) {
+impl Harness {
+    pub fn check(&self, description: &str, body: impl FnOnce() -> CheckResult) {
         match body() {
             Ok(()) => {
-                self.held.set(self.held.get() + 1);
-                println!("ok {statement}");
+                self.passed.set(self.passed.get() + 1);
+                println!("ok {description}");
             }
-            Err(why) => {
+            Err(cause) => {
                 self.failed.set(self.failed.get() + 1);
-                println!("FAIL {statement}: {}", why.to_string().replace('\n', " "));
+                println!(
+                    "FAIL {description}: {}",
+                    cause.to_string().replace('\n', " ")
+                );
             }
         }
     }
 
     pub fn end(&self) -> ! {
         println!(
-            "{} statements hold, {} do not",
-            self.held.get(),
+            "{} checks passed, {} failed",
+            self.passed.get(),
             self.failed.get()
         );
         std::process::exit(i32::from(self.failed.get() > 0))
     }
 }
 
-pub fn expect<T: PartialEq + Debug>(what: &str, expected: T, actual: T) -> Outcome {
+pub fn expect<T: PartialEq + Debug>(what: &str, expected: T, actual: T) -> CheckResult {
     if expected == actual {
         return Ok(());
     }
-    let shown = |value: &T| format!("{value:?}").chars().take(200).collect::<String>();
+    let format_value = |value: &T| format!("{value:?}").chars().take(200).collect::<String>();
     Err(format!(
         "{what}: expected {}, got {}",
-        shown(&expected),
-        shown(&actual)
+        format_value(&expected),
+        format_value(&actual)
     )
     .into())
 }
 
-pub fn eventually(what: &str, mut condition: impl FnMut() -> Outcome<bool>) -> Outcome {
-    let deadline = Instant::now() + PATIENCE;
+pub fn eventually(what: &str, mut condition: impl FnMut() -> CheckResult<bool>) -> CheckResult {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !condition()? {
         if Instant::now() > deadline {
-            return Err(format!("not within {} s: {what}", PATIENCE.as_secs()).into());
+            return Err(format!(
+                "timed out after {} s waiting until: {what}",
+                WAIT_TIMEOUT.as_secs()
+            )
+            .into());
         }
         std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
 }
 
-/// Milliseconds since 1970.
+/// Returns the milliseconds since the Unix epoch.
 pub fn now() -> i64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .expect("the clock is after 1970");
-    i64::try_from(since.as_millis()).expect("milliseconds fit for millions of years")
+    i64::try_from(since.as_millis()).expect("the current time in milliseconds fits in an i64")
 }
 
-/// A topic or group no run used before.
-pub fn name(hint: &str) -> String {
+/// Returns a topic or group name that is unique across runs.
+pub fn unique_name(hint: &str) -> String {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .expect("the clock is after 1970");
     format!("rdkafka-{:x}-{hint}", since.as_nanos())
 }
 
-/// Bytes no compressor makes smaller, the same in every run.
-pub fn noise(length: usize) -> Vec<u8> {
+/// Returns incompressible pseudorandom bytes that are the same in every run.
+pub fn random_bytes(length: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_u32;
     let step = |_| {
         state ^= state << 13;

@@ -1,95 +1,137 @@
-//! What an administrator sees and changes.
+//! Admin API checks: topics, configs, record deletion and cluster metadata.
 
-use crate::peer::{Peer, numbered};
-use crate::statements::{Outcome, PATIENCE, Statements, eventually, expect};
+use crate::peer::{Peer, numbered_records};
+use crate::statements::{CheckResult, Harness, WAIT_TIMEOUT, eventually, expect};
 use rdkafka::admin::{AlterConfig, NewPartitions, NewTopic, ResourceSpecifier, TopicReplication};
 use rdkafka::consumer::Consumer;
 use rdkafka::types::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, TopicPartitionList};
 
-pub fn state(statements: &Statements, peer: &Peer) {
-    statements.states("topics: created, described, grown, deleted", || {
-        let of = peer.topic("topics", 3, &[])?;
-        let partitions = || -> Outcome<usize> {
-            Ok(peer
-                .admin
-                .inner()
-                .fetch_metadata(Some(&of), PATIENCE)?
-                .topics()[0]
-                .partitions()
-                .len())
-        };
-        let grow = |count| -> Outcome<Result<(), Code>> {
-            let told = peer.runtime.block_on(
-                peer.admin
-                    .create_partitions([&NewPartitions::new(&of, count)], &peer.options()),
-            )?;
-            Ok(told
-                .into_iter()
-                .next()
-                .ok_or("no answer")?
-                .map(|_| ())
-                .map_err(|(_, code)| code))
-        };
-        let delete = || -> Outcome<Result<(), Code>> {
-            let told = peer
-                .runtime
-                .block_on(peer.admin.delete_topics(&[&of], &peer.options()))?;
-            Ok(told
-                .into_iter()
-                .next()
-                .ok_or("no answer")?
-                .map(|_| ())
-                .map_err(|(_, code)| code))
-        };
-        expect("partitions", 3, partitions()?)?;
-        expect("grown", Ok(()), grow(5)?)?;
-        eventually("five partitions", || Ok(partitions()? == 5))?;
-        expect("fewer", Err(Code::InvalidPartitions), grow(4)?)?;
-        expect("deleted", Ok(()), delete()?)?;
-        eventually("it is gone", || {
-            let all = peer.admin.inner().fetch_metadata(None, PATIENCE)?;
-            Ok(all.topics().iter().all(|topic| topic.name() != of))
-        })?;
-        expect(
-            "deleted again",
-            Err(Code::UnknownTopicOrPartition),
-            delete()?,
-        )
-    });
-    statements.states("bad topics are refused: existing, bad name, too many replicas, bad setting; validation creates nothing", || {
-        let of = peer.topic("exists", 1, &[])?;
-        let one = || TopicReplication::Fixed(1);
-        expect("existing", Err(Code::TopicAlreadyExists), peer.create(&NewTopic::new(&of, 1, one()), false)?)?;
-        expect("bad name", Err(Code::InvalidTopic), peer.create(&NewTopic::new("bad name", 1, one()), false)?)?;
-        let many = format!("{of}-many");
-        expect("replicas", Err(Code::InvalidReplicationFactor), peer.create(&NewTopic::new(&many, 1, TopicReplication::Fixed(4)), false)?)?;
-        expect("setting", Err(Code::InvalidConfig), peer.create(&NewTopic::new(&many, 1, one()).set("retention.ms", "soon"), false)?)?;
-        expect("validated", Ok(()), peer.create(&NewTopic::new(&many, 1, one()), true)?)?;
-        let all = peer.admin.inner().fetch_metadata(None, PATIENCE)?;
-        expect("listed", false, all.topics().iter().any(|topic| topic.name() == many))
-    });
-    statements.states(
-        "settings: described, replaced as a whole (AlterConfigs); a bad value changes nothing",
+pub fn run_checks(harness: &Harness, peer: &Peer) {
+    harness.check(
+        "a topic can be created, described, expanded and deleted",
         || {
-            let of = peer.topic("settings", 1, &[("retention.ms", "4711")])?;
-            let topic = ResourceSpecifier::Topic(&of);
-            let value = |key: &str| -> Outcome<Option<String>> {
-                let told = peer
+            let topic_name = peer.create_test_topic("topics", 3, &[])?;
+            let partitions = || -> CheckResult<usize> {
+                Ok(peer
+                    .admin
+                    .inner()
+                    .fetch_metadata(Some(&topic_name), WAIT_TIMEOUT)?
+                    .topics()[0]
+                    .partitions()
+                    .len())
+            };
+            let grow = |count| -> CheckResult<Result<(), Code>> {
+                let response = peer.runtime.block_on(peer.admin.create_partitions(
+                    [&NewPartitions::new(&topic_name, count)],
+                    &peer.options(),
+                ))?;
+                Ok(response
+                    .into_iter()
+                    .next()
+                    .ok_or("the response has no results")?
+                    .map(|_| ())
+                    .map_err(|(_, code)| code))
+            };
+            let delete = || -> CheckResult<Result<(), Code>> {
+                let response = peer
+                    .runtime
+                    .block_on(peer.admin.delete_topics(&[&topic_name], &peer.options()))?;
+                Ok(response
+                    .into_iter()
+                    .next()
+                    .ok_or("the response has no results")?
+                    .map(|_| ())
+                    .map_err(|(_, code)| code))
+            };
+            expect("partitions", 3, partitions()?)?;
+            expect("adding partitions", Ok(()), grow(5)?)?;
+            eventually("the topic has five partitions", || Ok(partitions()? == 5))?;
+            expect(
+                "reducing the partition count",
+                Err(Code::InvalidPartitions),
+                grow(4)?,
+            )?;
+            expect("deleted", Ok(()), delete()?)?;
+            eventually("the topic is deleted", || {
+                let all = peer.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
+                Ok(all.topics().iter().all(|topic| topic.name() != topic_name))
+            })?;
+            expect(
+                "deleting the topic a second time",
+                Err(Code::UnknownTopicOrPartition),
+                delete()?,
+            )
+        },
+    );
+    harness.check(
+        "CreateTopics rejects a duplicate topic and an invalid name, replication \
+         factor or config; validate-only creates nothing",
+        || {
+            let topic_name = peer.create_test_topic("exists", 1, &[])?;
+            let one = || TopicReplication::Fixed(1);
+            expect(
+                "existing",
+                Err(Code::TopicAlreadyExists),
+                peer.create(&NewTopic::new(&topic_name, 1, one()), false)?,
+            )?;
+            expect(
+                "bad name",
+                Err(Code::InvalidTopic),
+                peer.create(&NewTopic::new("bad name", 1, one()), false)?,
+            )?;
+            let many = format!("{topic_name}-many");
+            expect(
+                "replicas",
+                Err(Code::InvalidReplicationFactor),
+                peer.create(&NewTopic::new(&many, 1, TopicReplication::Fixed(4)), false)?,
+            )?;
+            expect(
+                "setting",
+                Err(Code::InvalidConfig),
+                peer.create(
+                    &NewTopic::new(&many, 1, one()).set("retention.ms", "soon"),
+                    false,
+                )?,
+            )?;
+            expect(
+                "validated",
+                Ok(()),
+                peer.create(&NewTopic::new(&many, 1, one()), true)?,
+            )?;
+            let all = peer.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
+            expect(
+                "listed",
+                false,
+                all.topics().iter().any(|topic| topic.name() == many),
+            )
+        },
+    );
+    harness.check(
+        "topic configs can be described and replaced with AlterConfigs; an invalid \
+         value changes nothing",
+        || {
+            let topic_name = peer.create_test_topic("settings", 1, &[("retention.ms", "4711")])?;
+            let topic = ResourceSpecifier::Topic(&topic_name);
+            let value = |key: &str| -> CheckResult<Option<String>> {
+                let response = peer
                     .runtime
                     .block_on(peer.admin.describe_configs([&topic], &peer.options()))?;
-                let resource = told.into_iter().next().ok_or("no answer")??;
+                let resource = response
+                    .into_iter()
+                    .next()
+                    .ok_or("the response has no results")??;
                 Ok(resource.get(key).and_then(|entry| entry.value.clone()))
             };
-            let alter = |key, to| -> Outcome<Result<(), Code>> {
-                let told = peer.runtime.block_on(
+            let alter = |key, to| -> CheckResult<Result<(), Code>> {
+                let response = peer.runtime.block_on(
                     peer.admin
                         .alter_configs([&AlterConfig::new(topic).set(key, to)], &peer.options()),
                 )?;
-                Ok(told
+                Ok(response
                     .into_iter()
                     .next()
-                    .ok_or("no answer")?
+                    .ok_or("the response has no results")?
                     .map(|_| ())
                     .map_err(|(_, code)| code))
             };
@@ -104,30 +146,31 @@ pub fn state(statements: &Statements, peer: &Peer) {
                 value("max.message.bytes")?,
             )?;
             expect("altered", Ok(()), alter("cleanup.policy", "compact")?)?;
-            eventually("what is not named goes back to its default", || {
+            eventually("omitted configs revert to their defaults", || {
                 Ok(value("cleanup.policy")?.as_deref() == Some("compact")
                     && value("retention.ms")?.as_deref() == Some("604800000"))
             })?;
-            // The crate does not hand on what is refused.
+            // The crate does not report per-resource errors, so the rejected request returns Ok.
             alter("retention.ms", "soon")?.map_err(|code| format!("{code:?}"))?;
             expect(
-                "after a bad value",
+                "cleanup.policy after the invalid request",
                 Some("compact".to_owned()),
                 value("cleanup.policy")?,
             )
         },
     );
-    statements.states(
-        "deleted records are gone, and beyond the end is refused: OFFSET_OUT_OF_RANGE",
+    harness.check(
+        "DeleteRecords advances the log start offset, and an offset past the end \
+         fails with OFFSET_OUT_OF_RANGE",
         || {
-            let of = peer.topic("delete", 1, &[])?;
-            peer.sent(&of, &numbered(0, 20), &[])?;
-            let before = |offset| -> Outcome<TopicPartitionList> {
-                let mut asked = TopicPartitionList::new();
-                asked.add_partition_offset(&of, 0, offset)?;
+            let topic_name = peer.create_test_topic("delete", 1, &[])?;
+            peer.send_checked(&topic_name, &numbered_records(0, 20), &[])?;
+            let before = |offset| -> CheckResult<TopicPartitionList> {
+                let mut requested = TopicPartitionList::new();
+                requested.add_partition_offset(&topic_name, 0, offset)?;
                 Ok(peer
                     .runtime
-                    .block_on(peer.admin.delete_records(&asked, &peer.options()))?)
+                    .block_on(peer.admin.delete_records(&requested, &peer.options()))?)
             };
             expect(
                 "low watermark",
@@ -135,36 +178,40 @@ pub fn state(statements: &Statements, peer: &Peer) {
                 before(Offset::Offset(6))?.elements()[0].offset(),
             )?;
             expect(
-                "first that is left",
+                "first remaining offset",
                 6,
-                rdkafka::Message::offset(&peer.read(&of, 1, Offset::Beginning, 1, &[])?[0]),
+                rdkafka::Message::offset(&peer.read(&topic_name, 1, Offset::Beginning, 1, &[])?[0]),
             )?;
-            let refusal = before(Offset::Offset(21))?.elements()[0]
+            let error_code = before(Offset::Offset(21))?.elements()[0]
                 .error()
                 .err()
-                .and_then(|why| why.rdkafka_error_code());
-            expect("refusal", Some(Code::OffsetOutOfRange), refusal)?;
+                .and_then(|cause| cause.rdkafka_error_code());
+            expect("error code", Some(Code::OffsetOutOfRange), error_code)?;
             expect(
-                "all",
+                "low watermark after deleting all records",
                 Offset::Offset(20),
                 before(Offset::End)?.elements()[0].offset(),
             )
         },
     );
-    statements.states(
-        "the cluster is described: its id, its node, its controller",
+    harness.check(
+        "metadata reports the cluster id, the broker and the controller",
         || {
             let cluster = peer
                 .admin
                 .inner()
-                .fetch_cluster_id(PATIENCE)
-                .ok_or("no id")?;
-            expect("length of the id", 22, cluster.len())?;
-            let told = peer.consumer(&[])?.fetch_metadata(None, PATIENCE)?;
+                .fetch_cluster_id(WAIT_TIMEOUT)
+                .ok_or("the metadata has no cluster id")?;
+            expect("length of the cluster id", 22, cluster.len())?;
+            let response = peer.consumer(&[])?.fetch_metadata(None, WAIT_TIMEOUT)?;
             expect(
                 "address",
                 peer.bootstrap.clone(),
-                format!("{}:{}", told.brokers()[0].host(), told.brokers()[0].port()),
+                format!(
+                    "{}:{}",
+                    response.brokers()[0].host(),
+                    response.brokers()[0].port()
+                ),
             )
         },
     );

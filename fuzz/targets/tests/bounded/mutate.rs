@@ -1,14 +1,14 @@
-//! Changes of inputs that are likely to matter to decoders of lengths and counts.
+//! Input mutations that are likely to expose bugs in decoders of lengths and counts.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-/// Longer inputs find nothing that shorter ones do not.
-const LONGEST: usize = 4096;
+/// Longer inputs are unlikely to find bugs that shorter ones miss.
+const MAX_INPUT_BYTES: usize = 4096;
 
-/// What lengths, counts and texts stumble over.
-const AWKWARD: &[&[u8]] = &[
+/// Byte sequences that tend to break the parsing of lengths, counts and strings.
+const EDGE_CASES: &[&[u8]] = &[
     &[0],
     &[1],
     &[0x7f],
@@ -54,17 +54,19 @@ impl Mutator<'_> {
     pub fn next(&mut self) -> Vec<u8> {
         let mut input = self.seed().to_vec();
         for _ in 0..1 << self.random.random_range(0..4) {
-            self.change(&mut input);
+            self.mutate(&mut input);
         }
-        input.truncate(LONGEST);
+        input.truncate(MAX_INPUT_BYTES);
         input
     }
 
     fn seed(&mut self) -> &[u8] {
-        self.seeds.choose(&mut self.random).expect("there are some")
+        self.seeds
+            .choose(&mut self.random)
+            .expect("seeds are not empty")
     }
 
-    fn change(&mut self, input: &mut Vec<u8>) {
+    fn mutate(&mut self, input: &mut Vec<u8>) {
         let at = self.random.random_range(0..=input.len());
         let to = (at + self.random.random_range(0..16)).min(input.len());
         match self.random.random_range(0..8) {
@@ -81,17 +83,21 @@ impl Mutator<'_> {
             2 => self.random.fill(&mut input[at..to]),
             3 => drop(input.drain(at..to)),
             4 => {
-                let again = input[at..to].to_vec();
-                input.splice(at..at, again);
+                let duplicate = input[at..to].to_vec();
+                input.splice(at..at, duplicate);
             }
             5 => {
-                let awkward = *AWKWARD.choose(&mut self.random).expect("there are some");
-                let end = (at + awkward.len()).min(input.len());
-                input.splice(at..end, awkward.iter().copied());
+                let edge_case = *EDGE_CASES
+                    .choose(&mut self.random)
+                    .expect("edge cases are not empty");
+                let end = (at + edge_case.len()).min(input.len());
+                input.splice(at..end, edge_case.iter().copied());
             }
             6 => {
-                let awkward = *AWKWARD.choose(&mut self.random).expect("there are some");
-                input.splice(at..at, awkward.iter().copied());
+                let edge_case = *EDGE_CASES
+                    .choose(&mut self.random)
+                    .expect("edge cases are not empty");
+                input.splice(at..at, edge_case.iter().copied());
             }
             _ => {
                 let other = self.seed().to_vec();

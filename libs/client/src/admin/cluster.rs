@@ -1,6 +1,6 @@
-//! The cluster itself: its brokers, their versions and their directories.
+//! Cluster operations: brokers, their API versions and their log directories.
 
-use crate::client::{Client, Topics};
+use crate::client::{Client, TopicSelection};
 use crate::wire::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, UnregisterBrokerRequest,
 };
@@ -41,14 +41,17 @@ pub struct LogDir {
 }
 
 impl Client {
-    pub async fn describe_cluster(&self, with_fenced: bool) -> Result<ClusterDescription, Error> {
+    pub async fn describe_cluster(
+        &self,
+        include_fenced: bool,
+    ) -> Result<ClusterDescription, Error> {
         self.retry("describeCluster", async || {
-            let connection = self.any().await?;
-            let version = connection.version_of::<DescribeClusterRequest>(i16::MAX)?;
+            let connection = self.any_broker().await?;
+            let version = connection.negotiated_version::<DescribeClusterRequest>(i16::MAX)?;
             let mut request = DescribeClusterRequest::default();
-            if with_fenced {
+            if include_fenced {
                 if version < 2 {
-                    return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+                    return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
                 }
                 request.include_fenced_brokers = true;
             }
@@ -72,7 +75,7 @@ impl Client {
         .await
     }
 
-    /// What one broker answered to ApiVersions.
+    /// Returns the API versions that a broker supports.
     pub async fn broker_versions(&self, id: i32) -> Result<Versions, Error> {
         self.retry("apiVersions", async || {
             Ok(self.broker(id).await?.versions().clone())
@@ -82,14 +85,18 @@ impl Client {
 
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, Error> {
         if self.metadata().brokers.is_empty() {
-            self.retry("metadata", async || self.refresh(Topics::None, false).await)
-                .await?;
+            self.retry("metadata", async || {
+                self.refresh(TopicSelection::None, false).await
+            })
+            .await?;
         }
         let mut request = DescribeLogDirsRequest::default();
         request.topics = None;
-        let response = self.ask_broker("describeLogDirs", broker, &request).await?;
+        let response = self
+            .send_to_broker("describeLogDirs", broker, &request)
+            .await?;
         Error::check(response.error_code, None)?;
-        let known = |bytes: i64| Some(bytes).filter(|&bytes| bytes >= 0);
+        let non_negative = |bytes: i64| Some(bytes).filter(|&bytes| bytes >= 0);
         let dirs = response.results.into_iter().map(|dir| {
             let mut replicas = Vec::new();
             for topic in &dir.topics {
@@ -108,8 +115,8 @@ impl Client {
             LogDir {
                 path: dir.log_dir.to_string(),
                 error: ErrorCode::from(dir.error_code),
-                total_bytes: known(dir.total_bytes),
-                usable_bytes: known(dir.usable_bytes),
+                total_bytes: non_negative(dir.total_bytes),
+                usable_bytes: non_negative(dir.usable_bytes),
                 replicas,
             }
         });
@@ -120,7 +127,7 @@ impl Client {
         let mut request = UnregisterBrokerRequest::default();
         request.broker_id = crate::wire::messages::BrokerId(id);
         self.retry("unregisterBroker", async || {
-            let response = self.any().await?.send(&request).await?;
+            let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())
         })
         .await

@@ -1,6 +1,6 @@
-//! Settings of topics and brokers.
+//! Describing and altering the configuration of topics, brokers and other resources.
 
-use super::topics::{retriable, unanswered};
+use super::topics::{classify_result, missing_result};
 use crate::Error;
 use crate::client::Client;
 use crate::wire::ErrorCode;
@@ -30,7 +30,7 @@ impl ResourceType {
         ResourceType::Group,
     ];
 
-    fn of(code: i8) -> Option<ResourceType> {
+    fn from_code(code: i8) -> Option<ResourceType> {
         ResourceType::ALL
             .into_iter()
             .find(|kind| kind.code() == code)
@@ -47,7 +47,7 @@ impl ResourceType {
     }
 }
 
-/// A broker without a name stands for the defaults of all.
+/// A configurable resource. A broker resource with an empty name means the cluster-wide defaults.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigResource {
     pub kind: ResourceType,
@@ -62,7 +62,7 @@ impl ConfigResource {
         }
     }
 
-    /// A broker's own settings are known to itself only.
+    /// Returns the broker to which requests must go, since only a broker knows its own settings.
     fn broker(&self) -> Option<i32> {
         match self.kind {
             ResourceType::Broker | ResourceType::BrokerLogger => self.name.parse().ok(),
@@ -85,7 +85,7 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
-    fn of(code: i8) -> ConfigSource {
+    fn from_code(code: i8) -> ConfigSource {
         match code {
             1 => ConfigSource::DynamicTopic,
             2 => ConfigSource::DynamicBroker,
@@ -99,7 +99,7 @@ impl ConfigSource {
         }
     }
 
-    /// As Kafka prints it.
+    /// Returns the name that Kafka's tools print.
     pub fn name(self) -> &'static str {
         match self {
             ConfigSource::DynamicTopic => "DYNAMIC_TOPIC_CONFIG",
@@ -125,7 +125,7 @@ pub struct ConfigSynonym {
 #[derive(Clone, Debug)]
 pub struct ConfigEntry {
     pub name: String,
-    /// `None` also for what is sensitive.
+    /// `None` if unset or sensitive.
     pub value: Option<String>,
     pub source: ConfigSource,
     pub is_sensitive: bool,
@@ -153,7 +153,8 @@ impl AlterConfig {
 }
 
 impl Client {
-    /// What has, or may have, settings of its own (KIP-1142). Of groups, only those that something is set on.
+    /// Lists the resources that have or can have their own configuration (KIP-1142). Groups are
+    /// listed only if they have at least one setting.
     pub async fn list_config_resources(
         &self,
         kinds: &[ResourceType],
@@ -161,24 +162,25 @@ impl Client {
         let mut request = ListConfigResourcesRequest::default();
         let listed = self
             .retry("listConfigResources", async || {
-                let connection = self.any().await?;
-                let version = connection.version_of::<ListConfigResourcesRequest>(i16::MAX)?;
-                // Version 0 lists client metrics, and cannot be told anything else.
+                let connection = self.any_broker().await?;
+                let version =
+                    connection.negotiated_version::<ListConfigResourcesRequest>(i16::MAX)?;
+                // Version 0 has no type filter and lists only client metrics resources.
                 if version == 0 && kinds != [ResourceType::ClientMetrics] {
-                    return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+                    return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
                 }
                 if version > 0 {
                     request.resource_types = kinds.iter().map(|kind| kind.code()).collect();
                 }
                 let response = connection.send_version(version, &request).await?;
-                let checked = retriable(response.error_code, None)?;
+                let checked = classify_result(response.error_code, None)?;
                 Ok(checked.map(|()| response.config_resources))
             })
             .await??;
-        let listed = listed.into_iter().filter_map(|one| {
+        let listed = listed.into_iter().filter_map(|resource| {
             Some(ConfigResource {
-                kind: ResourceType::of(one.resource_type)?,
-                name: one.resource_name.to_string(),
+                kind: ResourceType::from_code(resource.resource_type)?,
+                name: resource.resource_name.to_string(),
             })
         });
         Ok(listed.collect())
@@ -188,37 +190,38 @@ impl Client {
         &self,
         resource: &ConfigResource,
     ) -> Result<Vec<ConfigEntry>, Error> {
-        let mut asked = DescribeConfigsResource::default();
-        asked.resource_type = resource.kind.code();
-        asked.resource_name = StrBytes::from_string(resource.name.clone());
-        asked.configuration_keys = None;
+        let mut requested = DescribeConfigsResource::default();
+        requested.resource_type = resource.kind.code();
+        requested.resource_name = StrBytes::from_string(resource.name.clone());
+        requested.configuration_keys = None;
         let mut request = DescribeConfigsRequest::default();
-        request.resources = vec![asked];
+        request.resources = vec![requested];
         request.include_synonyms = true;
-        let what = "describeConfigs";
+        let operation_name = "describeConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
-            self.retry(what, async || {
-                self.refresh(crate::client::Topics::None, false).await
+            self.retry(operation_name, async || {
+                self.refresh(crate::client::TopicSelection::None, false)
+                    .await
             })
             .await?;
         }
         let entries = self
-            .retry(what, async || {
+            .retry(operation_name, async || {
                 let connection = match resource.broker() {
                     Some(id) => self.broker(id).await?,
-                    None => self.any().await?,
+                    None => self.any_broker().await?,
                 };
                 let response = connection.send(&request).await?;
                 let result = response.results.into_iter().next();
-                let result = result.ok_or_else(|| unanswered(&resource.name))?;
-                let checked = retriable(result.error_code, result.error_message.as_deref())?;
+                let result = result.ok_or_else(|| missing_result(&resource.name))?;
+                let checked = classify_result(result.error_code, result.error_message.as_deref())?;
                 Ok(checked.map(|()| result.configs))
             })
             .await??;
         let entries = entries.into_iter().map(|config| ConfigEntry {
             name: config.name.to_string(),
             value: config.value.map(|value| value.to_string()),
-            source: ConfigSource::of(config.config_source),
+            source: ConfigSource::from_code(config.config_source),
             is_sensitive: config.is_sensitive,
             is_read_only: config.read_only,
             synonyms: config
@@ -227,7 +230,7 @@ impl Client {
                 .map(|synonym| ConfigSynonym {
                     name: synonym.name.to_string(),
                     value: synonym.value.map(|value| value.to_string()),
-                    source: ConfigSource::of(synonym.source),
+                    source: ConfigSource::from_code(synonym.source),
                 })
                 .collect(),
         });
@@ -259,22 +262,23 @@ impl Client {
         let mut request = IncrementalAlterConfigsRequest::default();
         request.resources = vec![altered];
         request.validate_only = validate_only;
-        let what = "incrementalAlterConfigs";
+        let operation_name = "incrementalAlterConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
-            self.retry(what, async || {
-                self.refresh(crate::client::Topics::None, false).await
+            self.retry(operation_name, async || {
+                self.refresh(crate::client::TopicSelection::None, false)
+                    .await
             })
             .await?;
         }
-        self.retry(what, async || {
+        self.retry(operation_name, async || {
             let connection = match resource.broker() {
                 Some(id) => self.broker(id).await?,
-                None => self.any().await?,
+                None => self.any_broker().await?,
             };
             let response = connection.send(&request).await?;
             let result = response.responses.into_iter().next();
-            let result = result.ok_or_else(|| unanswered(&resource.name))?;
-            retriable(result.error_code, result.error_message.as_deref())
+            let result = result.ok_or_else(|| missing_result(&resource.name))?;
+            classify_result(result.error_code, result.error_message.as_deref())
         })
         .await?
     }

@@ -1,6 +1,6 @@
-//! What groups have committed: read, set and forgotten from outside, as no member of theirs.
+//! Listing, altering and deleting a group's committed offsets without joining the group.
 
-use super::groups::{group_id, unanswered};
+use super::groups::{group_id, missing_group_result};
 use crate::client::{Client, topic_name};
 use crate::connection::Connection;
 use crate::wire::messages::offset_commit_request::{
@@ -20,11 +20,11 @@ use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The last versions with names of topics; later ones have ids.
-const LAST_FETCH_WITH_NAMES: i16 = 9;
-const LAST_COMMIT_WITH_NAMES: i16 = 9;
+/// The last request versions that identify topics by name. Later versions use topic IDs.
+const MAX_OFFSET_FETCH_VERSION: i16 = 9;
+const MAX_OFFSET_COMMIT_VERSION: i16 = 9;
 
-/// The generation of whoever is no member.
+/// The generation sent by a client that is not a group member.
 const NO_GENERATION: i32 = -1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl CommittedOffset {
     }
 }
 
-/// Who commits: a member, or somebody from outside.
+/// The identity under which offsets are committed. The default is a non-member.
 #[derive(Clone, Debug)]
 pub(crate) struct Committer {
     pub generation: i32,
@@ -62,42 +62,43 @@ impl Default for Committer {
     }
 }
 
-type PerPartition = BTreeMap<TopicPartition, Result<(), Error>>;
+type PartitionResults = BTreeMap<TopicPartition, Result<(), Error>>;
 
 impl Client {
-    /// The group's offsets, of all its partitions when `None` are given. Partitions without one are left out.
+    /// Returns the group's committed offsets for `partitions`, or for all partitions if `None`.
+    /// Partitions without a committed offset are omitted.
     pub async fn list_group_offsets(
         &self,
         group: &str,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        self.at_coordinator("listConsumerGroupOffsets", group, async |connection, _| {
+        self.with_coordinator("listConsumerGroupOffsets", group, async |connection, _| {
             fetch_offsets(&connection, group, partitions, false).await
         })
         .await
     }
 
-    /// Sets offsets of a group without members; one result for each partition.
+    /// Sets the offsets of a group that has no members. Returns one result per partition.
     pub async fn alter_group_offsets(
         &self,
         group: &str,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-    ) -> Result<PerPartition, Error> {
+    ) -> Result<PartitionResults, Error> {
         if offsets.is_empty() {
-            return Ok(PerPartition::new());
+            return Ok(PartitionResults::new());
         }
-        self.at_coordinator("alterConsumerGroupOffsets", group, async |connection, _| {
+        self.with_coordinator("alterConsumerGroupOffsets", group, async |connection, _| {
             commit_offsets(&connection, group, &Committer::default(), offsets).await
         })
         .await
     }
 
-    /// Forgets offsets of topics to which no member is subscribed; one result for each partition.
+    /// Deletes offsets for topics to which no member subscribes. Returns one result per partition.
     pub async fn delete_group_offsets(
         &self,
         group: &str,
         partitions: &BTreeSet<TopicPartition>,
-    ) -> Result<PerPartition, Error> {
+    ) -> Result<PartitionResults, Error> {
         let mut request = OffsetDeleteRequest::default();
         request.group_id = group_id(group);
         for (name, ids) in by_topic(partitions) {
@@ -110,23 +111,23 @@ impl Client {
             }
             request.topics.push(topic);
         }
-        self.at_coordinator(
+        self.with_coordinator(
             "deleteConsumerGroupOffsets",
             group,
             async |connection, _| {
                 let response = connection.send(&request).await?;
                 Error::check(response.error_code, None)?;
-                let mut results = PerPartition::new();
+                let mut results = PartitionResults::new();
                 for topic in &response.topics {
                     let name: Arc<str> = Arc::from(topic.name.as_str());
                     for partition in &topic.partitions {
-                        let at = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-                        results.insert(at, Error::check(partition.error_code, None));
+                        let tp = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                        results.insert(tp, Error::check(partition.error_code, None));
                     }
                 }
-                match partitions.iter().all(|at| results.contains_key(at)) {
+                match partitions.iter().all(|tp| results.contains_key(tp)) {
                     true => Ok(results),
-                    false => Err(unanswered(group)),
+                    false => Err(missing_group_result(group)),
                 }
             },
         )
@@ -138,31 +139,32 @@ fn by_topic<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> BTreeMap<&'a str, Vec<i32>> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for at in partitions {
-        topics.entry(&at.topic).or_default().push(at.partition);
+    for tp in partitions {
+        topics.entry(&tp.topic).or_default().push(tp.partition);
     }
     topics
 }
 
-/// `requires_stable` waits for transactions that have offsets in the air: `UNSTABLE_OFFSET_COMMIT` meanwhile.
+/// Fetches committed offsets. With `requires_stable`, fails with `UNSTABLE_OFFSET_COMMIT` while a
+/// transaction has pending offset commits.
 pub(crate) async fn fetch_offsets(
     connection: &Connection,
     group: &str,
     partitions: Option<&[TopicPartition]>,
     requires_stable: bool,
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-    let version = connection.version_of::<OffsetFetchRequest>(LAST_FETCH_WITH_NAMES)?;
+    let version = connection.negotiated_version::<OffsetFetchRequest>(MAX_OFFSET_FETCH_VERSION)?;
     let request = fetch_request(group, partitions, requires_stable, version)?;
     let response = connection.send_version(version, &request).await?;
-    // From version 8 on the answer is per group; the fields are the same.
-    let mut answers = Vec::new();
+    // From version 8, the response has the same fields but nests them per group.
+    let mut entries = Vec::new();
     if version >= 8 {
-        let answered = response.groups.into_iter().next();
-        let answered = answered.ok_or_else(|| unanswered(group))?;
-        Error::check(answered.error_code, None)?;
-        for topic in answered.topics {
+        let group_response = response.groups.into_iter().next();
+        let group_response = group_response.ok_or_else(|| missing_group_result(group))?;
+        Error::check(group_response.error_code, None)?;
+        for topic in group_response.topics {
             let name: Arc<str> = Arc::from(topic.name.as_str());
-            answers.extend(topic.partitions.into_iter().map(|partition| {
+            entries.extend(topic.partitions.into_iter().map(|partition| {
                 (
                     TopicPartition::new(Arc::clone(&name), partition.partition_index),
                     partition.committed_offset,
@@ -176,7 +178,7 @@ pub(crate) async fn fetch_offsets(
         Error::check(response.error_code, None)?;
         for topic in response.topics {
             let name: Arc<str> = Arc::from(topic.name.as_str());
-            answers.extend(topic.partitions.into_iter().map(|partition| {
+            entries.extend(topic.partitions.into_iter().map(|partition| {
                 (
                     TopicPartition::new(Arc::clone(&name), partition.partition_index),
                     partition.committed_offset,
@@ -188,7 +190,7 @@ pub(crate) async fn fetch_offsets(
         }
     }
     let mut offsets = BTreeMap::new();
-    for (at, offset, leader_epoch, metadata, error_code) in answers {
+    for (tp, offset, leader_epoch, metadata, error_code) in entries {
         Error::check(error_code, None)?;
         if offset < 0 {
             continue;
@@ -198,7 +200,7 @@ pub(crate) async fn fetch_offsets(
             leader_epoch: Some(leader_epoch).filter(|&epoch| epoch >= 0),
             metadata: metadata.map(|text| text.to_string()).unwrap_or_default(),
         };
-        offsets.insert(at, committed);
+        offsets.insert(tp, committed);
     }
     Ok(offsets)
 }
@@ -215,9 +217,9 @@ fn fetch_request(
         request.require_stable = requires_stable;
     }
     if version >= 8 {
-        let mut asked = OffsetFetchRequestGroup::default();
-        asked.group_id = group_id(group);
-        asked.topics = topics.map(|topics| {
+        let mut requested = OffsetFetchRequestGroup::default();
+        requested.group_id = group_id(group);
+        requested.topics = topics.map(|topics| {
             let topics = topics.into_iter().map(|(name, ids)| {
                 let mut topic = OffsetFetchRequestTopics::default();
                 topic.name = topic_name(name);
@@ -226,11 +228,11 @@ fn fetch_request(
             });
             topics.collect()
         });
-        request.groups = vec![asked];
+        request.groups = vec![requested];
         return Ok(request);
     }
     if topics.is_none() && version < 2 {
-        return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+        return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
     }
     request.group_id = group_id(group);
     request.topics = topics.map(|topics| {
@@ -245,14 +247,16 @@ fn fetch_request(
     Ok(request)
 }
 
-/// `Err` also when one of the partitions says that the coordinator cannot be asked now.
+/// Commits offsets and returns one result per partition. The whole call fails if any partition
+/// reports that the coordinator is loading, unavailable or has moved.
 pub(crate) async fn commit_offsets(
     connection: &Connection,
     group: &str,
     committer: &Committer,
     offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-) -> Result<PerPartition, Error> {
-    let version = connection.version_of::<OffsetCommitRequest>(LAST_COMMIT_WITH_NAMES)?;
+) -> Result<PartitionResults, Error> {
+    let version =
+        connection.negotiated_version::<OffsetCommitRequest>(MAX_OFFSET_COMMIT_VERSION)?;
     let mut request = OffsetCommitRequest::default();
     request.group_id = group_id(group);
     request.generation_id_or_member_epoch = committer.generation;
@@ -262,15 +266,15 @@ pub(crate) async fn commit_offsets(
         request.group_instance_id = instance_id.map(StrBytes::from_string);
     }
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (at, committed) in offsets {
+    for (tp, committed) in offsets {
         let mut partition = OffsetCommitRequestPartition::default();
-        partition.partition_index = at.partition;
+        partition.partition_index = tp.partition;
         partition.committed_offset = committed.offset;
         if version >= 6 {
             partition.committed_leader_epoch = committed.leader_epoch.unwrap_or(-1);
         }
         partition.committed_metadata = Some(StrBytes::from_string(committed.metadata.clone()));
-        topics.entry(&at.topic).or_default().push(partition);
+        topics.entry(&tp.topic).or_default().push(partition);
     }
     for (name, partitions) in topics {
         let mut topic = OffsetCommitRequestTopic::default();
@@ -279,27 +283,27 @@ pub(crate) async fn commit_offsets(
         request.topics.push(topic);
     }
     let response = connection.send_version(version, &request).await?;
-    let mut results = PerPartition::new();
+    let mut results = PartitionResults::new();
     for topic in &response.topics {
         let name: Arc<str> = Arc::from(topic.name.as_str());
         for partition in &topic.partitions {
-            let at = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+            let tp = TopicPartition::new(Arc::clone(&name), partition.partition_index);
             let result = Error::check(partition.error_code, None);
             if let Err(error) = &result
-                && is_about_the_coordinator(error)
+                && is_coordinator_error(error)
             {
                 return Err(error.clone());
             }
-            results.insert(at, result);
+            results.insert(tp, result);
         }
     }
-    match offsets.keys().all(|at| results.contains_key(at)) {
+    match offsets.keys().all(|tp| results.contains_key(tp)) {
         true => Ok(results),
-        false => Err(unanswered(group)),
+        false => Err(missing_group_result(group)),
     }
 }
 
-pub(crate) fn is_about_the_coordinator(error: &Error) -> bool {
+pub(crate) fn is_coordinator_error(error: &Error) -> bool {
     matches!(
         error.code(),
         Some(
@@ -315,32 +319,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_offsets_cannot_be_asked_for_in_the_first_version() {
-        let refused = fetch_request("g", None, false, 1).expect_err("refused");
-        assert_eq!(refused.code(), Some(ErrorCode::UnsupportedVersion));
+    fn fetching_all_offsets_requires_version_2() {
+        let error = fetch_request("g", None, false, 1).expect_err("version 1 is rejected");
+        assert_eq!(error.code(), Some(ErrorCode::UnsupportedVersion));
         assert!(
             fetch_request("g", None, false, 2)
-                .expect("asked")
+                .expect("a request")
                 .topics
                 .is_none()
         );
-        let batched = fetch_request("g", None, true, 9).expect("asked");
+        let batched = fetch_request("g", None, true, 9).expect("a request");
         assert!(batched.require_stable && batched.groups[0].topics.is_none());
     }
 
     #[test]
-    fn partitions_are_asked_for_by_topic() {
+    fn fetch_request_groups_partitions_by_topic() {
         let partitions = [
             TopicPartition::new("a", 1),
             TopicPartition::new("b", 0),
             TopicPartition::new("a", 2),
         ];
-        let request = fetch_request("g", Some(&partitions), false, 9).expect("asked");
+        let request = fetch_request("g", Some(&partitions), false, 9).expect("a request");
         let topics = request.groups[0].topics.as_ref().expect("topics");
-        let asked: Vec<(&str, &[i32])> = topics
+        let requested: Vec<(&str, &[i32])> = topics
             .iter()
             .map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice()))
             .collect();
-        assert_eq!(asked, [("a", &[1, 2][..]), ("b", &[0][..])]);
+        assert_eq!(requested, [("a", &[1, 2][..]), ("b", &[0][..])]);
     }
 }

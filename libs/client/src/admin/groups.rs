@@ -1,7 +1,9 @@
-//! Consumer groups: which there are, who is in them, and what they have committed. Each is asked of the group's coordinator,
-//! which is looked for anew when it turns out to be another broker or is still reading its log.
+//! Consumer group operations: listing, describing and deleting groups, and removing members.
+//!
+//! Requests about one group go to its coordinator, which is looked up again if it has moved or is
+//! still loading.
 
-use crate::client::{Client, Topics};
+use crate::client::{Client, TopicSelection};
 use crate::connection::Connection;
 use crate::wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription};
 use crate::wire::messages::leave_group_request::MemberIdentity;
@@ -14,7 +16,7 @@ use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// States of a group, under Kafka's names.
+/// The state of a group, named as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupState {
     Unknown,
@@ -41,7 +43,7 @@ impl GroupState {
         GroupState::NotReady,
     ];
 
-    /// In any case of letters; what is none of them is [`GroupState::Unknown`].
+    /// Parses a state name, ignoring case. Unrecognized names become [`GroupState::Unknown`].
     pub fn parse(name: &str) -> GroupState {
         let found = GroupState::ALL
             .into_iter()
@@ -77,11 +79,11 @@ pub struct Coordinator {
     pub port: i32,
 }
 
-/// An empty filter lets everything pass.
+/// Restricts which groups are listed. An empty list matches everything.
 #[derive(Clone, Debug, Default)]
 pub struct GroupFilter {
     pub states: Vec<GroupState>,
-    /// `classic`, `consumer`, and whatever else brokers have.
+    /// Group types, such as `classic` or `consumer`.
     pub types: Vec<String>,
 }
 
@@ -91,7 +93,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// `None` from brokers before 2.6.
     pub state: Option<GroupState>,
-    /// As the broker writes it: `classic`, `consumer`; `None` from brokers before 3.8.
+    /// The group type as reported, such as `classic` or `consumer`. `None` from brokers before 3.8.
     pub kind: Option<String>,
 }
 
@@ -101,7 +103,8 @@ pub struct GroupMember {
     pub instance_id: Option<String>,
     pub client_id: String,
     pub host: String,
-    /// Of members that are consumers; likewise the assignment. Empty while the group rebalances.
+    /// The subscribed topics. This and `assignment` are set only for consumers, and are empty while
+    /// the group rebalances.
     pub topics: Vec<String>,
     pub assignment: Vec<TopicPartition>,
 }
@@ -111,7 +114,7 @@ pub struct DescribedGroup {
     pub name: String,
     pub state: GroupState,
     pub protocol_type: String,
-    /// What the members agreed on: the assignor, of consumers.
+    /// The selected protocol. For consumer groups, this is the assignor.
     pub protocol: String,
     pub coordinator: Coordinator,
     pub members: Vec<GroupMember>,
@@ -124,10 +127,10 @@ pub enum MemberRef {
 }
 
 impl Client {
-    /// Which broker coordinates a group, as any broker knows it; asked once.
-    pub(crate) async fn ask_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
-        let connection = self.any().await?;
-        let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
+    /// Sends one FindCoordinator request for a group to any broker. Does not retry.
+    pub(crate) async fn lookup_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
+        let connection = self.any_broker().await?;
+        let version = connection.negotiated_version::<FindCoordinatorRequest>(i16::MAX)?;
         let key = StrBytes::from_string(group.to_owned());
         let mut request = FindCoordinatorRequest::default();
         match version {
@@ -157,22 +160,23 @@ impl Client {
 
     pub async fn find_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
         self.retry("findCoordinator", async || {
-            self.ask_coordinator(group).await
+            self.lookup_coordinator(group).await
         })
         .await
     }
 
-    /// Tries `operation` at the group's coordinator, again where time or another broker may help.
-    pub(super) async fn at_coordinator<T>(
+    /// Runs `operation` against the group's coordinator. Retriable errors are retried, each time
+    /// with a fresh coordinator lookup.
+    pub(super) async fn with_coordinator<T>(
         &self,
-        what: &str,
+        operation_name: &str,
         group: &str,
         mut operation: impl AsyncFnMut(Connection, Coordinator) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.retry(what, async || {
-            let coordinator = self.ask_coordinator(group).await?;
+        self.retry(operation_name, async || {
+            let coordinator = self.lookup_coordinator(group).await?;
             if !self.metadata().brokers.contains_key(&coordinator.broker) {
-                self.refresh(Topics::None, false).await?;
+                self.refresh(TopicSelection::None, false).await?;
             }
             let connection = self.broker(coordinator.broker).await?;
             operation(connection, coordinator).await
@@ -180,14 +184,14 @@ impl Client {
         .await
     }
 
-    /// The groups of all brokers, by name.
+    /// Lists the groups of all brokers, sorted by name.
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<Vec<ListedGroup>, Error> {
         self.retry("listGroups", async || {
-            let metadata = self.refresh(Topics::None, false).await?;
+            let metadata = self.refresh(TopicSelection::None, false).await?;
             let mut groups = BTreeMap::new();
             for &broker in metadata.brokers.keys() {
                 let connection = self.broker(broker).await?;
-                for group in list_at(&connection, filter).await? {
+                for group in list_groups_on_broker(&connection, filter).await? {
                     groups.insert(group.name.clone(), group);
                 }
             }
@@ -196,23 +200,23 @@ impl Client {
         .await
     }
 
-    /// A group as its coordinator describes it. One that does not exist is `GROUP_ID_NOT_FOUND`, or from brokers before 4.0
-    /// [`GroupState::Dead`].
+    /// Describes a group. A group that does not exist yields `GROUP_ID_NOT_FOUND`, or
+    /// [`GroupState::Dead`] from brokers before 4.0.
     pub async fn describe_group(&self, group: &str) -> Result<DescribedGroup, Error> {
         let mut request = DescribeGroupsRequest::default();
         request.groups = vec![group_id(group)];
-        self.at_coordinator(
+        self.with_coordinator(
             "describeConsumerGroups",
             group,
             async |connection, coordinator| {
                 let response = connection.send(&request).await?;
                 let described = response.groups.into_iter().next();
-                let described = described.ok_or_else(|| unanswered(group))?;
+                let described = described.ok_or_else(|| missing_group_result(group))?;
                 Error::check(described.error_code, described.error_message.as_deref())?;
                 let protocol_type = described.protocol_type.to_string();
                 let are_consumers = protocol_type == PROTOCOL_TYPE;
                 let members = described.members.into_iter().map(|member| {
-                    let mut known = GroupMember {
+                    let mut group_member = GroupMember {
                         id: member.member_id.to_string(),
                         instance_id: member.group_instance_id.map(|id| id.to_string()),
                         client_id: member.client_id.to_string(),
@@ -221,13 +225,14 @@ impl Client {
                         assignment: Vec::new(),
                     };
                     if are_consumers && !member.member_metadata.is_empty() {
-                        known.topics = Subscription::decode(member.member_metadata)?.topics;
+                        group_member.topics = Subscription::decode(member.member_metadata)?.topics;
                     }
                     if are_consumers {
                         let assignment = Assignment::decode(member.member_assignment)?;
-                        known.assignment = TopicPartition::each(assignment.partitions).collect();
+                        group_member.assignment =
+                            TopicPartition::flatten(assignment.partitions).collect();
                     }
-                    Ok(known)
+                    Ok(group_member)
                 });
                 Ok(DescribedGroup {
                     name: group.to_owned(),
@@ -242,7 +247,7 @@ impl Client {
         .await
     }
 
-    /// One result for each group, in their order.
+    /// Describes several groups. Returns one result per group, in input order.
     pub async fn describe_groups(
         &self,
         groups: &[String],
@@ -254,20 +259,20 @@ impl Client {
         described
     }
 
-    /// Forgets a group and its offsets; it must have no members.
+    /// Deletes a group and its offsets. The group must have no members.
     pub async fn delete_group(&self, group: &str) -> Result<(), Error> {
         let mut request = DeleteGroupsRequest::default();
         request.groups_names = vec![group_id(group)];
-        self.at_coordinator("deleteConsumerGroups", group, async |connection, _| {
+        self.with_coordinator("deleteConsumerGroups", group, async |connection, _| {
             let response = connection.send(&request).await?;
             let result = response.results.into_iter().next();
-            let result = result.ok_or_else(|| unanswered(group))?;
+            let result = result.ok_or_else(|| missing_group_result(group))?;
             Error::check(result.error_code, None)
         })
         .await
     }
 
-    /// One result for each group, in their order.
+    /// Deletes several groups. Returns one result per group, in input order.
     pub async fn delete_groups(&self, groups: &[String]) -> Vec<(String, Result<(), Error>)> {
         let mut deleted = Vec::new();
         for group in groups {
@@ -276,28 +281,29 @@ impl Client {
         deleted
     }
 
-    /// Makes members leave; one result for each, in their order. Brokers from 2.4 on can be asked.
+    /// Removes members from a group. Returns one result per member, in input order. Requires Kafka
+    /// 2.4 or later.
     pub async fn remove_members(
         &self,
         group: &str,
         members: &[MemberRef],
         reason: &str,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.at_coordinator("removeMembers", group, async |connection, _| {
-            let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
+        self.with_coordinator("removeMembers", group, async |connection, _| {
+            let version = connection.negotiated_version::<LeaveGroupRequest>(i16::MAX)?;
             if version < 3 {
-                return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+                return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
             }
             let mut request = LeaveGroupRequest::default();
             request.group_id = group_id(group);
             request.members = members
                 .iter()
-                .map(|member| leaving(member, reason, version))
+                .map(|member| member_identity(member, reason, version))
                 .collect();
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, None)?;
             if response.members.len() != members.len() {
-                return Err(unanswered(group));
+                return Err(missing_group_result(group));
             }
             let results = response.members.iter();
             Ok(results
@@ -308,23 +314,26 @@ impl Client {
     }
 }
 
-async fn list_at(connection: &Connection, filter: &GroupFilter) -> Result<Vec<ListedGroup>, Error> {
-    let version = connection.version_of::<ListGroupsRequest>(i16::MAX)?;
+async fn list_groups_on_broker(
+    connection: &Connection,
+    filter: &GroupFilter,
+) -> Result<Vec<ListedGroup>, Error> {
+    let version = connection.negotiated_version::<ListGroupsRequest>(i16::MAX)?;
     let mut request = ListGroupsRequest::default();
     if !filter.states.is_empty() {
         if version < 4 {
-            return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+            return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
         let states = filter.states.iter();
         request.states_filter = states
             .map(|state| StrBytes::from_static_str(state.name()))
             .collect();
     }
-    // A broker that does not know types has classic groups only.
+    // A broker that predates group types has only classic groups.
     let wants_classic = filter.types.iter().any(|kind| kind == "classic");
     if !filter.types.is_empty() {
         if version < 5 && !wants_classic {
-            return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+            return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
         if version >= 5 {
             let types = filter.types.iter().cloned();
@@ -333,17 +342,17 @@ async fn list_at(connection: &Connection, filter: &GroupFilter) -> Result<Vec<Li
     }
     let response = connection.send_version(version, &request).await?;
     Error::check(response.error_code, None)?;
-    let said = |text: StrBytes| Some(text.to_string()).filter(|text| !text.is_empty());
+    let non_empty = |text: StrBytes| Some(text.to_string()).filter(|text| !text.is_empty());
     let groups = response.groups.into_iter().map(|group| ListedGroup {
         name: group.group_id.0.to_string(),
         protocol_type: group.protocol_type.to_string(),
-        state: said(group.group_state).map(|state| GroupState::parse(&state)),
-        kind: said(group.group_type),
+        state: non_empty(group.group_state).map(|state| GroupState::parse(&state)),
+        kind: non_empty(group.group_type),
     });
     Ok(groups.collect())
 }
 
-fn leaving(member: &MemberRef, reason: &str, version: i16) -> MemberIdentity {
+fn member_identity(member: &MemberRef, reason: &str, version: i16) -> MemberIdentity {
     let mut identity = MemberIdentity::default();
     match member {
         MemberRef::Id(id) => identity.member_id = StrBytes::from_string(id.clone()),
@@ -361,8 +370,10 @@ pub(crate) fn group_id(group: &str) -> GroupId {
     GroupId(StrBytes::from_string(group.to_owned()))
 }
 
-pub(super) fn unanswered(group: &str) -> Error {
-    Error::Records(format!("the broker did not answer for group {group}"))
+pub(super) fn missing_group_result(group: &str) -> Error {
+    Error::Records(format!(
+        "the broker's response has no result for group {group}"
+    ))
 }
 
 #[cfg(test)]
@@ -370,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_are_known_by_kafkas_names_in_any_case() {
+    fn state_names_parse_case_insensitively() {
         for state in GroupState::ALL {
             assert_eq!(GroupState::parse(&state.name().to_lowercase()), state);
         }

@@ -1,5 +1,7 @@
-//! What an administrator asks of a cluster: each a function on [`Client`](crate::Client), retried until `api_timeout` where
-//! asking again can help. The result is per topic, partition or resource wherever the cluster's is.
+//! Administrative operations, implemented as methods on [`Client`](crate::Client).
+//!
+//! Retriable errors are retried until `api_timeout` expires. Results are per topic, partition or
+//! resource wherever the protocol reports them that way.
 
 mod cluster;
 mod configs;
@@ -26,24 +28,25 @@ pub use replicas::{ElectionType, Reassignment};
 pub use topics::{NewPartitions, NewTopic, TopicRef};
 
 use crate::Error;
-use crate::client::{Client, Topics};
+use crate::client::{Client, TopicSelection};
 use crate::connection::Connection;
 use std::time::Duration;
 
 impl Client {
-    /// The broker that forwards to or is the controller; any other when it is not known.
+    /// Returns a connection to the broker that the metadata names as controller, which may forward
+    /// requests to the real one. Falls back to any broker if none is named.
     async fn controller(&self) -> Result<Connection, Error> {
         if self.metadata().controller.is_none() {
-            self.refresh(Topics::None, false).await?;
+            self.refresh(TopicSelection::None, false).await?;
         }
         match self.metadata().controller {
             Some(id) => self.broker(id).await,
-            None => self.any().await,
+            None => self.any_broker().await,
         }
     }
 }
 
-/// The protocol's form of a timeout.
+/// Converts a timeout to the protocol's 32-bit milliseconds, saturating.
 fn millis(timeout: Duration) -> i32 {
     i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
 }

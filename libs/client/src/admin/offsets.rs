@@ -1,8 +1,8 @@
-//! Offsets by time, and raising a partition's start.
+//! Looking up offsets (ListOffsets) and advancing log start offsets (DeleteRecords).
 
 use super::millis;
-use super::topics::retriable;
-use crate::client::{Client, Topics, topic_name};
+use super::topics::classify_result;
+use crate::client::{Client, TopicSelection, topic_name};
 use crate::consumer::Isolation;
 use crate::wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use crate::wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -20,7 +20,7 @@ pub enum OffsetSpec {
     EarliestLocal,
     LatestTiered,
     EarliestPendingUpload,
-    /// The first record that is not older.
+    /// The first record with at least this timestamp.
     Timestamp(i64),
 }
 
@@ -37,8 +37,8 @@ impl OffsetSpec {
         }
     }
 
-    /// The first version of ListOffsets that knows it.
-    fn first_version(self) -> i16 {
+    /// Returns the first ListOffsets version that supports this spec.
+    fn min_version(self) -> i16 {
         match self {
             OffsetSpec::Latest | OffsetSpec::Earliest | OffsetSpec::Timestamp(_) => 0,
             OffsetSpec::MaxTimestamp => 7,
@@ -49,31 +49,32 @@ impl OffsetSpec {
     }
 }
 
-/// Both are -1 when there is no such record.
+/// The result of an offset lookup. Both fields are -1 if no record matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FoundOffset {
     pub offset: i64,
     pub timestamp_ms: i64,
 }
 
-type Found<T> = BTreeMap<TopicPartition, Result<T, Error>>;
+type ResultsByPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
 
 impl Client {
-    /// Asks each partition's leader, again where leaders moved, until `api_timeout`.
+    /// Looks up offsets on each partition's leader. Retries after leader changes until
+    /// `api_timeout` expires.
     pub async fn list_offsets(
         &self,
         partitions: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
-    ) -> Result<Found<FoundOffset>, Error> {
-        let mut found = Found::new();
+    ) -> Result<ResultsByPartition<FoundOffset>, Error> {
+        let mut found = ResultsByPartition::new();
         let mut remaining = partitions.to_vec();
         self.refresh_topics_of(&remaining, |(partition, _)| partition)
             .await?;
         self.retry("listOffsets", async || {
-            let answers = self.list_offsets_once(&remaining, isolation).await?;
-            settle(
+            let results = self.list_offsets_once(&remaining, isolation).await?;
+            collect_final_results(
                 &mut found,
-                answers,
+                results,
                 &mut remaining,
                 |(partition, _)| partition,
                 self,
@@ -84,25 +85,29 @@ impl Client {
         Ok(found)
     }
 
-    /// Asks each leader that is known, once.
+    /// Looks up offsets on the cached leaders, without retrying.
     pub(crate) async fn list_offsets_once(
         &self,
         partitions: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
-    ) -> Result<Found<FoundOffset>, Error> {
-        let mut found = Found::new();
-        for (leader, asked) in self.by_leader(partitions, |(partition, _)| partition, &mut found) {
-            let needed = asked
+    ) -> Result<ResultsByPartition<FoundOffset>, Error> {
+        let mut found = ResultsByPartition::new();
+        for (leader, requested) in
+            self.group_by_leader(partitions, |(partition, _)| partition, &mut found)
+        {
+            let min_version = requested
                 .iter()
-                .map(|(_, spec)| spec.first_version())
+                .map(|(_, spec)| spec.min_version())
                 .max()
                 .unwrap_or(0);
-            let answer = self.ask_offsets(leader, &asked, isolation, needed).await;
-            for (partition, _) in &asked {
-                let result = match &answer {
-                    Ok(answers) => answers.get(partition).cloned().unwrap_or_else(|| {
+            let response = self
+                .send_list_offsets(leader, &requested, isolation, min_version)
+                .await;
+            for (partition, _) in &requested {
+                let result = match &response {
+                    Ok(results) => results.get(partition).cloned().unwrap_or_else(|| {
                         Err(Error::Records(format!(
-                            "the broker did not answer for {partition}"
+                            "the broker's response has no result for {partition}"
                         )))
                     }),
                     Err(error) => Err(error.clone()),
@@ -113,32 +118,32 @@ impl Client {
         Ok(found)
     }
 
-    async fn ask_offsets(
+    async fn send_list_offsets(
         &self,
         leader: i32,
-        asked: &[(TopicPartition, OffsetSpec)],
+        requested: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
-        needed_version: i16,
-    ) -> Result<Found<FoundOffset>, Error> {
+        min_version: i16,
+    ) -> Result<ResultsByPartition<FoundOffset>, Error> {
         let connection = self.broker(leader).await?;
-        let version = connection.version_of::<ListOffsetsRequest>(i16::MAX)?;
-        if version < needed_version {
-            return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+        let version = connection.negotiated_version::<ListOffsetsRequest>(i16::MAX)?;
+        if version < min_version {
+            return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
         let mut topics: BTreeMap<Arc<str>, Vec<ListOffsetsPartition>> = BTreeMap::new();
-        for (partition, spec) in asked {
-            let mut wanted = ListOffsetsPartition::default();
-            wanted.partition_index = partition.partition;
-            wanted.current_leader_epoch = -1;
-            wanted.timestamp = spec.code();
+        for (partition, spec) in requested {
+            let mut request_partition = ListOffsetsPartition::default();
+            request_partition.partition_index = partition.partition;
+            request_partition.current_leader_epoch = -1;
+            request_partition.timestamp = spec.code();
             topics
                 .entry(Arc::clone(&partition.topic))
                 .or_default()
-                .push(wanted);
+                .push(request_partition);
         }
         let mut request = ListOffsetsRequest::default();
         request.replica_id = BrokerId(-1);
-        // Below version 2 there is no isolation, and everything is uncommitted.
+        // Versions before 2 have no isolation level and always read uncommitted.
         if version >= 2 {
             request.isolation_level = isolation.code();
         }
@@ -152,51 +157,52 @@ impl Client {
             request.topics.push(topic);
         }
         let response = connection.send_version(version, &request).await?;
-        let mut found = Found::new();
+        let mut found = ResultsByPartition::new();
         for topic in &response.topics {
             let name: Arc<str> = Arc::from(topic.name.as_str());
             for partition in &topic.partitions {
-                let at = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                let tp = TopicPartition::new(Arc::clone(&name), partition.partition_index);
                 let result = Error::check(partition.error_code, None).map(|()| FoundOffset {
                     offset: partition.offset,
                     timestamp_ms: partition.timestamp,
                 });
-                found.insert(at, result);
+                found.insert(tp, result);
             }
         }
         Ok(found)
     }
 
-    /// Raises partitions' starts to the offsets given (-1 for their ends); the new starts.
+    /// Advances each partition's log start offset to the given offset, or to the high watermark for
+    /// -1. Returns the new log start offsets.
     pub async fn delete_records(
         &self,
         partitions: &[(TopicPartition, i64)],
-    ) -> Result<Found<i64>, Error> {
-        let mut found = Found::new();
+    ) -> Result<ResultsByPartition<i64>, Error> {
+        let mut found = ResultsByPartition::new();
         let mut remaining = partitions.to_vec();
         self.refresh_topics_of(&remaining, |(partition, _)| partition)
             .await?;
         self.retry("deleteRecords", async || {
-            let mut answers = Found::new();
-            for (leader, asked) in
-                self.by_leader(&remaining, |(partition, _)| partition, &mut answers)
+            let mut results = ResultsByPartition::new();
+            for (leader, requested) in
+                self.group_by_leader(&remaining, |(partition, _)| partition, &mut results)
             {
-                let answer = self.ask_to_delete(leader, &asked).await;
-                for (partition, _) in &asked {
-                    let result = match &answer {
+                let response = self.send_delete_records(leader, &requested).await;
+                for (partition, _) in &requested {
+                    let result = match &response {
                         Ok(deleted) => deleted.get(partition).cloned().unwrap_or_else(|| {
                             Err(Error::Records(format!(
-                                "the broker did not answer for {partition}"
+                                "the broker's response has no result for {partition}"
                             )))
                         }),
                         Err(error) => Err(error.clone()),
                     };
-                    answers.insert(partition.clone(), result);
+                    results.insert(partition.clone(), result);
                 }
             }
-            settle(
+            collect_final_results(
                 &mut found,
-                answers,
+                results,
                 &mut remaining,
                 |(partition, _)| partition,
                 self,
@@ -207,20 +213,20 @@ impl Client {
         Ok(found)
     }
 
-    async fn ask_to_delete(
+    async fn send_delete_records(
         &self,
         leader: i32,
-        asked: &[(TopicPartition, i64)],
-    ) -> Result<Found<i64>, Error> {
+        requested: &[(TopicPartition, i64)],
+    ) -> Result<ResultsByPartition<i64>, Error> {
         let mut topics: BTreeMap<Arc<str>, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-        for (partition, offset) in asked {
-            let mut wanted = DeleteRecordsPartition::default();
-            wanted.partition_index = partition.partition;
-            wanted.offset = *offset;
+        for (partition, offset) in requested {
+            let mut request_partition = DeleteRecordsPartition::default();
+            request_partition.partition_index = partition.partition;
+            request_partition.offset = *offset;
             topics
                 .entry(Arc::clone(&partition.topic))
                 .or_default()
-                .push(wanted);
+                .push(request_partition);
         }
         let mut request = DeleteRecordsRequest::default();
         request.timeout_ms = millis(self.config().request_timeout);
@@ -231,14 +237,14 @@ impl Client {
             request.topics.push(topic);
         }
         let response = self.broker(leader).await?.send(&request).await?;
-        let mut found = Found::new();
+        let mut found = ResultsByPartition::new();
         for topic in &response.topics {
             let name: Arc<str> = Arc::from(topic.name.as_str());
             for partition in &topic.partitions {
-                let at = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                let tp = TopicPartition::new(Arc::clone(&name), partition.partition_index);
                 let result =
                     Error::check(partition.error_code, None).map(|()| partition.low_watermark);
-                found.insert(at, result);
+                found.insert(tp, result);
             }
         }
         Ok(found)
@@ -252,34 +258,34 @@ impl Client {
         let topics: BTreeSet<&str> = items.iter().map(|item| &*partition(item).topic).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         self.retry("metadata", async || {
-            self.refresh(Topics::Named(&topics), false).await
+            self.refresh(TopicSelection::Named(&topics), false).await
         })
         .await?;
         Ok(())
     }
 
-    /// Groups what is asked by leader; what has none fails at once, in `failed`.
-    fn by_leader<T: Clone, V>(
+    /// Groups items by partition leader. Items without a known leader get an error in `failed`.
+    fn group_by_leader<T: Clone, V>(
         &self,
         items: &[T],
         partition: impl Fn(&T) -> &TopicPartition,
-        failed: &mut Found<V>,
+        failed: &mut ResultsByPartition<V>,
     ) -> BTreeMap<i32, Vec<T>> {
         let metadata = self.metadata();
         let mut by_leader: BTreeMap<i32, Vec<T>> = BTreeMap::new();
         for item in items {
-            let at = partition(item);
-            match metadata.partition(&at.topic, at.partition) {
+            let tp = partition(item);
+            match metadata.partition(&tp.topic, tp.partition) {
                 None => {
-                    let unknown = Error::of(ErrorCode::UnknownTopicOrPartition, None);
-                    let error = self.last_topic_error(&at.topic).unwrap_or(unknown);
-                    failed.insert(at.clone(), Err(error));
+                    let unknown = Error::from_code(ErrorCode::UnknownTopicOrPartition, None);
+                    let error = self.last_topic_error(&tp.topic).unwrap_or(unknown);
+                    failed.insert(tp.clone(), Err(error));
                 }
-                Some(known) => match known.leader {
+                Some(partition_metadata) => match partition_metadata.leader {
                     Some(leader) => by_leader.entry(leader).or_default().push(item.clone()),
                     None => {
-                        let error = Error::of(ErrorCode::LeaderNotAvailable, None);
-                        failed.insert(at.clone(), Err(error));
+                        let error = Error::from_code(ErrorCode::LeaderNotAvailable, None);
+                        failed.insert(tp.clone(), Err(error));
                     }
                 },
             }
@@ -288,37 +294,40 @@ impl Client {
     }
 }
 
-/// Keeps what is final and leaves what may be asked again; `Err` with one of the reasons while anything is left.
-async fn settle<T, V>(
-    found: &mut Found<V>,
-    answers: Found<V>,
+/// Moves final results into `found` and removes their items from `remaining`. If any item needs a
+/// retry, returns one of the retriable errors.
+async fn collect_final_results<T, V>(
+    found: &mut ResultsByPartition<V>,
+    results: ResultsByPartition<V>,
     remaining: &mut Vec<T>,
     partition: impl Fn(&T) -> &TopicPartition,
     client: &Client,
 ) -> Result<(), Error> {
-    let mut reason = None;
-    for (at, answer) in answers {
-        match answer {
+    let mut retriable_error = None;
+    for (tp, response) in results {
+        match response {
             Err(error)
                 if error.is_retriable()
                     && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
             {
-                reason = Some((Arc::clone(&at.topic), error));
+                retriable_error = Some((Arc::clone(&tp.topic), error));
             }
-            settled => {
-                remaining.retain(|item| *partition(item) != at);
-                found.insert(at, settled);
+            final_result => {
+                remaining.retain(|item| *partition(item) != tp);
+                found.insert(tp, final_result);
             }
         }
     }
-    match reason {
+    match retriable_error {
         None => Ok(()),
         Some((topic, error)) => {
-            if error.needs_metadata() {
-                // Its failure would be seen by the next try.
-                let _ = client.refresh(Topics::Named(&[&topic]), false).await;
+            if error.needs_metadata_refresh() {
+                // If the refresh fails, the next attempt will report the same failure.
+                let _ = client
+                    .refresh(TopicSelection::Named(&[&topic]), false)
+                    .await;
             }
-            retriable(error.code().map_or(0, i16::from), None)?.ok();
+            classify_result(error.code().map_or(0, i16::from), None)?.ok();
             Err(error)
         }
     }

@@ -1,4 +1,4 @@
-//! The quorum that keeps the cluster's metadata, and the features it has agreed on.
+//! Operations on the metadata quorum and on cluster feature levels.
 
 use super::millis;
 use crate::Error;
@@ -15,7 +15,7 @@ use crate::wire::messages::{
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The topic that Kafka keeps its metadata in.
+/// The name of Kafka's metadata topic.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct QuorumReplica {
     pub id: i32,
     pub directory: Uuid,
     pub log_end_offset: i64,
-    /// Milliseconds since 1970; `None` when the leader does not know.
+    /// Milliseconds since the Unix epoch, or `None` if unknown to the leader.
     pub last_fetch_ms: Option<i64>,
     pub last_caught_up_ms: Option<i64>,
 }
@@ -35,22 +35,22 @@ pub struct Quorum {
     pub high_watermark: i64,
     pub voters: Vec<QuorumReplica>,
     pub observers: Vec<QuorumReplica>,
-    /// Where each can be reached, as `NAME://HOST:PORT`; older brokers do not say.
+    /// Each node's endpoints, as `NAME://HOST:PORT`. Older brokers do not report them.
     pub endpoints: BTreeMap<i32, Vec<String>>,
 }
 
-/// A replica of the metadata, as those who vote on it know each other.
+/// Identifies a voter of the metadata quorum by node ID and directory ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftVoter {
     pub id: i32,
     pub directory: Uuid,
 }
 
-/// Where a voter is reached.
+/// A listener on which a voter can be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterEndpoint {
     pub listener: String,
-    /// Without the brackets of an IPv6 address.
+    /// IPv6 addresses have no brackets here.
     pub host: String,
     pub port: u16,
 }
@@ -69,7 +69,7 @@ impl fmt::Display for VoterEndpoint {
     }
 }
 
-/// The levels of a feature. Both bounds of what is supported are inclusive.
+/// A feature's supported range of levels (inclusive) and its finalized level.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Feature {
     pub supported: Option<(i16, i16)>,
@@ -79,7 +79,7 @@ pub struct Feature {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features {
     pub by_name: BTreeMap<String, Feature>,
-    /// `None` where nothing was ever finalized.
+    /// `None` if no feature has ever been finalized.
     pub epoch: Option<i64>,
 }
 
@@ -110,14 +110,14 @@ impl Client {
         let mut request = DescribeQuorumRequest::default();
         request.topics = vec![topic];
         self.retry("describeMetadataQuorum", async || {
-            let response = self.any().await?.send(&request).await?;
+            let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let partition = response
                 .topics
                 .into_iter()
                 .flat_map(|topic| topic.partitions)
                 .next()
-                .ok_or_else(|| super::topics::unanswered(METADATA_TOPIC))?;
+                .ok_or_else(|| super::topics::missing_result(METADATA_TOPIC))?;
             Error::check(partition.error_code, partition.error_message.as_deref())?;
             let endpoints = response.nodes.iter().map(|node| {
                 let listeners = node.listeners.iter();
@@ -136,7 +136,8 @@ impl Client {
         .await
     }
 
-    /// Returns when it votes. What the cluster refuses is not asked again, as with Kafka's client.
+    /// Adds a voter to the metadata quorum and returns once it is a voter. As in Kafka's client, an
+    /// error response is not retried.
     pub async fn add_raft_voter(
         &self,
         voter: RaftVoter,
@@ -157,7 +158,7 @@ impl Client {
         request.listeners = endpoints.iter().map(listener).collect();
         let response = self
             .retry("addRaftVoter", async || {
-                self.any().await?.send(&request).await
+                self.any_broker().await?.send(&request).await
             })
             .await?;
         Error::check(response.error_code, response.error_message.as_deref())
@@ -170,23 +171,23 @@ impl Client {
         request.voter_directory_id = voter.directory;
         let response = self
             .retry("removeRaftVoter", async || {
-                self.any().await?.send(&request).await
+                self.any_broker().await?.send(&request).await
             })
             .await?;
         Error::check(response.error_code, response.error_message.as_deref())
     }
 
-    /// What the brokers support, and what they have agreed on.
+    /// Returns the supported and finalized feature levels.
     pub async fn describe_features(&self) -> Result<Features, Error> {
         let mut request = ApiVersionsRequest::default();
         request.client_software_name = StrBytes::from_static_str("millrace-tools");
         request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
         self.retry("describeFeatures", async || {
-            let connection = self.any().await?;
-            let version = connection.version_of::<ApiVersionsRequest>(i16::MAX)?;
-            // Before version 3 there was no place for them.
+            let connection = self.any_broker().await?;
+            let version = connection.negotiated_version::<ApiVersionsRequest>(i16::MAX)?;
+            // ApiVersions responses include features only from version 3.
             if version < 3 {
-                return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+                return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
             }
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, None)?;
@@ -207,7 +208,8 @@ impl Client {
         .await
     }
 
-    /// One result for each feature; brokers of today do all of it or nothing.
+    /// Updates finalized feature levels. Returns one result per feature, although current brokers
+    /// apply all updates or none.
     pub async fn update_features(
         &self,
         levels: &BTreeMap<String, i16>,
@@ -230,16 +232,16 @@ impl Client {
         self.retry("updateFeatures", async || {
             let connection = self.controller().await?;
             let response = connection.send(&request).await?;
-            let all = Error::check(response.error_code, response.error_message.as_deref());
-            if let Err(error) = &all
+            let overall = Error::check(response.error_code, response.error_message.as_deref());
+            if let Err(error) = &overall
                 && error.is_retriable()
             {
                 return Err(error.clone());
             }
-            // Since version 2 one answer stands for all.
+            // From version 2, the top-level error code applies to every feature.
             let mut results: BTreeMap<String, Result<(), Error>> = levels
                 .keys()
-                .map(|name| (name.clone(), all.clone()))
+                .map(|name| (name.clone(), overall.clone()))
                 .collect();
             for result in &response.results {
                 let checked = Error::check(result.error_code, result.error_message.as_deref());
@@ -252,12 +254,12 @@ impl Client {
 }
 
 fn replica(state: &ReplicaState) -> QuorumReplica {
-    let known = |ms: i64| Some(ms).filter(|&ms| ms >= 0);
+    let non_negative = |ms: i64| Some(ms).filter(|&ms| ms >= 0);
     QuorumReplica {
         id: state.replica_id.0,
         directory: state.replica_directory_id,
         log_end_offset: state.log_end_offset,
-        last_fetch_ms: known(state.last_fetch_timestamp),
-        last_caught_up_ms: known(state.last_caught_up_timestamp),
+        last_fetch_ms: non_negative(state.last_fetch_timestamp),
+        last_caught_up_ms: non_negative(state.last_caught_up_timestamp),
     }
 }

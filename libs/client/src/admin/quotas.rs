@@ -1,4 +1,4 @@
-//! Quotas of users, clients and addresses.
+//! Client quotas for users, client IDs and IP addresses.
 
 use crate::Error;
 use crate::client::Client;
@@ -7,7 +7,8 @@ use crate::wire::messages::describe_client_quotas_request::ComponentData;
 use crate::wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest, StrBytes};
 use std::collections::BTreeMap;
 
-/// What quotas belong to: by kind (`user`, `client-id`, `ip`), a name, or `None` for all that have no quota of their own.
+/// The entity to which quotas apply. Maps each entity type (`user`, `client-id`, `ip`) to a name,
+/// or to `None` for that type's default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,16 +25,17 @@ pub enum QuotaChange {
 }
 
 impl Client {
-    /// With `is_strict`, only what belongs to exactly these kinds.
+    /// Returns the quotas of matching entities. With `is_strict`, entities that have additional
+    /// entity types are excluded.
     pub async fn describe_quotas(
         &self,
-        wanted: &BTreeMap<String, QuotaMatch>,
+        filter: &BTreeMap<String, QuotaMatch>,
         is_strict: bool,
     ) -> Result<Vec<(QuotaEntity, BTreeMap<String, f64>)>, Error> {
-        let components = wanted.iter().map(|(kind, wanted)| {
+        let components = filter.iter().map(|(kind, filter)| {
             let mut component = ComponentData::default();
             component.entity_type = StrBytes::from_string(kind.clone());
-            let (match_type, name) = match wanted {
+            let (match_type, name) = match filter {
                 QuotaMatch::Name(name) => (0, Some(StrBytes::from_string(name.clone()))),
                 QuotaMatch::Default => (1, None),
                 QuotaMatch::Any => (2, None),
@@ -46,7 +48,7 @@ impl Client {
         request.components = components.collect();
         request.strict = is_strict;
         self.retry("describeClientQuotas", async || {
-            let response = self.any().await?.send(&request).await?;
+            let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let entries = response.entries.unwrap_or_default().into_iter();
             let entries = entries.map(|entry| {

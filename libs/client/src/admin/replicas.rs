@@ -1,7 +1,7 @@
-//! Where partitions' replicas are, and which of them leads.
+//! Replica placement and leadership: reassignments, leader elections and log directory moves.
 
 use super::millis;
-use crate::client::{Client, Topics, topic_name};
+use crate::client::{Client, TopicSelection, topic_name};
 use crate::wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -16,7 +16,7 @@ use crate::wire::messages::{
 use crate::{Error, TopicPartition};
 use std::collections::BTreeMap;
 
-/// Where a partition's replicas move to.
+/// A partition reassignment in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reassignment {
     pub replicas: Vec<i32>,
@@ -39,10 +39,10 @@ impl ElectionType {
     }
 }
 
-type Results = BTreeMap<TopicPartition, Result<(), Error>>;
+type PartitionResults = BTreeMap<TopicPartition, Result<(), Error>>;
 
 impl Client {
-    /// Partitions whose replicas are being moved.
+    /// Lists the reassignments in progress.
     pub async fn list_reassignments(
         &self,
     ) -> Result<BTreeMap<TopicPartition, Reassignment>, Error> {
@@ -52,36 +52,36 @@ impl Client {
         self.retry("listPartitionReassignments", async || {
             let response = self.controller().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
-            let mut moving = BTreeMap::new();
+            let mut reassignments = BTreeMap::new();
             let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect();
             for topic in &response.topics {
                 for partition in &topic.partitions {
-                    let at = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                    let tp = TopicPartition::new(topic.name.as_str(), partition.partition_index);
                     let reassignment = Reassignment {
                         replicas: ids(&partition.replicas),
                         adding: ids(&partition.adding_replicas),
                         removing: ids(&partition.removing_replicas),
                     };
-                    moving.insert(at, reassignment);
+                    reassignments.insert(tp, reassignment);
                 }
             }
-            Ok(moving)
+            Ok(reassignments)
         })
         .await
     }
 
-    /// Moves partitions to these replicas, or, with `None`, ends their being moved.
+    /// Reassigns partitions to the given replicas. `None` cancels a partition's reassignment.
     pub async fn alter_reassignments(
         &self,
         targets: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
-        may_change_replication_factor: bool,
-    ) -> Result<Results, Error> {
+        allow_replication_factor_change: bool,
+    ) -> Result<PartitionResults, Error> {
         let mut topics: BTreeMap<&str, ReassignableTopic> = BTreeMap::new();
-        for (at, replicas) in targets {
-            let topic = topics.entry(&at.topic).or_default();
-            topic.name = topic_name(&at.topic);
+        for (tp, replicas) in targets {
+            let topic = topics.entry(&tp.topic).or_default();
+            topic.name = topic_name(&tp.topic);
             let mut partition = ReassignablePartition::default();
-            partition.partition_index = at.partition;
+            partition.partition_index = tp.partition;
             partition.replicas = replicas
                 .as_ref()
                 .map(|ids| ids.iter().map(|&id| BrokerId(id)).collect());
@@ -92,18 +92,20 @@ impl Client {
         request.topics = topics.into_values().collect();
         self.retry("alterPartitionReassignments", async || {
             let connection = self.controller().await?;
-            let version = connection.version_of::<AlterPartitionReassignmentsRequest>(i16::MAX)?;
+            let version =
+                connection.negotiated_version::<AlterPartitionReassignmentsRequest>(i16::MAX)?;
             let mut request = request.clone();
-            // Version 0 always lets it change.
-            request.allow_replication_factor_change = version == 0 || may_change_replication_factor;
+            // Version 0 always allows the replication factor to change.
+            request.allow_replication_factor_change =
+                version == 0 || allow_replication_factor_change;
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
-            let mut results = Results::new();
+            let mut results = PartitionResults::new();
             for topic in &response.responses {
                 for partition in &topic.partitions {
-                    let at = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                    let tp = TopicPartition::new(topic.name.as_str(), partition.partition_index);
                     let message = partition.error_message.as_deref();
-                    results.insert(at, Error::check(partition.error_code, message));
+                    results.insert(tp, Error::check(partition.error_code, message));
                 }
             }
             Ok(results)
@@ -111,36 +113,36 @@ impl Client {
         .await
     }
 
-    /// Of the given partitions, or of all there are.
+    /// Triggers leader elections for the given partitions, or for all partitions if `None`.
     pub async fn elect_leaders(
         &self,
         election: ElectionType,
         partitions: Option<&[TopicPartition]>,
-    ) -> Result<Results, Error> {
+    ) -> Result<PartitionResults, Error> {
         let mut request = ElectLeadersRequest::default();
         request.timeout_ms = millis(self.config().request_timeout);
         request.topic_partitions = partitions.map(|partitions| {
             let mut topics: BTreeMap<&str, TopicPartitions> = BTreeMap::new();
-            for at in partitions {
-                let topic = topics.entry(&at.topic).or_default();
-                topic.topic = topic_name(&at.topic);
-                topic.partitions.push(at.partition);
+            for tp in partitions {
+                let topic = topics.entry(&tp.topic).or_default();
+                topic.topic = topic_name(&tp.topic);
+                topic.partitions.push(tp.partition);
             }
             topics.into_values().collect()
         });
         self.retry("electLeaders", async || {
             let connection = self.controller().await?;
-            let version = connection.version_of::<ElectLeadersRequest>(i16::MAX)?;
+            let version = connection.negotiated_version::<ElectLeadersRequest>(i16::MAX)?;
             let mut request = request.clone();
             request.election_type = election.code();
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, None)?;
-            let mut results = Results::new();
+            let mut results = PartitionResults::new();
             for topic in &response.replica_election_results {
                 for partition in &topic.partition_result {
-                    let at = TopicPartition::new(topic.topic.as_str(), partition.partition_id);
+                    let tp = TopicPartition::new(topic.topic.as_str(), partition.partition_id);
                     let message = partition.error_message.as_deref();
-                    results.insert(at, Error::check(partition.error_code, message));
+                    results.insert(tp, Error::check(partition.error_code, message));
                 }
             }
             Ok(results)
@@ -148,16 +150,16 @@ impl Client {
         .await
     }
 
-    /// Moves replicas of one broker to other directories of it.
+    /// Moves replicas between the log directories of one broker.
     pub async fn alter_replica_log_dirs(
         &self,
         broker: i32,
         directories: &BTreeMap<TopicPartition, String>,
-    ) -> Result<Results, Error> {
+    ) -> Result<PartitionResults, Error> {
         let mut paths: BTreeMap<&str, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
-        for (at, path) in directories {
+        for (tp, path) in directories {
             let topics = paths.entry(path).or_default();
-            topics.entry(&at.topic).or_default().push(at.partition);
+            topics.entry(&tp.topic).or_default().push(tp.partition);
         }
         let dirs = paths.into_iter().map(|(path, topics)| {
             let mut dir = AlterReplicaLogDir::default();
@@ -174,15 +176,17 @@ impl Client {
         let mut request = AlterReplicaLogDirsRequest::default();
         request.dirs = dirs.collect();
         if self.metadata().brokers.is_empty() {
-            self.retry("metadata", async || self.refresh(Topics::None, false).await)
-                .await?;
+            self.retry("metadata", async || {
+                self.refresh(TopicSelection::None, false).await
+            })
+            .await?;
         }
-        let response = self.ask_broker("alterReplicaLogDirs", broker, &request);
-        let mut results = Results::new();
+        let response = self.send_to_broker("alterReplicaLogDirs", broker, &request);
+        let mut results = PartitionResults::new();
         for topic in response.await?.results {
             for partition in topic.partitions {
-                let at = TopicPartition::new(topic.topic_name.as_str(), partition.partition_index);
-                results.insert(at, Error::check(partition.error_code, None));
+                let tp = TopicPartition::new(topic.topic_name.as_str(), partition.partition_index);
+                results.insert(tp, Error::check(partition.error_code, None));
             }
         }
         Ok(results)

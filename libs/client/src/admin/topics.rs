@@ -1,7 +1,7 @@
-//! Creating, deleting, growing and describing topics.
+//! Creating, deleting and describing topics, and adding partitions.
 
 use super::millis;
-use crate::client::{Client, Topics, topic_name};
+use crate::client::{Client, TopicSelection, topic_name};
 use crate::wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -23,10 +23,10 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
     pub name: String,
-    /// The cluster's default when `None`, likewise the replication factor.
+    /// `None` selects the cluster's default, here and in `replication_factor`.
     pub partitions: Option<i32>,
     pub replication_factor: Option<i16>,
-    /// Replicas of each partition, instead of both.
+    /// Explicit replicas for each partition. If non-empty, overrides the two fields above.
     pub assignment: Vec<Vec<i32>>,
     pub configs: Vec<(String, Option<String>)>,
 }
@@ -35,7 +35,7 @@ pub struct NewTopic {
 pub struct NewPartitions {
     pub topic: String,
     pub total: i32,
-    /// Of the partitions that are added.
+    /// Explicit replicas for each added partition.
     pub assignment: Option<Vec<Vec<i32>>>,
 }
 
@@ -50,7 +50,7 @@ fn brokers(ids: &[i32]) -> Vec<BrokerId> {
 }
 
 impl Client {
-    /// One result for each topic, in their order; the id of those that were made.
+    /// Creates topics. Returns the new topic ID or an error for each topic, in input order.
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -68,9 +68,9 @@ impl Client {
                     .topics
                     .iter()
                     .find(|result| result.name.as_str() == topic.name);
-                let result = result.ok_or_else(|| unanswered(&topic.name))?;
+                let result = result.ok_or_else(|| missing_result(&topic.name))?;
                 results.push(
-                    retriable(result.error_code, result.error_message.as_deref())?
+                    classify_result(result.error_code, result.error_message.as_deref())?
                         .map(|()| result.topic_id),
                 );
             }
@@ -79,14 +79,14 @@ impl Client {
         .await
     }
 
-    /// One result for each topic, in their order.
+    /// Deletes topics. Returns one result per topic, in input order.
     pub async fn delete_topics(
         &self,
         topics: &[TopicRef],
     ) -> Result<Vec<Result<(), Error>>, Error> {
         self.retry("deleteTopics", async || {
             let connection = self.controller().await?;
-            let version = connection.version_of::<DeleteTopicsRequest>(i16::MAX)?;
+            let version = connection.negotiated_version::<DeleteTopicsRequest>(i16::MAX)?;
             let mut request = DeleteTopicsRequest::default();
             request.timeout_ms = millis(self.config().request_timeout);
             for topic in topics {
@@ -117,8 +117,8 @@ impl Client {
                         .is_some_and(|found| found.as_str() == name),
                     TopicRef::Id(id) => result.topic_id == *id,
                 });
-                let result = result.ok_or_else(|| unanswered(&format!("{topic:?}")))?;
-                results.push(retriable(
+                let result = result.ok_or_else(|| missing_result(&format!("{topic:?}")))?;
+                results.push(classify_result(
                     result.error_code,
                     result.error_message.as_deref(),
                 )?);
@@ -158,8 +158,8 @@ impl Client {
                     .results
                     .iter()
                     .find(|result| result.name.as_str() == new.topic);
-                let result = result.ok_or_else(|| unanswered(&new.topic))?;
-                results.push(retriable(
+                let result = result.ok_or_else(|| missing_result(&new.topic))?;
+                results.push(classify_result(
                     result.error_code,
                     result.error_message.as_deref(),
                 )?);
@@ -169,27 +169,28 @@ impl Client {
         .await
     }
 
-    /// Every topic's name and whether it is internal, in order.
+    /// Lists all topics, sorted by name.
     pub async fn list_topics(&self) -> Result<Vec<Topic>, Error> {
-        let mut topics = self.topics(Topics::All).await?;
+        let mut topics = self.topics(TopicSelection::All).await?;
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
-    /// Topics with what the cluster knows of their eligible leaders, where it has the api for it; each with its own error.
+    /// Describes topics, each with its own error code. Includes eligible leader replicas if the
+    /// broker supports DescribeTopicPartitions, and falls back to Metadata otherwise.
     pub async fn describe_topics(
         &self,
         names: &[String],
         partition_limit: i32,
     ) -> Result<Vec<Topic>, Error> {
         self.retry("describeTopics", async || {
-            let connection = self.any().await?;
+            let connection = self.any_broker().await?;
             let has_api = connection
                 .versions()
                 .choose(ApiKey::DescribeTopicPartitions, i16::MAX);
             if has_api.is_none() {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                return self.topics(Topics::Named(&names)).await;
+                return self.topics(TopicSelection::Named(&names)).await;
             }
             let mut described: BTreeMap<String, Topic> = BTreeMap::new();
             let mut cursor: Option<Cursor> = None;
@@ -197,12 +198,12 @@ impl Client {
                 let mut request = DescribeTopicPartitionsRequest::default();
                 let mut sorted: Vec<&String> = names.iter().collect();
                 sorted.sort();
-                // What lies before the cursor was described already.
+                // Topics before the cursor have already been described.
                 let from = cursor.as_ref().map(|cursor| cursor.topic_name.as_str());
-                let wanted = sorted
+                let remaining = sorted
                     .into_iter()
                     .filter(|name| from.is_none_or(|from| name.as_str() >= from));
-                request.topics = wanted
+                request.topics = remaining
                     .map(|name| {
                         let mut topic = TopicRequest::default();
                         topic.name = topic_name(name);
@@ -211,7 +212,7 @@ impl Client {
                     .collect();
                 request.response_partition_limit = partition_limit;
                 request.cursor = cursor.take();
-                let asked = request.cursor.clone();
+                let sent_cursor = request.cursor.clone();
                 let response = connection.send(&request).await?;
                 for topic in response.topics {
                     let name = topic
@@ -220,28 +221,28 @@ impl Client {
                         .map(|name| name.to_string())
                         .unwrap_or_default();
                     let partitions = topic.partitions.iter().map(described_partition);
-                    let known = described.entry(name.clone()).or_insert_with(|| Topic {
+                    let entry = described.entry(name.clone()).or_insert_with(|| Topic {
                         name,
                         id: topic.topic_id,
                         error: ErrorCode::from(topic.error_code),
                         is_internal: topic.is_internal,
                         partitions: Vec::new(),
                     });
-                    known.partitions.extend(partitions);
+                    entry.partitions.extend(partitions);
                 }
                 let Some(next) = response.next_cursor else {
                     break;
                 };
-                let mut following = Cursor::default();
-                following.topic_name = next.topic_name;
-                following.partition_index = next.partition_index;
-                // A broker whose cursor stands still would be asked for ever.
-                if asked.as_ref() == Some(&following) {
+                let mut next_cursor = Cursor::default();
+                next_cursor.topic_name = next.topic_name;
+                next_cursor.partition_index = next.partition_index;
+                // Avoid looping forever on a broker that keeps returning the same cursor.
+                if sent_cursor.as_ref() == Some(&next_cursor) {
                     return Err(Error::Records(
                         "the broker's cursor does not advance".to_owned(),
                     ));
                 }
-                cursor = Some(following);
+                cursor = Some(next_cursor);
             }
             Ok(described.into_values().collect())
         })
@@ -255,12 +256,12 @@ impl Client {
         let mut request = MetadataRequest::default();
         request.topics = Some(vec![topic]);
         request.allow_auto_topic_creation = false;
-        let response = self.ask_any("describeTopics", &request).await?;
+        let response = self.send_to_any("describeTopics", &request).await?;
         let topic = response
             .topics
             .first()
-            .ok_or_else(|| unanswered(&id.to_string()))?;
-        let topic = Topic::of(topic);
+            .ok_or_else(|| missing_result(&id.to_string()))?;
+        let topic = Topic::from_response(topic);
         topic.check()?;
         Ok(topic)
     }
@@ -312,19 +313,26 @@ fn described_partition(partition: &DescribeTopicPartitionsResponsePartition) -> 
     }
 }
 
-pub(super) fn unanswered(what: &str) -> Error {
-    Error::Records(format!("the broker did not answer for {what}"))
+pub(super) fn missing_result(resource: &str) -> Error {
+    Error::Records(format!(
+        "the broker's response has no result for {resource}"
+    ))
 }
 
-/// An error that concerns one of several goes to its place, unless asking for all again may help: then it is the outer one.
-/// `UNKNOWN_TOPIC_OR_PARTITION` is an answer here: what does not exist is not waited for.
-pub(super) fn retriable(code: i16, message: Option<&str>) -> Result<Result<(), Error>, Error> {
+/// Classifies the error code of one item in a response. A retriable error becomes the outer `Err`,
+/// so that the whole request is retried. Anything else is the item's final result.
+/// `UNKNOWN_TOPIC_OR_PARTITION` counts as final, because admin calls do not wait for a topic to
+/// appear.
+pub(super) fn classify_result(
+    code: i16,
+    message: Option<&str>,
+) -> Result<Result<(), Error>, Error> {
     match Error::check(code, message) {
         Err(error)
             if error.is_retriable() && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
         {
             Err(error)
         }
-        settled => Ok(settled),
+        final_result => Ok(final_result),
     }
 }

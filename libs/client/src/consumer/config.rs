@@ -1,4 +1,4 @@
-//! Kafka's consumer settings, as far as they mean something without a group.
+//! Kafka's consumer settings, except those for consumer groups.
 
 use crate::Error;
 use crate::properties::Properties;
@@ -16,7 +16,7 @@ impl Isolation {
             "read_uncommitted" => Ok(Isolation::ReadUncommitted),
             "read_committed" => Ok(Isolation::ReadCommitted),
             _ => Err(Error::Invalid(format!(
-                "isolation.level={text}: write read_uncommitted or read_committed"
+                "isolation.level={text}: expected read_uncommitted or read_committed"
             ))),
         }
     }
@@ -29,9 +29,9 @@ impl Isolation {
     }
 }
 
-/// What happens at an offset that the partition does not have.
+/// What to do when the position is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reset {
+pub enum OffsetReset {
     Earliest,
     Latest,
     None,
@@ -40,7 +40,7 @@ pub enum Reset {
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     pub isolation: Isolation,
-    pub reset: Reset,
+    pub reset: OffsetReset,
     pub fetch_min_bytes: i32,
     pub fetch_max_bytes: i32,
     pub partition_max_bytes: i32,
@@ -49,17 +49,17 @@ pub struct ConsumerConfig {
     pub check_crcs: bool,
     pub allow_auto_create: bool,
     pub exclude_internal: bool,
-    /// Of records not yet polled; beyond it nothing is fetched.
-    pub buffered_bytes: usize,
-    /// Of one batch, decompressed.
-    pub batch_limit_bytes: usize,
+    /// Fetching pauses while this many bytes of records are waiting to be polled.
+    pub max_buffered_bytes: usize,
+    /// The maximum size of one batch after decompression.
+    pub max_batch_bytes: usize,
 }
 
 impl Default for ConsumerConfig {
     fn default() -> ConsumerConfig {
         ConsumerConfig {
             isolation: Isolation::ReadUncommitted,
-            reset: Reset::Latest,
+            reset: OffsetReset::Latest,
             fetch_min_bytes: 1,
             fetch_max_bytes: 50 << 20,
             partition_max_bytes: 1 << 20,
@@ -68,8 +68,8 @@ impl Default for ConsumerConfig {
             check_crcs: true,
             allow_auto_create: true,
             exclude_internal: true,
-            buffered_bytes: 4 << 20,
-            batch_limit_bytes: 256 << 20,
+            max_buffered_bytes: 4 << 20,
+            max_batch_bytes: 256 << 20,
         }
     }
 }
@@ -81,12 +81,12 @@ impl ConsumerConfig {
         }
         if let Some(reset) = properties.get("auto.offset.reset") {
             self.reset = match reset.trim().to_ascii_lowercase().as_str() {
-                "earliest" => Reset::Earliest,
-                "latest" => Reset::Latest,
-                "none" => Reset::None,
+                "earliest" => OffsetReset::Earliest,
+                "latest" => OffsetReset::Latest,
+                "none" => OffsetReset::None,
                 _ => {
                     return Err(Error::Invalid(format!(
-                        "auto.offset.reset={reset}: write earliest, latest or none"
+                        "auto.offset.reset={reset}: expected earliest, latest or none"
                     )));
                 }
             };
@@ -123,12 +123,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_names_set_the_fields() {
+    fn applies_kafka_setting_names() {
         let mut config = ConsumerConfig::default();
         let text = "isolation.level=read_committed\nauto.offset.reset=none\nfetch.max.wait.ms=7";
         config.apply(&Properties::parse(text)).expect("settings");
         assert_eq!(config.isolation, Isolation::ReadCommitted);
-        assert_eq!(config.reset, Reset::None);
+        assert_eq!(config.reset, OffsetReset::None);
         assert_eq!(config.fetch_max_wait, Duration::from_millis(7));
         assert!(
             config

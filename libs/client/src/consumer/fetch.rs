@@ -1,7 +1,8 @@
-//! One fetch request to one broker. Without a session (KIP-227): what is asked for is said in full every time.
+//! A single Fetch request to one broker. Fetch sessions (KIP-227) are not used, so every request
+//! lists all its partitions.
 
 use super::ConsumerConfig;
-use super::records::{Read, read};
+use super::records::{DecodedRecords, decode_partition};
 use crate::client::topic_name;
 use crate::wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use crate::wire::messages::{BrokerId, FetchRequest};
@@ -9,14 +10,15 @@ use crate::{Client, Error, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The last version with names of topics; later ones have ids.
-const LAST_VERSION_WITH_NAMES: i16 = 12;
+/// The last version that identifies topics by name. Later versions use topic IDs.
+const MAX_FETCH_VERSION: i16 = 12;
 
-/// Neither in a session nor wanting one.
+/// The session epoch that neither uses nor creates a fetch session.
 const SESSIONLESS_EPOCH: i32 = -1;
 
+/// A partition and the offset from which to fetch it.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct FetchTarget {
     pub partition: TopicPartition,
     pub offset: i64,
 }
@@ -25,41 +27,41 @@ pub struct Fetch {
     pub client: Client,
     pub config: ConsumerConfig,
     pub broker: i32,
-    pub wanted: Vec<Wanted>,
+    pub targets: Vec<FetchTarget>,
 }
 
 pub struct FetchedPartition {
     pub partition: TopicPartition,
-    /// The one asked for.
+    /// The requested offset.
     pub offset: i64,
-    pub result: Result<Read, Error>,
+    pub result: Result<DecodedRecords, Error>,
 }
 
 impl Fetch {
     pub async fn run(self) -> Result<Vec<FetchedPartition>, Error> {
         let connection = self.client.broker(self.broker).await?;
-        let version = connection.version_of::<FetchRequest>(LAST_VERSION_WITH_NAMES)?;
+        let version = connection.negotiated_version::<FetchRequest>(MAX_FETCH_VERSION)?;
         let response = connection
             .send_version(version, &self.request(version))
             .await?;
         Error::check(response.error_code, None)?;
         let offsets: HashMap<&TopicPartition, i64> = self
-            .wanted
+            .targets
             .iter()
-            .map(|wanted| (&wanted.partition, wanted.offset))
+            .map(|target| (&target.partition, target.offset))
             .collect();
         let mut fetched = Vec::new();
         for topic in response.responses {
             let name: Arc<str> = Arc::from(topic.topic.as_str());
             for partition in topic.partitions {
-                let at = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-                let Some(&offset) = offsets.get(&at) else {
+                let tp = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                let Some(&offset) = offsets.get(&tp) else {
                     continue;
                 };
                 let result = Error::check(partition.error_code, None)
-                    .map(|()| read(&at, offset, partition, &self.config));
+                    .map(|()| decode_partition(&tp, offset, partition, &self.config));
                 fetched.push(FetchedPartition {
-                    partition: at,
+                    partition: tp,
                     offset,
                     result,
                 });
@@ -79,21 +81,21 @@ impl Fetch {
         if version >= 7 {
             request.session_epoch = SESSIONLESS_EPOCH;
         }
-        let partition = |wanted: &Wanted| {
+        let partition = |target: &FetchTarget| {
             let mut partition = FetchPartition::default();
-            partition.partition = wanted.partition.partition;
-            partition.fetch_offset = wanted.offset;
+            partition.partition = target.partition.partition;
+            partition.fetch_offset = target.offset;
             partition.partition_max_bytes = config.partition_max_bytes;
             partition
         };
-        // A topic may come more than once: the order of the partitions counts.
-        for of_topic in self
-            .wanted
+        // A topic may appear more than once, because the order of the partitions must be preserved.
+        for topic_targets in self
+            .targets
             .chunk_by(|a, b| a.partition.topic == b.partition.topic)
         {
             let mut topic = FetchTopic::default();
-            topic.topic = topic_name(&of_topic[0].partition.topic);
-            topic.partitions = of_topic.iter().map(partition).collect();
+            topic.topic = topic_name(&topic_targets[0].partition.topic);
+            topic.partitions = topic_targets.iter().map(partition).collect();
             request.topics.push(topic);
         }
         request

@@ -1,25 +1,27 @@
-//! Consuming: [`Consumer`] has partitions that were assigned by hand, or all partitions of topics, and commits nothing;
-//! [`GroupConsumer`] shares them with the other members of a group.
+//! Kafka consumers.
 //!
-//! - [`ConsumerConfig`]: settings, under the names that Kafka's consumer has for them;
-//! - `fetch`: one fetch request to one broker and its answer;
-//! - `records`: from an answer's batches to records, transactions filtered; pure.
+//! [`Consumer`] reads manually assigned partitions, or all partitions of some topics, and commits
+//! no offsets. [`GroupConsumer`] shares partitions with the other members of a consumer group.
 //!
-//! At most one fetch is unanswered per broker, and none is sent while more than [`ConsumerConfig::buffered_bytes`] wait to be
-//! polled: that is what bounds memory.
+//! - [`ConsumerConfig`]: settings, named as in Kafka's consumer.
+//! - `fetch`: a single Fetch request to one broker.
+//! - `records`: decodes fetched batches into records and filters aborted transactions, without I/O.
+//!
+//! Memory use is bounded because each broker has at most one fetch in flight, and no fetch is sent
+//! while [`ConsumerConfig::max_buffered_bytes`] or more are waiting to be polled.
 
 mod config;
 mod fetch;
 mod group;
 mod records;
 
-pub use config::{ConsumerConfig, Isolation, Reset};
+pub use config::{ConsumerConfig, Isolation, OffsetReset};
 pub use group::{GroupConfig, GroupConsumer};
 pub use records::ConsumerRecord;
 
-use crate::client::Topics;
+use crate::client::TopicSelection;
 use crate::{Client, Error, TopicPartition};
-use fetch::{Fetch, FetchedPartition, Wanted};
+use fetch::{Fetch, FetchTarget, FetchedPartition};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -31,45 +33,46 @@ use tracing::{debug, warn};
 
 /// Where to start in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartPosition {
     Earliest,
     Latest,
     Offset(i64),
 }
 
-/// Which topics' partitions to follow, new ones included.
-pub enum Following {
-    Nothing,
+/// The topics whose partitions are all consumed, including partitions added later.
+pub enum TopicSubscription {
+    Manual,
     Named(Vec<String>),
     Matching(Box<dyn Fn(&str) -> bool + Send + Sync>),
 }
 
-impl fmt::Debug for Following {
+impl fmt::Debug for TopicSubscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Following::Nothing => f.write_str("Nothing"),
-            Following::Named(topics) => f.debug_tuple("Named").field(topics).finish(),
-            Following::Matching(_) => f.write_str("Matching(..)"),
+            TopicSubscription::Manual => f.write_str("Manual"),
+            TopicSubscription::Named(topics) => f.debug_tuple("Named").field(topics).finish(),
+            TopicSubscription::Matching(_) => f.write_str("Matching(..)"),
         }
     }
 }
 
+/// The fetch state of one partition.
 #[derive(Clone, Copy, Debug)]
 struct Position {
-    start: Start,
-    /// `None` until the start was looked up.
+    start: StartPosition,
+    /// `None` until the start offset has been resolved.
     next_offset: Option<i64>,
     is_fetching: bool,
-    /// Not asked for before this.
+    /// The partition is not fetched before this time.
     pause_until: Option<Instant>,
-    /// When it last had records.
-    served_at: Option<Instant>,
+    /// When a fetch last returned data for the partition.
+    last_served_at: Option<Instant>,
 }
 
-/// What a fetch task sends back.
-struct Fetched {
+/// The result that a fetch task sends back to the consumer.
+struct FetchResult {
     broker: i32,
-    asked: Vec<TopicPartition>,
+    requested: Vec<TopicPartition>,
     result: Result<Vec<FetchedPartition>, Error>,
 }
 
@@ -77,32 +80,33 @@ struct Fetched {
 pub struct Consumer {
     client: Client,
     config: ConsumerConfig,
-    following: Following,
-    /// Where partitions of followed topics start that were there from the beginning.
-    start: Start,
+    subscription: TopicSubscription,
+    /// The start position for subscribed partitions that already exist when subscribing.
+    start: StartPosition,
     positions: BTreeMap<TopicPartition, Position>,
-    busy: BTreeSet<i32>,
+    /// Brokers with a fetch in flight.
+    fetching_brokers: BTreeSet<i32>,
     buffer: VecDeque<ConsumerRecord>,
     buffered_bytes: usize,
     refreshed_at: Option<Instant>,
     must_refresh: bool,
-    sender: mpsc::Sender<Fetched>,
-    fetched: mpsc::Receiver<Fetched>,
+    sender: mpsc::Sender<FetchResult>,
+    fetched: mpsc::Receiver<FetchResult>,
 }
 
-/// Brokers that can have an answer under way; more wait for room.
-const MAX_ANSWERS: usize = 1024;
+/// The capacity of the fetch result channel. Fetch tasks wait while it is full.
+const MAX_QUEUED_FETCH_RESULTS: usize = 1024;
 
 impl Consumer {
     pub fn new(client: Client, config: ConsumerConfig) -> Consumer {
-        let (sender, fetched) = mpsc::channel(MAX_ANSWERS);
+        let (sender, fetched) = mpsc::channel(MAX_QUEUED_FETCH_RESULTS);
         Consumer {
             client,
             config,
-            following: Following::Nothing,
-            start: Start::Latest,
+            subscription: TopicSubscription::Manual,
+            start: StartPosition::Latest,
             positions: BTreeMap::new(),
-            busy: BTreeSet::new(),
+            fetching_brokers: BTreeSet::new(),
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             refreshed_at: None,
@@ -113,8 +117,11 @@ impl Consumer {
     }
 
     /// Consumes exactly these partitions.
-    pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, Start)>) {
-        self.following = Following::Nothing;
+    pub fn assign(
+        &mut self,
+        partitions: impl IntoIterator<Item = (TopicPartition, StartPosition)>,
+    ) {
+        self.subscription = TopicSubscription::Manual;
         self.positions.clear();
         self.buffer.clear();
         self.buffered_bytes = 0;
@@ -124,61 +131,64 @@ impl Consumer {
         self.must_refresh = true;
     }
 
-    /// Consumes all partitions of topics, from `start`; partitions that appear later are read from their beginning.
-    pub fn follow(&mut self, following: Following, start: Start) {
-        self.following = following;
+    /// Consumes all partitions of the subscribed topics from `start`. Partitions that appear later
+    /// are read from the beginning.
+    pub fn subscribe(&mut self, subscription: TopicSubscription, start: StartPosition) {
+        self.subscription = subscription;
         self.start = start;
         self.positions.clear();
         self.refreshed_at = None;
         self.must_refresh = true;
     }
 
-    /// The partitions that are consumed, each with the offset that is fetched next.
+    /// Returns the consumed partitions, each with the next offset to fetch.
     pub fn positions(&self) -> impl Iterator<Item = (&TopicPartition, Option<i64>)> {
         self.positions
             .iter()
             .map(|(partition, position)| (partition, position.next_offset))
     }
 
-    /// Where each partition goes on after what polls have returned; partitions that have not begun are left out.
-    fn consumed(&self) -> BTreeMap<TopicPartition, i64> {
-        let known = self.positions.iter();
-        let mut consumed: BTreeMap<TopicPartition, i64> = known
-            .filter_map(|(at, position)| Some((at.clone(), position.next_offset?)))
+    /// Returns each partition's next offset after the records that `poll` has returned. Omits
+    /// partitions whose start offset is not resolved yet.
+    fn consumed_offsets(&self) -> BTreeMap<TopicPartition, i64> {
+        let positions = self.positions.iter();
+        let mut consumed_offsets: BTreeMap<TopicPartition, i64> = positions
+            .filter_map(|(tp, position)| Some((tp.clone(), position.next_offset?)))
             .collect();
-        // What waits to be polled was fetched, and not returned; of each partition the first is what counts.
+        // Buffered records have been fetched but not returned. Iterate in reverse so that each
+        // partition's first buffered record determines its offset.
         for record in self.buffer.iter().rev() {
-            let at = TopicPartition::new(Arc::clone(&record.topic), record.partition);
-            consumed.insert(at, record.offset);
+            let tp = TopicPartition::new(Arc::clone(&record.topic), record.partition);
+            consumed_offsets.insert(tp, record.offset);
         }
-        consumed
+        consumed_offsets
     }
 
-    /// Records, at most `max_poll_records`; none when `wait` passed without any. Errors that time may heal are retried here;
-    /// those that are returned will come again.
+    /// Returns up to `max_poll_records` records, or none if `wait` elapses first. Transient errors
+    /// are retried internally. A returned error will recur on the next call.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        let until = Instant::now() + wait;
+        let deadline = Instant::now() + wait;
         loop {
             while let Ok(fetched) = self.fetched.try_recv() {
-                self.take(fetched)?;
+                self.handle_fetch_result(fetched)?;
             }
-            self.prepare(until).await?;
+            self.prepare(deadline).await?;
             self.send_fetches();
             if !self.buffer.is_empty() {
                 return Ok(self.drain());
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 return Ok(Vec::new());
             }
             let soon = Instant::now() + self.client.config().retry_backoff;
-            // With nothing under way there is nothing to be woken by.
-            let until = if self.busy.is_empty() {
-                until.min(soon)
+            // With no fetch in flight, nothing would wake this task, so wait only briefly.
+            let deadline = if self.fetching_brokers.is_empty() {
+                deadline.min(soon)
             } else {
-                until
+                deadline
             };
-            if let Ok(Some(fetched)) = timeout_at(until, self.fetched.recv()).await {
-                self.take(fetched)?;
+            if let Ok(Some(fetched)) = timeout_at(deadline, self.fetched.recv()).await {
+                self.handle_fetch_result(fetched)?;
             }
         }
     }
@@ -191,16 +201,16 @@ impl Consumer {
         records
     }
 
-    /// Metadata and starting offsets, as far as they are missing.
-    async fn prepare(&mut self, until: Instant) -> Result<(), Error> {
+    /// Refreshes metadata and resolves start offsets where needed.
+    async fn prepare(&mut self, deadline: Instant) -> Result<(), Error> {
         let max_age = self.client.config().metadata_max_age;
-        let is_old = self.refreshed_at.is_none_or(|at| at.elapsed() > max_age);
-        if self.must_refresh || is_old {
-            match timeout_at(until, self.refresh()).await {
+        let is_stale = self.refreshed_at.is_none_or(|at| at.elapsed() > max_age);
+        if self.must_refresh || is_stale {
+            match timeout_at(deadline, self.refresh()).await {
                 Err(_) => return Ok(()),
                 Ok(Ok(())) => {}
                 Ok(Err(error)) if error.is_retriable() => {
-                    warn!("{error}; trying again");
+                    warn!("{error}; retrying");
                     sleep(self.client.config().retry_backoff).await;
                     return Ok(());
                 }
@@ -212,7 +222,7 @@ impl Consumer {
             .values()
             .any(|position| position.next_offset.is_none())
         {
-            match timeout_at(until, self.look_up_starts()).await {
+            match timeout_at(deadline, self.resolve_start_offsets()).await {
                 Err(_) => {}
                 Ok(Ok(())) => {}
                 Ok(Err(error)) if error.is_retriable() => {
@@ -227,19 +237,21 @@ impl Consumer {
     }
 
     async fn refresh(&mut self) -> Result<(), Error> {
-        let named: Vec<String> = match &self.following {
-            Following::Named(topics) => topics.clone(),
-            Following::Matching(_) => Vec::new(),
-            Following::Nothing => {
+        let named: Vec<String> = match &self.subscription {
+            TopicSubscription::Named(topics) => topics.clone(),
+            TopicSubscription::Matching(_) => Vec::new(),
+            TopicSubscription::Manual => {
                 let topics: BTreeSet<&Arc<str>> =
-                    self.positions.keys().map(|at| &at.topic).collect();
+                    self.positions.keys().map(|tp| &tp.topic).collect();
                 topics.into_iter().map(|topic| topic.to_string()).collect()
             }
         };
         let names: Vec<&str> = named.iter().map(String::as_str).collect();
-        let topics = match &self.following {
-            Following::Matching(_) => Topics::All,
-            Following::Nothing | Following::Named(_) => Topics::Named(&names),
+        let topics = match &self.subscription {
+            TopicSubscription::Matching(_) => TopicSelection::All,
+            TopicSubscription::Manual | TopicSubscription::Named(_) => {
+                TopicSelection::Named(&names)
+            }
         };
         let is_first = self.refreshed_at.is_none();
         let metadata = self
@@ -257,32 +269,30 @@ impl Consumer {
                     let code = error
                         .code()
                         .map_or_else(|| error.to_string(), |code| code.to_string());
-                    warn!(
-                        "The metadata response from the cluster reported a recoverable issue: {{{name}={code}}}"
-                    );
+                    warn!("metadata for topic {name} is not available yet ({code}); retrying");
                 }
             }
         }
-        // A topic that was missing at first has been made since: all of it is new.
+        // A topic that was missing at first was created after subscribing, so read all of it.
         let start = if is_first && !missing {
             self.start
         } else {
-            Start::Earliest
+            StartPosition::Earliest
         };
-        let followed: Vec<&str> = match &self.following {
-            Following::Nothing => Vec::new(),
-            Following::Named(_) => names,
-            Following::Matching(matches) => {
+        let subscribed: Vec<&str> = match &self.subscription {
+            TopicSubscription::Manual => Vec::new(),
+            TopicSubscription::Named(_) => names,
+            TopicSubscription::Matching(matches) => {
                 let topics = metadata.topics.values();
-                let shown =
+                let visible =
                     topics.filter(|topic| !topic.is_internal || !self.config.exclude_internal);
-                shown
+                visible
                     .map(|topic| topic.name.as_str())
                     .filter(|name| matches(name))
                     .collect()
             }
         };
-        for name in followed {
+        for name in subscribed {
             let Some(topic) = metadata.topics.get(name) else {
                 continue;
             };
@@ -303,16 +313,16 @@ impl Consumer {
         Ok(())
     }
 
-    /// Asks leaders where partitions begin and end whose start is not an offset.
-    async fn look_up_starts(&mut self) -> Result<(), Error> {
+    /// Resolves `Earliest` and `Latest` start positions to offsets by querying the leaders.
+    async fn resolve_start_offsets(&mut self) -> Result<(), Error> {
         let mut earliest = Vec::new();
         let mut latest = Vec::new();
         for (partition, position) in &mut self.positions {
             match (position.next_offset, position.start) {
                 (Some(_), _) => {}
-                (None, Start::Offset(offset)) => position.next_offset = Some(offset),
-                (None, Start::Earliest) => earliest.push(partition.clone()),
-                (None, Start::Latest) => latest.push(partition.clone()),
+                (None, StartPosition::Offset(offset)) => position.next_offset = Some(offset),
+                (None, StartPosition::Earliest) => earliest.push(partition.clone()),
+                (None, StartPosition::Latest) => latest.push(partition.clone()),
             }
         }
         for (partitions, timestamp) in [
@@ -322,12 +332,12 @@ impl Consumer {
             if partitions.is_empty() {
                 continue;
             }
-            let asked = partitions
+            let requested = partitions
                 .iter()
                 .map(|partition| (partition.clone(), timestamp));
-            let asked: Vec<_> = asked.collect();
+            let requested: Vec<_> = requested.collect();
             let isolation = self.config.isolation;
-            for (partition, found) in self.client.list_offsets_once(&asked, isolation).await? {
+            for (partition, found) in self.client.list_offsets_once(&requested, isolation).await? {
                 let offset = found?.offset;
                 if let Some(position) = self.positions.get_mut(&partition) {
                     position.next_offset = Some(offset.max(0));
@@ -337,14 +347,14 @@ impl Consumer {
         Ok(())
     }
 
-    /// To every broker that leads a partition of ours and has nothing to answer.
+    /// Sends a fetch to every broker that leads one of our partitions and has no fetch in flight.
     fn send_fetches(&mut self) {
-        if self.buffered_bytes >= self.config.buffered_bytes {
+        if self.buffered_bytes >= self.config.max_buffered_bytes {
             return;
         }
         let metadata = self.client.metadata();
         let now = Instant::now();
-        let mut wanted: BTreeMap<i32, Vec<Wanted>> = BTreeMap::new();
+        let mut targets: BTreeMap<i32, Vec<FetchTarget>> = BTreeMap::new();
         for (partition, position) in &self.positions {
             let Some(offset) = position.next_offset else {
                 continue;
@@ -353,22 +363,25 @@ impl Consumer {
                 continue;
             }
             match metadata.leader(&partition.topic, partition.partition) {
-                Some(leader) => wanted.entry(leader).or_default().push(Wanted {
+                Some(leader) => targets.entry(leader).or_default().push(FetchTarget {
                     partition: partition.clone(),
                     offset,
                 }),
                 None => self.must_refresh = true,
             }
         }
-        for (broker, mut wanted) in wanted {
-            if !self.busy.insert(broker) {
+        for (broker, mut targets) in targets {
+            if !self.fetching_brokers.insert(broker) {
                 continue;
             }
-            // A broker fills its answer in the order asked: those that have waited longest come first (KIP-74).
-            wanted.sort_by_cached_key(|want| self.positions[&want.partition].served_at);
-            let asked: Vec<TopicPartition> =
-                wanted.iter().map(|want| want.partition.clone()).collect();
-            for partition in &asked {
+            // A broker fills its response in request order, so put the least recently served
+            // partitions first (KIP-74).
+            targets.sort_by_cached_key(|target| self.positions[&target.partition].last_served_at);
+            let requested: Vec<TopicPartition> = targets
+                .iter()
+                .map(|target| target.partition.clone())
+                .collect();
+            for partition in &requested {
                 if let Some(position) = self.positions.get_mut(partition) {
                     position.is_fetching = true;
                 }
@@ -377,26 +390,26 @@ impl Consumer {
                 client: self.client.clone(),
                 config: self.config.clone(),
                 broker,
-                wanted,
+                targets,
             };
             let sender = self.sender.clone();
             tokio::spawn(async move {
                 let result = fetch.run().await;
-                let fetched = Fetched {
+                let fetched = FetchResult {
                     broker,
-                    asked,
+                    requested,
                     result,
                 };
-                // A consumer that is gone wants nothing.
+                // Sending fails only if the consumer has been dropped.
                 let _ = sender.send(fetched).await;
             });
         }
     }
 
-    fn take(&mut self, fetched: Fetched) -> Result<(), Error> {
-        self.busy.remove(&fetched.broker);
+    fn handle_fetch_result(&mut self, fetched: FetchResult) -> Result<(), Error> {
+        self.fetching_brokers.remove(&fetched.broker);
         let pause_until = Instant::now() + self.client.config().retry_backoff;
-        for partition in &fetched.asked {
+        for partition in &fetched.requested {
             if let Some(position) = self.positions.get_mut(partition) {
                 position.is_fetching = false;
             }
@@ -404,9 +417,9 @@ impl Consumer {
         let partitions = match fetched.result {
             Ok(partitions) => partitions,
             Err(error) if error.is_retriable() => {
-                debug!(broker = fetched.broker, %error, "a fetch failed");
+                debug!(broker = fetched.broker, %error, "fetch failed");
                 self.must_refresh = true;
-                for partition in &fetched.asked {
+                for partition in &fetched.requested {
                     if let Some(position) = self.positions.get_mut(partition) {
                         position.pause_until = Some(pause_until);
                     }
@@ -421,33 +434,33 @@ impl Consumer {
                 continue;
             };
             match fetched.result {
-                // An answer to a position that was left since is not ours.
+                // Ignore the response if the position has changed since the request was sent.
                 Ok(read) if position.next_offset == Some(fetched.offset) => {
                     position.next_offset = Some(read.next_offset);
                     if read.next_offset > fetched.offset {
-                        position.served_at = Some(Instant::now());
+                        position.last_served_at = Some(Instant::now());
                     }
                     for record in read.records {
                         self.buffered_bytes += record.size_bytes();
                         self.buffer.push_back(record);
                     }
-                    failure = failure.or(read.fault);
+                    failure = failure.or(read.error);
                 }
                 Ok(_) => {}
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                     match self.config.reset {
-                        Reset::Earliest => position.start = Start::Earliest,
-                        Reset::Latest => position.start = Start::Latest,
-                        Reset::None => return Err(error),
+                        OffsetReset::Earliest => position.start = StartPosition::Earliest,
+                        OffsetReset::Latest => position.start = StartPosition::Latest,
+                        OffsetReset::None => return Err(error),
                     }
                     warn!(
-                        "Fetch position {} is out of range for partition {}, resetting offset",
+                        "offset {} does not exist in {}; applying auto.offset.reset",
                         fetched.offset, fetched.partition
                     );
                     position.next_offset = None;
                 }
                 Err(error) if error.is_retriable() => {
-                    self.must_refresh |= error.needs_metadata();
+                    self.must_refresh |= error.needs_metadata_refresh();
                     position.pause_until = Some(pause_until);
                 }
                 Err(error) => failure = failure.or(Some(error)),
@@ -456,7 +469,8 @@ impl Consumer {
         failure.map_or(Ok(()), Err)
     }
 
-    /// Passes over the record that could not be read at a partition's position.
+    /// Sets a partition's position and discards its buffered records, for example to skip a record
+    /// that cannot be decoded.
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) {
         if let Some(position) = self.positions.get_mut(partition) {
             position.next_offset = Some(offset);
@@ -469,13 +483,13 @@ impl Consumer {
 }
 
 impl Position {
-    fn new(start: Start) -> Position {
+    fn new(start: StartPosition) -> Position {
         Position {
             start,
             next_offset: None,
             is_fetching: false,
             pause_until: None,
-            served_at: None,
+            last_served_at: None,
         }
     }
 }

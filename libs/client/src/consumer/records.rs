@@ -1,4 +1,4 @@
-//! From the batches of an answer to the records that a consumer may see.
+//! Decodes fetched batches into the records that are visible to the consumer.
 
 use super::{ConsumerConfig, Isolation};
 use crate::wire::messages::fetch_response::{AbortedTransaction, PartitionData};
@@ -25,76 +25,86 @@ pub struct ConsumerRecord {
 }
 
 impl ConsumerRecord {
-    /// Of its key and value, as Kafka's performance tools count them.
+    /// Returns the size of the key and value, as Kafka's performance tools count it.
     pub fn payload_bytes(&self) -> usize {
         self.key.as_ref().map_or(0, Bytes::len) + self.value.as_ref().map_or(0, Bytes::len)
     }
 
-    /// What it keeps in memory, about.
+    /// Returns the approximate memory footprint.
     pub(super) fn size_bytes(&self) -> usize {
         size_of::<ConsumerRecord>() + self.payload_bytes()
     }
 }
 
-/// What was read of one partition.
+/// The records decoded from one partition of a fetch response.
 #[derive(Debug)]
-pub struct Read {
+pub struct DecodedRecords {
     pub records: Vec<ConsumerRecord>,
-    /// To be fetched next: behind everything read, whether it was shown or not.
+    /// The next offset to fetch. It is past everything decoded, including filtered records.
     pub next_offset: i64,
-    /// What stopped the reading, after the records.
-    pub fault: Option<Error>,
+    /// The error that stopped decoding after `records`, if any.
+    pub error: Option<Error>,
 }
 
-pub fn read(
-    at: &TopicPartition,
+pub fn decode_partition(
+    tp: &TopicPartition,
     offset: i64,
     mut data: PartitionData,
     config: &ConsumerConfig,
-) -> Read {
-    let mut read = Read {
+) -> DecodedRecords {
+    let mut decoded = DecodedRecords {
         records: Vec::new(),
         next_offset: offset,
-        fault: None,
+        error: None,
     };
-    let mut aborted = Aborted::new(match config.isolation {
+    let mut aborted = AbortedTransactions::new(match config.isolation {
         Isolation::ReadCommitted => data.aborted_transactions.take().unwrap_or_default(),
         Isolation::ReadUncommitted => Vec::new(),
     });
     for batch in batch::split(data.records.take().unwrap_or_default()) {
         let batch = match batch {
             Ok(batch) => batch,
-            // A broker may cut its answer within a batch, as long as one is whole.
+            // A broker may truncate the last batch, provided that at least one batch is complete.
             Err(split)
                 if matches!(split.error, batch::Error::Truncated { .. })
-                    && read.next_offset > offset =>
+                    && decoded.next_offset > offset =>
             {
                 break;
             }
             Err(split) => {
-                read.fault = Some(fault(at, read.next_offset, &split.error));
+                decoded.error = Some(decode_error(tp, decoded.next_offset, &split.error));
                 break;
             }
         };
-        if let Err(error) = read_batch(at, offset, &batch, &mut aborted, config, &mut read.records)
-        {
-            read.fault = Some(fault(at, batch.header().base_offset.max(offset), &error));
+        if let Err(error) = read_batch(
+            tp,
+            offset,
+            &batch,
+            &mut aborted,
+            config,
+            &mut decoded.records,
+        ) {
+            decoded.error = Some(decode_error(
+                tp,
+                batch.header().base_offset.max(offset),
+                &error,
+            ));
             break;
         }
-        read.next_offset = batch.header().next_offset().max(read.next_offset);
+        decoded.next_offset = batch.header().next_offset().max(decoded.next_offset);
     }
-    read
+    decoded
 }
 
-fn fault(at: &TopicPartition, offset: i64, reason: &dyn std::fmt::Display) -> Error {
-    Error::Records(format!("{at} cannot be read at offset {offset}: {reason}"))
+fn decode_error(tp: &TopicPartition, offset: i64, reason: &dyn std::fmt::Display) -> Error {
+    Error::Records(format!("cannot read {tp} at offset {offset}: {reason}"))
 }
 
 fn read_batch(
-    at: &TopicPartition,
+    tp: &TopicPartition,
     offset: i64,
     batch: &Batch,
-    aborted: &mut Aborted,
+    aborted: &mut AbortedTransactions,
     config: &ConsumerConfig,
     records: &mut Vec<ConsumerRecord>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -107,7 +117,7 @@ fn read_batch(
     }
     aborted.begin_up_to(header.last_offset());
     if header.attributes.is_control() {
-        if let Some(record) = batch.records(config.batch_limit_bytes)?.next() {
+        if let Some(record) = batch.records(config.max_batch_bytes)?.next() {
             let key = record?.key.unwrap_or_default();
             if ControlType::decode_key(&key)? == ControlType::Abort {
                 aborted.end(header.producer_id);
@@ -118,16 +128,16 @@ fn read_batch(
     if header.attributes.is_transactional() && aborted.contains(header.producer_id) {
         return Ok(());
     }
-    for record in batch.records(config.batch_limit_bytes)? {
+    for record in batch.records(config.max_batch_bytes)? {
         let record = record?;
-        let own_offset = header.base_offset + i64::from(record.offset_delta);
-        if own_offset < offset {
+        let record_offset = header.base_offset + i64::from(record.offset_delta);
+        if record_offset < offset {
             continue;
         }
         records.push(ConsumerRecord {
-            topic: Arc::clone(&at.topic),
-            partition: at.partition,
-            offset: own_offset,
+            topic: Arc::clone(&tp.topic),
+            partition: tp.partition,
+            offset: record_offset,
             leader_epoch: header.leader_epoch,
             timestamp_ms: header.timestamp_ms(&record),
             timestamp_type: header.attributes.timestamp_type(),
@@ -139,28 +149,28 @@ fn read_batch(
     Ok(())
 }
 
-/// Which producers' transactions are being read that were aborted in the end (KIP-98).
-struct Aborted {
-    /// By first offset, those not yet begun.
-    coming: VecDeque<AbortedTransaction>,
+/// Tracks which producers are inside an aborted transaction at the current offset (KIP-98).
+struct AbortedTransactions {
+    /// Aborted transactions that have not been reached yet, sorted by first offset.
+    upcoming: VecDeque<AbortedTransaction>,
     producers: HashSet<i64>,
 }
 
-impl Aborted {
-    fn new(mut transactions: Vec<AbortedTransaction>) -> Aborted {
+impl AbortedTransactions {
+    fn new(mut transactions: Vec<AbortedTransaction>) -> AbortedTransactions {
         transactions.sort_by_key(|transaction| transaction.first_offset);
-        Aborted {
-            coming: transactions.into(),
+        AbortedTransactions {
+            upcoming: transactions.into(),
             producers: HashSet::new(),
         }
     }
 
     fn begin_up_to(&mut self, last_offset: i64) {
-        while let Some(next) = self.coming.front()
+        while let Some(next) = self.upcoming.front()
             && next.first_offset <= last_offset
         {
             self.producers.insert(next.producer_id.0);
-            self.coming.pop_front();
+            self.upcoming.pop_front();
         }
     }
 
@@ -234,8 +244,8 @@ mod tests {
             isolation,
             ..ConsumerConfig::default()
         };
-        let read = read(&TopicPartition::new("t", 0), offset, data, &config);
-        let shown: Vec<(i64, String)> = read
+        let decoded = decode_partition(&TopicPartition::new("t", 0), offset, data, &config);
+        let visible: Vec<(i64, String)> = decoded
             .records
             .iter()
             .map(|record| {
@@ -243,17 +253,17 @@ mod tests {
                 (record.offset, String::from_utf8_lossy(&value).into_owned())
             })
             .collect();
-        let shown: Vec<(i64, &str)> = shown
+        let visible: Vec<(i64, &str)> = visible
             .iter()
             .map(|(at, value)| (*at, value.as_str()))
             .collect();
-        assert_eq!(shown, expected);
-        assert_eq!(read.next_offset, next_offset);
-        assert!(read.fault.is_none());
+        assert_eq!(visible, expected);
+        assert_eq!(decoded.next_offset, next_offset);
+        assert!(decoded.error.is_none());
     }
 
     #[test]
-    fn what_lies_before_the_position_is_not_shown() {
+    fn records_before_the_position_are_skipped() {
         let log = [batch(0, -1, &["a", "b"]), batch(2, -1, &["c"])];
         check(
             Isolation::ReadUncommitted,
@@ -266,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_are_never_shown_and_aborted_records_only_to_those_who_read_uncommitted() {
+    fn markers_are_hidden_and_aborted_records_are_visible_only_to_read_uncommitted() {
         let log = [
             batch(0, 7, &["aborted"]),
             batch(1, 8, &["kept"]),
@@ -281,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_last_batch_is_left_for_the_next_fetch() {
+    fn truncated_last_batch_is_left_for_the_next_fetch() {
         let mut second = batch(1, -1, &["b"]);
         second.truncate(second.len() - 1);
         let log = [batch(0, -1, &["a"]), second];
@@ -289,24 +299,24 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_batch_stops_the_reading_and_says_where() {
+    fn corrupt_batch_stops_decoding_and_reports_its_offset() {
         let mut data = PartitionData::default();
         let mut log = [batch(0, -1, &["a"]), batch(1, -1, &["b"])].concat();
         let last = log.len() - 1;
         log[last] ^= 1;
         data.records = Some(Bytes::from(log));
-        let read = read(
+        let decoded = decode_partition(
             &TopicPartition::new("t", 0),
             0,
             data,
             &ConsumerConfig::default(),
         );
-        assert_eq!(read.records.len(), 1);
-        assert_eq!(read.next_offset, 1);
-        let fault = read.fault.expect("a fault").to_string();
+        assert_eq!(decoded.records.len(), 1);
+        assert_eq!(decoded.next_offset, 1);
+        let error = decoded.error.expect("a decode error").to_string();
         assert!(
-            fault.starts_with("t-0 cannot be read at offset 1: "),
-            "{fault}"
+            error.starts_with("cannot read t-0 at offset 1: "),
+            "{error}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Kafka's producer settings, as far as they mean something here.
+//! The Kafka producer settings that this client supports.
 
 use crate::Error;
 use crate::properties::Properties;
@@ -18,7 +18,9 @@ impl Acks {
             "0" => Ok(Acks::None),
             "1" => Ok(Acks::Leader),
             "-1" | "all" => Ok(Acks::All),
-            other => Err(Error::Invalid(format!("acks={other}: write 0, 1 or all"))),
+            other => Err(Error::Invalid(format!(
+                "acks={other}: expected 0, 1 or all"
+            ))),
         }
     }
 
@@ -35,18 +37,18 @@ impl Acks {
 pub struct ProducerConfig {
     pub acks: Acks,
     pub compression: Compression,
-    /// Uncompressed, at which a batch is closed (`batch.size`).
+    /// The uncompressed size at which a batch is closed (`batch.size`).
     pub batch_bytes: usize,
     /// How long a batch waits for more records (`linger.ms`).
     pub linger: Duration,
-    /// Of records not yet settled; `send` waits when it is full (`buffer.memory`).
+    /// The limit on the total size of pending records, at which `send` waits (`buffer.memory`).
     pub buffer_bytes: usize,
     pub max_request_bytes: usize,
     /// How long `send` may wait (`max.block.ms`).
     pub max_block: Duration,
-    /// From `send` to a final answer (`delivery.timeout.ms`).
+    /// The time limit from `send` to the final result, including retries (`delivery.timeout.ms`).
     pub delivery_timeout: Duration,
-    /// What the broker may take to replicate (the `timeout_ms` of a produce request).
+    /// How long the broker may take to replicate (the Produce request's `timeout_ms`).
     pub ack_timeout: Duration,
     pub retries: u32,
     pub max_in_flight: usize,
@@ -73,7 +75,8 @@ impl Default for ProducerConfig {
 }
 
 impl ProducerConfig {
-    /// Kafka's rule: settings that idempotence cannot have switch it off unless it was asked for.
+    /// Applies producer settings. As in Kafka, a setting that conflicts with idempotence disables
+    /// it, unless idempotence was enabled explicitly, in which case the conflict is an error.
     pub fn apply(&mut self, properties: &Properties) -> Result<(), Error> {
         if let Some(acks) = properties.get("acks") {
             self.acks = Acks::parse(acks)?;
@@ -109,37 +112,37 @@ impl ProducerConfig {
         }
         if properties.get("transactional.id").is_some() {
             return Err(Error::Invalid(
-                "transactional.id: transactions are not served yet".to_owned(),
+                "transactional.id: transactions are not supported yet".to_owned(),
             ));
         }
         match properties.boolean("enable.idempotence")? {
-            Some(wanted) => self.idempotence = wanted,
-            None => self.idempotence = self.idempotence && self.conflict().is_none(),
+            Some(enabled) => self.idempotence = enabled,
+            None => self.idempotence = self.idempotence && self.idempotence_conflict().is_none(),
         }
         self.validate()
     }
 
-    /// Switches idempotence off where it cannot be kept.
+    /// Disables idempotence if another setting conflicts with it.
     pub fn without_conflicts(mut self) -> ProducerConfig {
-        self.idempotence = self.idempotence && self.conflict().is_none();
+        self.idempotence = self.idempotence && self.idempotence_conflict().is_none();
         self
     }
 
-    fn conflict(&self) -> Option<&'static str> {
+    fn idempotence_conflict(&self) -> Option<&'static str> {
         if self.acks != Acks::All {
-            return Some("Must set acks to all in order to use the idempotent producer.");
+            return Some("enable.idempotence=true requires acks=all");
         }
         if self.retries == 0 {
-            return Some("Must set retries to non-zero when using the idempotent producer.");
+            return Some("enable.idempotence=true requires retries to be at least 1");
         }
         (self.max_in_flight > 5).then_some(
-            "Must set max.in.flight.requests.per.connection to at most 5 to use the idempotent producer.",
+            "enable.idempotence=true requires max.in.flight.requests.per.connection to be at most 5",
         )
     }
 
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.idempotence
-            && let Some(conflict) = self.conflict()
+            && let Some(conflict) = self.idempotence_conflict()
         {
             return Err(Error::Invalid(conflict.to_owned()));
         }
@@ -163,7 +166,11 @@ pub fn parse_compression(name: &str) -> Result<Compression, Error> {
     known
         .into_iter()
         .find(|codec| codec.name() == name.trim())
-        .ok_or_else(|| Error::Invalid(format!("Unknown compression name: {name}")))
+        .ok_or_else(|| {
+            Error::Invalid(format!(
+                "compression.type={name}: expected none, gzip, snappy, lz4 or zstd"
+            ))
+        })
 }
 
 #[cfg(test)]
@@ -176,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_idempotence_cannot_have_switches_it_off_unless_it_was_asked_for() {
+    fn conflicting_settings_disable_idempotence_unless_explicitly_enabled() {
         assert!(applied("linger.ms=0").expect("fine").idempotence);
         assert!(!applied("acks=1").expect("fine").idempotence);
         assert!(
@@ -189,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_values_are_refused() {
+    fn unknown_values_are_rejected() {
         assert!(applied("acks=2").is_err());
         assert!(applied("compression.type=brotli").is_err());
         assert!(applied("transactional.id=t").is_err());

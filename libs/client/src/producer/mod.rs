@@ -1,12 +1,14 @@
-//! Producing: records are gathered into batches per partition, compressed, sent to leaders, and retried in order.
+//! A Kafka producer. Records are batched per partition, compressed, sent to the leaders and retried
+//! in order.
 //!
-//! - [`ProducerConfig`]: settings, under the names that Kafka's producer has for them;
-//! - [`partitioner`]: which partition a record goes to;
-//! - `queue`: a partition's batches, pure: what may be sent now, and what an answer means for it;
-//! - `sender`: the task that sends what the queues allow.
+//! - [`ProducerConfig`]: settings, named as in Kafka's producer.
+//! - [`partitioner`]: chooses a record's partition.
+//! - `queue`: a pure state machine for one partition's batches, which decides what can be sent and
+//!   how to handle each response.
+//! - `sender`: the task that sends ready batches.
 //!
-//! **Invariant:** per partition, records arrive in the order in which they were sent here, and with idempotence once each,
-//! whatever is retried (KIP-98, KIP-360).
+//! **Invariant:** within a partition, records are written in the order in which they were sent,
+//! regardless of retries. With idempotence, each is written exactly once (KIP-98, KIP-360).
 
 mod config;
 pub mod partitioner;
@@ -15,13 +17,13 @@ mod sender;
 
 pub use config::{Acks, ProducerConfig};
 
-use crate::client::Topics;
+use crate::client::TopicSelection;
 use crate::{Client, Error, Metadata, TopicPartition};
 use bytes::Bytes;
 use foldhash::HashMap;
 use millrace_wire::record::{Headers, Record};
-use partitioner::Sticky;
-use queue::{PartitionQueue, Pushed};
+use partitioner::StickyPartitioner;
+use queue::{PartitionQueue, PushResult};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
@@ -31,7 +33,7 @@ use tracing::warn;
 #[derive(Clone, Debug, Default)]
 pub struct ProducerRecord {
     pub topic: Arc<str>,
-    /// Chosen by the key, or evenly, when it is `None`.
+    /// If `None`, the partition is chosen by key hash, or by the sticky partitioner without a key.
     pub partition: Option<i32>,
     pub timestamp_ms: Option<i64>,
     pub key: Option<Bytes>,
@@ -57,62 +59,63 @@ impl ProducerRecord {
     }
 }
 
-/// Where a record was written. The offset is -1 when the broker does not say (`acks=0`, or a duplicate of an old batch).
+/// Where a record was written. The offset is -1 if the broker did not report it (with `acks=0`, or
+/// for a duplicate of an old batch).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
     pub partition: TopicPartition,
     pub offset: i64,
-    /// The broker's time, when the topic has it.
+    /// The broker's timestamp, if the topic uses `LogAppendTime`.
     pub log_append_time_ms: Option<i64>,
 }
 
-/// What became of a batch, for all who sent a record of it.
+/// The eventual result of a batch, shared by the deliveries of all its records.
 #[derive(Debug)]
-struct Outcome {
+struct BatchOutcome {
     partition: TopicPartition,
-    result: OnceLock<(Instant, Result<Written, Error>)>,
-    settled: Notify,
+    result: OnceLock<(Instant, Result<BatchAck, Error>)>,
+    completed: Notify,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct BatchAck {
     base_offset: i64,
     log_append_time_ms: Option<i64>,
 }
 
-impl Outcome {
-    fn new(partition: TopicPartition) -> Outcome {
-        Outcome {
+impl BatchOutcome {
+    fn new(partition: TopicPartition) -> BatchOutcome {
+        BatchOutcome {
             partition,
             result: OnceLock::new(),
-            settled: Notify::new(),
+            completed: Notify::new(),
         }
     }
 
-    fn settle(&self, result: Result<Written, Error>) {
+    fn complete(&self, result: Result<BatchAck, Error>) {
         let _ = self.result.set((Instant::now(), result));
-        self.settled.notify_waiters();
+        self.completed.notify_waiters();
     }
 
-    async fn wait(&self) -> &(Instant, Result<Written, Error>) {
-        // Most records of a batch find it so.
+    async fn wait(&self) -> &(Instant, Result<BatchAck, Error>) {
+        // Fast path: for most records, the batch has already completed.
         if let Some(result) = self.result.get() {
             return result;
         }
         loop {
-            let settled = self.settled.notified();
+            let completed = self.completed.notified();
             if let Some(result) = self.result.get() {
                 return result;
             }
-            settled.await;
+            completed.await;
         }
     }
 }
 
-/// A record on its way.
+/// A handle with which to await the result of a sent record.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    outcome: Arc<Outcome>,
+    outcome: Arc<BatchOutcome>,
     index: u32,
 }
 
@@ -125,22 +128,23 @@ impl Delivery {
         self.wait_timed().await.1
     }
 
-    /// Also when it was known.
+    /// Like `wait`, but also returns the time at which the batch completed.
     pub async fn wait_timed(&self) -> (Instant, Result<RecordMetadata, Error>) {
-        let (at, result) = self.outcome.wait().await;
-        let metadata = result.clone().map(|written| RecordMetadata {
+        let (completed_at, result) = self.outcome.wait().await;
+        let metadata = result.clone().map(|ack| RecordMetadata {
             partition: self.outcome.partition.clone(),
-            offset: match written.base_offset {
+            offset: match ack.base_offset {
                 base @ 0.. => base + i64::from(self.index),
                 unknown => unknown,
             },
-            log_append_time_ms: written.log_append_time_ms,
+            log_append_time_ms: ack.log_append_time_ms,
         });
-        (*at, metadata)
+        (*completed_at, metadata)
     }
 }
 
-/// Sends records. Dropping it stops its task and fails what was not sent; [`Producer::close`] waits instead.
+/// Sends records. Dropping the producer stops its task and fails all pending records.
+/// [`Producer::close`] waits for them instead.
 #[derive(Debug)]
 pub struct Producer {
     shared: Arc<Shared>,
@@ -152,21 +156,21 @@ struct Shared {
     client: Client,
     config: ProducerConfig,
     queues: Mutex<Queues>,
-    /// There may be something to send.
-    work: Notify,
-    /// Memory was freed, or a batch was settled.
-    freed: Notify,
+    /// Wakes the sender when there may be something to send.
+    wake_sender: Notify,
+    /// Notified when buffer memory is freed or the producer fails.
+    memory_freed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Queues {
     partitions: HashMap<TopicPartition, PartitionQueue>,
-    topics: HashMap<Arc<str>, KnownTopic>,
+    topics: HashMap<Arc<str>, TopicState>,
     buffered_bytes: usize,
-    /// Everything goes out now, whatever linger says.
+    /// The number of flushes in progress. While it is nonzero, `linger.ms` is ignored.
     flushing: usize,
-    /// What no later record can undo.
-    fatal: Option<Error>,
+    /// An unrecoverable error that fails all later sends.
+    fatal_error: Option<Error>,
     closed: bool,
 }
 
@@ -177,15 +181,15 @@ impl Shared {
 }
 
 impl Producer {
-    /// Starts the task that sends; needs a tokio runtime.
+    /// Creates a producer and spawns its sender task. Must be called within a Tokio runtime.
     pub fn new(client: Client, config: ProducerConfig) -> Result<Producer, Error> {
         config.validate()?;
         let shared = Arc::new(Shared {
             client,
             config,
             queues: Mutex::default(),
-            work: Notify::new(),
-            freed: Notify::new(),
+            wake_sender: Notify::new(),
+            memory_freed: Notify::new(),
         });
         let sender = tokio::spawn(sender::run(Arc::clone(&shared)));
         Ok(Producer { shared, sender })
@@ -195,33 +199,34 @@ impl Producer {
         &self.shared.config
     }
 
-    /// Queues a record, waiting for its topic's metadata and for memory if need be, at most `max.block.ms`.
+    /// Queues a record. Waits up to `max.block.ms` for topic metadata and buffer memory.
     pub async fn send(&self, mut record: ProducerRecord) -> Result<Delivery, Error> {
         let config = &self.shared.config;
         let size_bytes = queue::record_bytes(&record);
         if size_bytes > config.max_request_bytes {
-            return Err(Error::of(
+            return Err(Error::from_code(
                 millrace_wire::ErrorCode::MessageTooLarge,
                 Some(&format!(
-                    "The message is {size_bytes} bytes when serialized which is larger than {}, which is the value of the max.request.size configuration.",
+                    "the serialized record is {size_bytes} bytes, which exceeds max.request.size={}",
                     config.max_request_bytes
                 )),
             ));
         }
         let mut now = Instant::now();
-        let give_up = tokio::time::Instant::from(now + config.max_block);
-        let partitions = match self.known_partitions(&record.topic, record.partition) {
+        let deadline = tokio::time::Instant::from(now + config.max_block);
+        let partitions = match self.cached_partitions(&record.topic, record.partition) {
             Some(partitions) => partitions,
             None => {
-                // Boxed, or every record would pay for the size of this future.
-                let asked =
-                    Box::pin(self.partitions_of(&record.topic, record.partition, give_up)).await;
+                // Boxed so that this rare path does not enlarge the future of every send.
+                let fetched =
+                    Box::pin(self.wait_for_partitions(&record.topic, record.partition, deadline))
+                        .await;
                 now = Instant::now();
-                asked?
+                fetched?
             }
         };
         loop {
-            let freed = self.shared.freed.notified();
+            let memory_freed = self.shared.memory_freed.notified();
             let pushed = self.try_push(
                 &mut self.shared.queues(),
                 &mut record,
@@ -232,18 +237,21 @@ impl Producer {
             if let Some(delivery) = pushed {
                 return Ok(delivery);
             }
-            let waited = tokio::time::timeout_at(give_up, freed).await;
+            let waited = tokio::time::timeout_at(deadline, memory_freed).await;
             waited.map_err(|_| Error::TimedOut {
-                what: "allocating memory for a record".to_owned(),
+                operation: "allocating memory for a record".to_owned(),
                 after: config.max_block,
             })?;
-            // The answer that freed it has made room for a request, too: that goes first.
+            // The response that freed memory also freed an in-flight slot, so let the sender run
+            // first.
             tokio::task::yield_now().await;
             now = Instant::now();
         }
     }
 
-    /// The same of several, in their order; `deliveries` gets those that were taken, also before an error. Those of one topic that follow one another pay for locks, clocks and metadata once.
+    /// Queues several records in order. `deliveries` receives a handle for each queued record, even
+    /// if a later one fails. Consecutive records for the same topic share one lock acquisition,
+    /// clock read and metadata lookup.
     pub async fn send_all(
         &self,
         records: Vec<ProducerRecord>,
@@ -253,12 +261,12 @@ impl Producer {
         while let Some(first) = records.next() {
             let topic = Arc::clone(&first.topic);
             deliveries.push(self.send(first).await?);
-            let Some(partitions) = self.known_partitions(&topic, None) else {
+            let Some(partitions) = self.cached_partitions(&topic, None) else {
                 continue;
             };
             let (now, now_ms) = (Instant::now(), now_ms());
             let mut queues = self.shared.queues();
-            // Whatever is in the way, `send` waits for it or says what it is.
+            // If a record cannot be queued here, `send` will wait for it or report the error.
             while let Some(record) = records.peek_mut()
                 && record.topic == topic
                 && record.partition.is_none()
@@ -276,18 +284,19 @@ impl Producer {
         Ok(())
     }
 
-    /// `None` when there is no memory; else the record is left empty.
+    /// Moves the record's contents into a batch. Returns `None` and leaves the record unchanged if
+    /// the buffer is full.
     fn try_push(
         &self,
         queues: &mut Queues,
         record: &mut ProducerRecord,
-        partitions: &Partitions,
+        partitions: &TopicPartitions,
         size_bytes: usize,
         now: Instant,
     ) -> Result<Option<Delivery>, Error> {
         let config = &self.shared.config;
-        if let Some(fatal) = &queues.fatal {
-            return Err(fatal.clone());
+        if let Some(fatal_error) = &queues.fatal_error {
+            return Err(fatal_error.clone());
         }
         if queues.closed {
             return Err(Error::Closed);
@@ -297,12 +306,12 @@ impl Producer {
         }
         let partition = match (record.partition, &record.key) {
             (Some(partition), _) => partition,
-            (None, Some(key)) => partitioner::of_key(key, partitions.count),
+            (None, Some(key)) => partitioner::partition_for_key(key, partitions.count),
             (None, None) => {
                 let topic = queues.topics.entry(Arc::clone(&record.topic)).or_default();
                 let sticky = &mut topic.sticky;
                 sticky.next(
-                    &partitions.led,
+                    &partitions.available,
                     partitions.count,
                     size_bytes,
                     config.batch_bytes,
@@ -325,52 +334,53 @@ impl Producer {
                 queues.partitions.entry(partition).or_insert(queue)
             }
         };
-        let Pushed {
+        let PushResult {
             outcome,
             index,
             wake,
         } = queue.push(timestamp_ms, entry, size_bytes, config.batch_bytes, now);
         if wake {
-            self.shared.work.notify_one();
+            self.shared.wake_sender.notify_one();
         }
         Ok(Some(Delivery { outcome, index }))
     }
 
-    /// Of a topic that is known to have some, and `partition` among them.
-    fn known_partitions(
+    /// Returns a topic's cached partitions, provided that it has any and that they include
+    /// `partition`.
+    fn cached_partitions(
         &self,
         topic: &Arc<str>,
         partition: Option<i32>,
-    ) -> Option<Arc<Partitions>> {
+    ) -> Option<Arc<TopicPartitions>> {
         let metadata = self.shared.client.metadata();
         let is_known = !metadata.topics.get(&**topic)?.partitions.is_empty()
-            && partition.is_none_or(|wanted| metadata.partition(topic, wanted).is_some());
+            && partition.is_none_or(|id| metadata.partition(topic, id).is_some());
         is_known.then(|| self.shared.queues().partitions_of(&metadata, topic))
     }
 
-    async fn partitions_of(
+    async fn wait_for_partitions(
         &self,
         topic: &Arc<str>,
         partition: Option<i32>,
-        give_up: tokio::time::Instant,
-    ) -> Result<Arc<Partitions>, Error> {
+        deadline: tokio::time::Instant,
+    ) -> Result<Arc<TopicPartitions>, Error> {
         let client = &self.shared.client;
         let mut attempt = 0;
         loop {
-            if let Some(partitions) = self.known_partitions(topic, partition) {
+            if let Some(partitions) = self.cached_partitions(topic, partition) {
                 return Ok(partitions);
             }
             let wait = async {
                 if attempt > 0 {
                     tokio::time::sleep(client.config().backoff(attempt)).await;
                 }
-                client.refresh(Topics::Named(&[topic]), true).await
+                client.refresh(TopicSelection::Named(&[topic]), true).await
             };
-            let refreshed = tokio::time::timeout_at(give_up, wait).await;
+            let refreshed = tokio::time::timeout_at(deadline, wait).await;
             let error = match refreshed {
                 Err(_) => {
                     return Err(Error::TimedOut {
-                        what: format!("Topic {topic} not present in metadata"),
+                        operation: format!("waiting for metadata of topic {topic}"),
                         after: self.shared.config.max_block,
                     });
                 }
@@ -385,18 +395,16 @@ impl Producer {
                     let code = error
                         .code()
                         .map_or_else(|| error.to_string(), |code| code.to_string());
-                    warn!(
-                        "The metadata response from the cluster reported a recoverable issue: {{{topic}={code}}}"
-                    );
+                    warn!("metadata for topic {topic} is not available yet ({code}); retrying");
                 }
             }
             attempt += 1;
         }
     }
 
-    /// Waits until everything that was sent before is settled.
+    /// Waits until all previously sent records have succeeded or failed.
     pub async fn flush(&self) {
-        let outcomes: Vec<Arc<Outcome>> = {
+        let outcomes: Vec<Arc<BatchOutcome>> = {
             let mut queues = self.shared.queues();
             queues.flushing += 1;
             queues
@@ -405,18 +413,18 @@ impl Producer {
                 .flat_map(PartitionQueue::outcomes)
                 .collect()
         };
-        self.shared.work.notify_one();
+        self.shared.wake_sender.notify_one();
         for outcome in outcomes {
             outcome.wait().await;
         }
         self.shared.queues().flushing -= 1;
     }
 
-    /// Flushes and stops. What it could not deliver was told to whoever sent it.
+    /// Flushes and stops the producer. Failures are reported through each record's [`Delivery`].
     pub async fn close(mut self) {
         self.flush().await;
         self.shared.queues().closed = true;
-        self.shared.work.notify_one();
+        self.shared.wake_sender.notify_one();
         let _ = (&mut self.sender).await;
     }
 }
@@ -433,25 +441,30 @@ impl Drop for Producer {
 }
 
 #[derive(Debug, Default)]
-struct KnownTopic {
-    sticky: Sticky,
-    /// Of the metadata beside it: made anew only when that changed, since it is asked for with every record.
-    partitions: Option<(Arc<Metadata>, Arc<Partitions>)>,
+struct TopicState {
+    sticky: StickyPartitioner,
+    /// Cached with the metadata from which it was derived. Every record needs it, so it is rebuilt
+    /// only when the metadata changes.
+    partitions: Option<(Arc<Metadata>, Arc<TopicPartitions>)>,
 }
 
-/// What the partitioner needs of a topic.
+/// The information about a topic that the partitioner needs.
 #[derive(Debug)]
-struct Partitions {
+struct TopicPartitions {
     count: i32,
-    /// Those with a leader.
-    led: Vec<i32>,
+    /// The partitions that have a leader.
+    available: Vec<i32>,
 }
 
 impl Queues {
-    fn partitions_of(&mut self, metadata: &Arc<Metadata>, topic: &Arc<str>) -> Arc<Partitions> {
-        let known = self.topics.entry(Arc::clone(topic)).or_default();
-        if let Some((of, partitions)) = &known.partitions
-            && Arc::ptr_eq(of, metadata)
+    fn partitions_of(
+        &mut self,
+        metadata: &Arc<Metadata>,
+        topic: &Arc<str>,
+    ) -> Arc<TopicPartitions> {
+        let state = self.topics.entry(Arc::clone(topic)).or_default();
+        if let Some((cached_metadata, partitions)) = &state.partitions
+            && Arc::ptr_eq(cached_metadata, metadata)
         {
             return Arc::clone(partitions);
         }
@@ -459,12 +472,12 @@ impl Queues {
             .topics
             .get(&**topic)
             .map_or(&[][..], |topic| &topic.partitions);
-        let led = all.iter().filter(|partition| partition.leader.is_some());
-        let partitions = Arc::new(Partitions {
+        let available = all.iter().filter(|partition| partition.leader.is_some());
+        let partitions = Arc::new(TopicPartitions {
             count: i32::try_from(all.len()).unwrap_or(i32::MAX),
-            led: led.map(|partition| partition.id).collect(),
+            available: available.map(|partition| partition.id).collect(),
         });
-        known.partitions = Some((Arc::clone(metadata), Arc::clone(&partitions)));
+        state.partitions = Some((Arc::clone(metadata), Arc::clone(&partitions)));
         partitions
     }
 }

@@ -1,14 +1,14 @@
-//! Which partition a record goes to, as Kafka's default partitioner decides it.
+//! Partition selection, compatible with Kafka's default partitioner.
 
 use rand::seq::IndexedRandom;
 
-/// A keyed record's: the same as every other Kafka client's for the same key.
-pub fn of_key(key: &[u8], partitions: i32) -> i32 {
+/// Returns the partition for a key, matching Kafka's default partitioner.
+pub fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
     let positive = murmur2(key) & 0x7fff_ffff;
     (positive % partitions.max(1) as u32) as i32
 }
 
-/// The hash of Kafka's Java client: murmur2 with its seed.
+/// Computes murmur2 with the seed that Kafka's Java client uses.
 fn murmur2(data: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     const M: u32 = 0x5bd1_e995;
@@ -24,8 +24,8 @@ fn murmur2(data: &[u8]) -> u32 {
     }
     let rest = words.remainder();
     if !rest.is_empty() {
-        for (at, &byte) in rest.iter().enumerate() {
-            hash ^= u32::from(byte) << (8 * at);
+        for (index, &byte) in rest.iter().enumerate() {
+            hash ^= u32::from(byte) << (8 * index);
         }
         hash = hash.wrapping_mul(M);
     }
@@ -34,32 +34,34 @@ fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Keyless records stay with one partition for a batch's worth of bytes, then go to another at random (KIP-794).
+/// Sends keyless records to one partition for a batch's worth of bytes, and then picks a new
+/// partition at random (KIP-794).
 #[derive(Debug, Default)]
-pub struct Sticky {
+pub struct StickyPartitioner {
     partition: Option<i32>,
     bytes: usize,
 }
 
-impl Sticky {
-    /// `led` are the partitions with a leader; without any, one of all `count`.
+impl StickyPartitioner {
+    /// Returns the partition for the next record. `available` lists the partitions that have a
+    /// leader. If it is empty, any of the `count` partitions may be chosen.
     pub fn next(
         &mut self,
-        led: &[i32],
+        available: &[i32],
         count: i32,
         record_bytes: usize,
         batch_bytes: usize,
     ) -> i32 {
-        let stays = self.bytes < batch_bytes;
+        let batch_has_space = self.bytes < batch_bytes;
         if let Some(partition) = self.partition
-            && stays
-            && (led.contains(&partition) || led.is_empty())
+            && batch_has_space
+            && (available.contains(&partition) || available.is_empty())
         {
             self.bytes += record_bytes;
             return partition;
         }
         let mut rng = rand::rng();
-        let chosen = match led.choose(&mut rng) {
+        let chosen = match available.choose(&mut rng) {
             Some(&partition) => partition,
             None => rand::random_range(0..count.max(1)),
         };
@@ -74,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_those_of_kafkas_own_tests() {
+    fn murmur2_matches_kafka_test_vectors() {
         // From the test of Kafka's Utils.murmur2.
         for (key, hash) in [
             ("21", -973_932_308),
@@ -92,22 +94,22 @@ mod tests {
     }
 
     #[test]
-    fn a_keys_partition_is_within_the_topic() {
+    fn key_partition_is_in_range() {
         for key in 0..1000u32 {
-            assert!((0..7).contains(&of_key(&key.to_le_bytes(), 7)));
+            assert!((0..7).contains(&partition_for_key(&key.to_le_bytes(), 7)));
         }
     }
 
     #[test]
-    fn keyless_records_stay_for_a_batch_and_avoid_partitions_without_a_leader() {
-        let mut sticky = Sticky::default();
+    fn keyless_records_stick_for_a_batch_and_avoid_leaderless_partitions() {
+        let mut sticky = StickyPartitioner::default();
         let first = sticky.next(&[1, 2], 3, 60, 100);
         assert_eq!(sticky.next(&[1, 2], 3, 60, 100), first);
         for _ in 0..50 {
             assert_ne!(sticky.next(&[1, 2], 3, 100, 100), 0);
         }
-        let left = sticky.next(&[1], 3, 1, 100);
-        assert_eq!(left, 1);
-        assert!((0..3).contains(&Sticky::default().next(&[], 3, 1, 100)));
+        let switched = sticky.next(&[1], 3, 1, 100);
+        assert_eq!(switched, 1);
+        assert!((0..3).contains(&StickyPartitioner::default().next(&[], 3, 1, 100)));
     }
 }

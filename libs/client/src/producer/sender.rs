@@ -1,9 +1,12 @@
-//! The task that sends what the queues allow, and one task for each broker that encodes, connects and sends in order.
+//! The sender task, which collects ready batches, and one task per broker, which encodes them and
+//! sends them in order.
 
-use super::queue::{Identity, PartitionQueue, Patience, Payload, Readiness, Sending, Settled};
-use super::{Acks, Shared, Written};
-use crate::client::{Topics, topic_name};
-use crate::connection::{Answer, Connection};
+use super::queue::{
+    Completion, OutgoingBatch, PartitionQueue, Payload, ProducerIdentity, Readiness, RetryLimits,
+};
+use super::{Acks, BatchAck, Shared};
+use crate::client::{TopicSelection, topic_name};
+use crate::connection::{Connection, PendingResponse};
 use crate::wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use crate::wire::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId};
 use crate::{Error, TopicPartition};
@@ -18,36 +21,38 @@ use tokio::sync::mpsc;
 use tokio::time::sleep_until;
 use tracing::{debug, warn};
 
-/// The last version with names of topics; later ones have ids, which change when a topic is deleted and created again.
-const LAST_PRODUCE_VERSION_WITH_NAMES: i16 = 12;
+/// The last version that identifies topics by name. Later versions use topic IDs, which change when
+/// a topic is deleted and recreated.
+const MAX_PRODUCE_VERSION: i16 = 12;
 
-/// How long the sender sleeps when nothing has a time.
-const IDLE: Duration = Duration::from_secs(3600);
+/// How long the sender sleeps when no timer is pending.
+const IDLE_WAKEUP_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// A batch written by ourselves is read back for another epoch. It is as large as the producer made it.
-const REWRITE_LIMIT_BYTES: usize = 1 << 30;
+/// The decompression limit when re-encoding one of our own batches for a new producer epoch. It is
+/// generous because this producer built the batch.
+const MAX_REENCODE_BYTES: usize = 1 << 30;
 
-/// One request's batches.
-struct Job {
-    batches: Vec<(TopicPartition, Sending)>,
+/// The batches for one Produce request.
+struct ProduceJob {
+    batches: Vec<(TopicPartition, OutgoingBatch)>,
 }
 
-/// What the sender found to do.
+/// The work that the sender found in one scan of the queues.
 #[derive(Default)]
-struct Plan {
-    jobs: BTreeMap<i32, Job>,
-    /// Topics of which a partition has no leader that we know.
+struct SendPlan {
+    jobs: BTreeMap<i32, ProduceJob>,
+    /// Topics that have a ready partition with no known leader.
     leaderless: BTreeSet<Arc<str>>,
-    wants_identity: bool,
+    needs_producer_id: bool,
     wakes_at: Option<Instant>,
     is_done: bool,
 }
 
 struct Sender {
     shared: Arc<Shared>,
-    identity: Option<Identity>,
-    brokers: HashMap<i32, mpsc::Sender<Job>>,
-    /// Requests unanswered, by broker.
+    identity: Option<ProducerIdentity>,
+    brokers: HashMap<i32, mpsc::Sender<ProduceJob>>,
+    /// The number of in-flight requests per broker.
     in_flight: Arc<std::sync::Mutex<HashMap<i32, usize>>>,
     refresh_at: Instant,
 }
@@ -65,8 +70,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         if plan.is_done {
             return;
         }
-        if plan.wants_identity {
-            sender.get_identity().await;
+        if plan.needs_producer_id {
+            sender.init_producer_id().await;
             continue;
         }
         for (broker, job) in plan.jobs {
@@ -77,61 +82,61 @@ pub(super) async fn run(shared: Arc<Shared>) {
             wakes_at = Some(
                 sender
                     .refresh(plan.leaderless)
-                    .min(wakes_at.unwrap_or_else(far)),
+                    .min(wakes_at.unwrap_or_else(idle_deadline)),
             );
         }
         tokio::select! {
-            () = sender.shared.work.notified() => {}
-            () = sleep_until(wakes_at.unwrap_or_else(far).into()) => {}
+            () = sender.shared.wake_sender.notified() => {}
+            () = sleep_until(wakes_at.unwrap_or_else(idle_deadline).into()) => {}
         }
     }
 }
 
-fn far() -> Instant {
-    Instant::now() + IDLE
+fn idle_deadline() -> Instant {
+    Instant::now() + IDLE_WAKEUP_INTERVAL
 }
 
 impl Shared {
-    fn patience(&self) -> Patience {
-        Patience {
+    fn retry_limits(&self) -> RetryLimits {
+        RetryLimits {
             retries: self.config.retries,
             delivery_timeout: self.config.delivery_timeout,
         }
     }
 
-    /// Applies what became of a batch, and wakes those who wait for it.
-    fn apply(&self, queues: &mut super::Queues, settled: &Settled) {
-        queues.buffered_bytes = queues.buffered_bytes.saturating_sub(settled.freed_bytes);
-        if settled.freed_bytes > 0 {
-            self.freed.notify_waiters();
+    /// Releases the buffer memory of completed batches and wakes senders that wait for it.
+    fn release_memory(&self, queues: &mut super::Queues, completion: &Completion) {
+        queues.buffered_bytes = queues.buffered_bytes.saturating_sub(completion.freed_bytes);
+        if completion.freed_bytes > 0 {
+            self.memory_freed.notify_waiters();
         }
     }
 }
 
 impl Sender {
-    fn plan(&mut self) -> Plan {
+    fn plan(&mut self) -> SendPlan {
         let now = Instant::now();
         let shared = Arc::clone(&self.shared);
         let metadata = shared.client.metadata();
         let config = &shared.config;
-        let patience = shared.patience();
-        let mut plan = Plan::default();
+        let retry_limits = shared.retry_limits();
+        let mut plan = SendPlan::default();
         let mut queues = shared.queues();
         let is_flushing = queues.flushing > 0 || queues.closed;
         let mut ready: Vec<(Instant, TopicPartition)> = Vec::new();
-        let mut expired = Settled::default();
+        let mut expired = Completion::default();
         for (partition, queue) in &mut queues.partitions {
-            expired.freed_bytes += queue.expire(now, patience).freed_bytes;
+            expired.freed_bytes += queue.expire(now, retry_limits).freed_bytes;
             match queue.readiness(now, config.linger, is_flushing) {
                 Readiness::Ready { since } => ready.push((since, partition.clone())),
-                Readiness::At(at) => wake(&mut plan.wakes_at, at),
-                Readiness::Nothing => {}
+                Readiness::At(at) => wake_no_later_than(&mut plan.wakes_at, at),
+                Readiness::NotReady => {}
             }
-            if let Some(at) = queue.expires_at(patience) {
-                wake(&mut plan.wakes_at, at);
+            if let Some(at) = queue.expires_at(retry_limits) {
+                wake_no_later_than(&mut plan.wakes_at, at);
             }
         }
-        shared.apply(&mut queues, &expired);
+        shared.release_memory(&mut queues, &expired);
         if queues.closed && queues.partitions.values().all(PartitionQueue::is_empty) {
             plan.is_done = true;
             return plan;
@@ -141,17 +146,17 @@ impl Sender {
                 queues
                     .partitions
                     .values()
-                    .any(|queue| queue.exhausts(identity))
+                    .any(|queue| queue.is_epoch_exhausted(identity))
             });
             if is_exhausted {
                 self.identity = None;
             }
             if self.identity.is_none() {
-                plan.wants_identity = true;
+                plan.needs_producer_id = true;
                 return plan;
             }
         }
-        // The oldest first, so that no partition starves where a request is full.
+        // Oldest first, so that no partition starves when requests are full.
         ready.sort_by_key(|(since, _)| *since);
         let mut in_flight = self
             .in_flight
@@ -173,12 +178,12 @@ impl Sender {
             if *bytes > 0 && *bytes + config.batch_bytes > config.max_request_bytes {
                 continue;
             }
-            if let Some(sending) = queue.take(self.identity) {
-                *bytes += sending.size_bytes;
-                let job = plan.jobs.entry(leader).or_insert_with(|| Job {
+            if let Some(outgoing) = queue.take(self.identity) {
+                *bytes += outgoing.size_bytes;
+                let job = plan.jobs.entry(leader).or_insert_with(|| ProduceJob {
                     batches: Vec::new(),
                 });
-                job.batches.push((partition, sending));
+                job.batches.push((partition, outgoing));
             }
         }
         for &leader in plan.jobs.keys() {
@@ -186,26 +191,26 @@ impl Sender {
         }
         if !plan.jobs.is_empty() {
             // A partition may have another batch ready.
-            shared.work.notify_one();
+            shared.wake_sender.notify_one();
         }
         plan
     }
 
-    async fn get_identity(&mut self) {
+    async fn init_producer_id(&mut self) {
         let mut request = InitProducerIdRequest::default();
-        // The default of the structure is an empty string, which is another thing.
+        // The struct defaults to an empty string, which is not the same as null.
         request.transactional_id = None;
         request.transaction_timeout_ms = i32::MAX;
         request.producer_id = ProducerId(-1);
         request.producer_epoch = -1;
-        let answer = self.ask_identity(&request).await;
-        match answer {
+        let result = self.request_producer_id(&request).await;
+        match result {
             Ok(identity) => self.identity = Some(identity),
-            // The next round asks again, until the records' delivery timeout has passed.
+            // The next iteration retries, until the records' delivery timeout expires.
             Err(error) if error.is_retriable() => {
                 match error.code() {
-                    Some(_) => debug!(%error, "no producer id yet"),
-                    None => warn!("cannot get a producer id: {error}; trying again"),
+                    Some(_) => debug!(%error, "producer ID is not available yet"),
+                    None => warn!("cannot get a producer ID: {error}; retrying"),
                 }
                 tokio::time::sleep(self.shared.client.config().backoff(0)).await;
             }
@@ -215,22 +220,26 @@ impl Sender {
                     queue.fail_all(&error);
                 }
                 queues.buffered_bytes = 0;
-                queues.fatal = Some(error);
-                self.shared.freed.notify_waiters();
+                queues.fatal_error = Some(error);
+                self.shared.memory_freed.notify_waiters();
             }
         }
     }
 
-    async fn ask_identity(&self, request: &InitProducerIdRequest) -> Result<Identity, Error> {
-        let response = self.shared.client.any().await?.send(request).await?;
+    async fn request_producer_id(
+        &self,
+        request: &InitProducerIdRequest,
+    ) -> Result<ProducerIdentity, Error> {
+        let response = self.shared.client.any_broker().await?.send(request).await?;
         Error::check(response.error_code, None)?;
-        Ok(Identity {
+        Ok(ProducerIdentity {
             producer_id: response.producer_id.0,
             epoch: response.producer_epoch,
         })
     }
 
-    /// Asks for leaders in the background, with a pause in between. Returns when to look again.
+    /// Starts a background metadata refresh, at most once per retry backoff. Returns when to check
+    /// again.
     fn refresh(&mut self, topics: BTreeSet<Arc<str>>) -> Instant {
         let now = Instant::now();
         if now < self.refresh_at {
@@ -241,35 +250,39 @@ impl Sender {
         self.refresh_at
     }
 
-    async fn dispatch(&mut self, broker: i32, job: Job) {
+    async fn dispatch(&mut self, broker: i32, job: ProduceJob) {
         let shared = &self.shared;
         let sender = self.brokers.entry(broker).or_insert_with(|| {
-            // Never full: no more jobs are made than may be in flight.
+            // The channel never fills up, because jobs are limited to `max_in_flight`.
             let (sender, jobs) = mpsc::channel(shared.config.max_in_flight);
-            let sending = BrokerSender {
+            let broker_sender = BrokerSender {
                 broker,
                 shared: Arc::clone(shared),
                 in_flight: Arc::clone(&self.in_flight),
             };
-            tokio::spawn(sending.run(jobs));
+            tokio::spawn(broker_sender.run(jobs));
             sender
         });
         let _ = sender.send(job).await;
     }
 }
 
-fn wake(wakes_at: &mut Option<Instant>, at: Instant) {
-    *wakes_at = Some(wakes_at.map_or(at, |known| known.min(at)));
+fn wake_no_later_than(wakes_at: &mut Option<Instant>, at: Instant) {
+    *wakes_at = Some(wakes_at.map_or(at, |earliest| earliest.min(at)));
 }
 
 fn spawn_refresh(shared: &Arc<Shared>, topics: BTreeSet<Arc<str>>) {
     let shared = Arc::clone(shared);
     tokio::spawn(async move {
         let names: Vec<&str> = topics.iter().map(|topic| topic.as_ref()).collect();
-        if let Err(error) = shared.client.refresh(Topics::Named(&names), true).await {
+        if let Err(error) = shared
+            .client
+            .refresh(TopicSelection::Named(&names), true)
+            .await
+        {
             debug!(%error, "cannot refresh metadata");
         }
-        shared.work.notify_one();
+        shared.wake_sender.notify_one();
     });
 }
 
@@ -280,42 +293,42 @@ struct BrokerSender {
     in_flight: Arc<std::sync::Mutex<HashMap<i32, usize>>>,
 }
 
-/// A batch that was sent, and its bytes for another try.
-struct Sent {
+/// A sent batch, with its encoded bytes kept for a retry.
+struct SentBatch {
     partition: TopicPartition,
     key: u64,
     encoded: Bytes,
 }
 
 impl BrokerSender {
-    async fn run(self, mut jobs: mpsc::Receiver<Job>) {
+    async fn run(self, mut jobs: mpsc::Receiver<ProduceJob>) {
         while let Some(job) = jobs.recv().await {
             let mut sent = Vec::with_capacity(job.batches.len());
-            for (partition, sending) in job.batches {
-                let key = sending.key;
-                match self.encode(sending) {
-                    Ok(encoded) => sent.push(Sent {
+            for (partition, outgoing) in job.batches {
+                let key = outgoing.key;
+                match self.encode(outgoing) {
+                    Ok(encoded) => sent.push(SentBatch {
                         partition,
                         key,
                         encoded,
                     }),
                     Err(error) => {
-                        let failed = Sent {
+                        let failed = SentBatch {
                             partition,
                             key,
                             encoded: Bytes::new(),
                         };
-                        self.settle(vec![(failed, Err(error))]);
+                        self.complete_batches(vec![(failed, Err(error))]);
                     }
                 }
             }
             let request = self.request(&sent);
             match self.send(&request).await {
                 Ok(None) => self.finish(sent, Ok(None)),
-                Ok(Some(answer)) => {
+                Ok(Some(pending)) => {
                     let sender = self.clone();
                     tokio::spawn(async move {
-                        let response = answer.response().await.map(Some);
+                        let response = pending.response().await.map(Some);
                         sender.finish(sent, response);
                     });
                 }
@@ -324,21 +337,21 @@ impl BrokerSender {
         }
     }
 
-    fn encode(&self, sending: Sending) -> Result<Bytes, Error> {
+    fn encode(&self, outgoing: OutgoingBatch) -> Result<Bytes, Error> {
         let mut settings = BatchSettings {
             compression: self.shared.config.compression,
             ..BatchSettings::default()
         };
-        if let Some((identity, sequence)) = sending.identity {
+        if let Some((identity, sequence)) = outgoing.identity {
             settings.producer_id = identity.producer_id;
             settings.producer_epoch = identity.epoch;
             settings.base_sequence = sequence;
         }
-        let bytes = match sending.payload {
-            Payload::Records(records) => return records.build_with(settings).map_err(unreadable),
+        let bytes = match outgoing.payload {
+            Payload::Records(records) => return records.build_with(settings).map_err(encode_error),
             Payload::Encoded(bytes) => bytes,
         };
-        let batch = Batch::decode(bytes.clone()).map_err(unreadable)?;
+        let batch = Batch::decode(bytes.clone()).map_err(encode_error)?;
         let header = batch.header();
         let is_same = header.producer_epoch == settings.producer_epoch
             && header.producer_id == settings.producer_id
@@ -347,17 +360,17 @@ impl BrokerSender {
             return Ok(bytes);
         }
         let mut builder = BatchBuilder::new(settings);
-        for record in batch.records(REWRITE_LIMIT_BYTES).map_err(unreadable)? {
-            let record = record.map_err(unreadable)?;
+        for record in batch.records(MAX_REENCODE_BYTES).map_err(encode_error)? {
+            let record = record.map_err(encode_error)?;
             builder.push_record(header.timestamp_ms(&record), record);
         }
-        builder.build().map_err(unreadable)
+        builder.build().map_err(encode_error)
     }
 
-    fn request(&self, sent: &[Sent]) -> ProduceRequest {
+    fn request(&self, sent: &[SentBatch]) -> ProduceRequest {
         let config = &self.shared.config;
         let mut topics: BTreeMap<Arc<str>, Vec<PartitionProduceData>> = BTreeMap::new();
-        for Sent {
+        for SentBatch {
             partition, encoded, ..
         } in sent
         {
@@ -385,21 +398,21 @@ impl BrokerSender {
         request
     }
 
-    /// `None` for what is never answered.
+    /// Sends the request. Returns `None` with `acks=0`, which gets no response.
     async fn send(
         &self,
         request: &ProduceRequest,
-    ) -> Result<Option<Answer<ProduceRequest>>, Error> {
+    ) -> Result<Option<PendingResponse<ProduceRequest>>, Error> {
         let connection: Connection = self.shared.client.broker(self.broker).await?;
-        let version = connection.version_of::<ProduceRequest>(LAST_PRODUCE_VERSION_WITH_NAMES)?;
+        let version = connection.negotiated_version::<ProduceRequest>(MAX_PRODUCE_VERSION)?;
         if self.shared.config.acks == Acks::None {
-            connection.send_unanswered(version, request).await?;
+            connection.send_without_response(version, request).await?;
             return Ok(None);
         }
         connection.enqueue(version, request).await.map(Some)
     }
 
-    fn finish(&self, sent: Vec<Sent>, response: Result<Option<ProduceResponse>, Error>) {
+    fn finish(&self, sent: Vec<SentBatch>, response: Result<Option<ProduceResponse>, Error>) {
         {
             let mut in_flight = self
                 .in_flight
@@ -413,72 +426,72 @@ impl BrokerSender {
             Ok(Some(response)) => partition_results(response),
             Ok(None) | Err(_) => HashMap::new(),
         };
-        let settled = sent.into_iter().map(|sent| {
+        let batch_results = sent.into_iter().map(|sent| {
             let result = match &response {
                 Err(error) => Err(error.clone()),
-                Ok(None) => Ok(Written {
+                Ok(None) => Ok(BatchAck {
                     base_offset: -1,
                     log_append_time_ms: None,
                 }),
                 Ok(Some(_)) => results.remove(&sent.partition).unwrap_or_else(|| {
                     Err(Error::Records(format!(
-                        "the broker did not answer for {}",
+                        "the broker's response has no result for {}",
                         sent.partition
                     )))
                 }),
             };
             (sent, result)
         });
-        self.settle(settled.collect());
+        self.complete_batches(batch_results.collect());
     }
 
-    fn settle(&self, settled: Vec<(Sent, Result<Written, Error>)>) {
+    fn complete_batches(&self, batch_results: Vec<(SentBatch, Result<BatchAck, Error>)>) {
         let shared = &self.shared;
         let now = Instant::now();
         let backoff = |attempt| shared.client.config().backoff(attempt);
         let mut stale = BTreeSet::new();
         let mut queues = shared.queues();
-        for (sent, result) in settled {
+        for (sent, result) in batch_results {
             let Some(queue) = queues.partitions.get_mut(&sent.partition) else {
                 continue;
             };
-            let settled = queue.settle(
+            let completion = queue.complete(
                 sent.key,
                 result,
                 sent.encoded,
                 now,
                 &backoff,
-                shared.patience(),
+                shared.retry_limits(),
             );
-            if let Some((error, attempts)) = &settled.retry_of {
-                // A broker that is away for long is not news each time.
+            if let Some((error, attempts)) = &completion.retry {
+                // Log exponentially less often, so that a long outage does not flood the log.
                 if attempts.is_power_of_two() {
                     warn!(
-                        "Got error produce response on topic-partition {}, retrying (attempt {attempts}). Error: {error}",
+                        "cannot produce to {} (attempt {attempts}): {error}; retrying",
                         sent.partition
                     );
                 }
-                if error.needs_metadata() {
+                if error.needs_metadata_refresh() {
                     stale.insert(Arc::clone(&sent.partition.topic));
                 }
             }
-            shared.apply(&mut queues, &settled);
+            shared.release_memory(&mut queues, &completion);
         }
         drop(queues);
         if !stale.is_empty() {
             spawn_refresh(shared, stale);
         }
-        shared.work.notify_one();
+        shared.wake_sender.notify_one();
     }
 }
 
-fn unreadable(error: impl std::fmt::Display) -> Error {
+fn encode_error(error: impl std::fmt::Display) -> Error {
     Error::Records(error.to_string())
 }
 
 fn partition_results(
     response: &ProduceResponse,
-) -> HashMap<TopicPartition, Result<Written, Error>> {
+) -> HashMap<TopicPartition, Result<BatchAck, Error>> {
     let mut results = HashMap::new();
     for topic in &response.responses {
         let name: Arc<str> = Arc::from(topic.name.as_str());
@@ -487,7 +500,7 @@ fn partition_results(
                 .error_message
                 .as_ref()
                 .map(|message| message.as_str());
-            let result = Error::check(partition.error_code, message).map(|()| Written {
+            let result = Error::check(partition.error_code, message).map(|()| BatchAck {
                 base_offset: partition.base_offset,
                 log_append_time_ms: Some(partition.log_append_time_ms).filter(|&ms| ms >= 0),
             });

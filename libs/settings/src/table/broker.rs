@@ -1,78 +1,78 @@
-//! The broker itself: who it is, what it offers, how it is watched.
+//! General broker settings: identity, topic defaults, quotas and metrics.
 
 use super::reasons::{LIVENESS, METRICS, MOVES, NO_CLASSES, QUOTAS, UNSTABLE};
 use super::settings;
-use crate::setting::Served::{Accepted, Refused, Served};
-use crate::setting::Valid::{Any, AtLeast, Items};
+use crate::setting::Support::{Ignored, Rejected, Supported};
+use crate::setting::Validator::{Any, AtLeast, Items};
 
 settings! {
-    "node.id", Int, none, AtLeast(0), High, ReadOnly, Served,
-        "The number of this broker among the brokers; it never changes.";
-    "broker.id", Int, "-1", Any, High, ReadOnly, Served,
-        "The older name of node.id.";
-    "process.roles", List, none, Items(&["broker", "controller"]), High, ReadOnly, Served,
-        "broker, or broker and controller: one that may be a voter of the metadata. Every broker has a copy of it.";
-    "broker.rack", String, none, Any, Medium, ReadOnly, Served,
-        "Where this broker stands; replicas of a partition are spread over racks.";
-    "broker.heartbeat.interval.ms", Int, "2000", Any, Medium, ReadOnly, Accepted(LIVENESS),
-        "How often a broker reports to the controller.";
-    "broker.session.timeout.ms", Int, "9000", Any, Medium, ReadOnly, Accepted(LIVENESS),
-        "How long a silent broker counts as alive.";
-    "initial.broker.registration.timeout.ms", Int, "60000", Any, Medium, ReadOnly, Accepted(LIVENESS),
-        "How long a starting broker tries to register.";
-    "server.max.startup.time.ms", Long, "9223372036854775807", AtLeast(0), Medium, Internal, Accepted("starting is not bounded in time"),
-        "How long a start may take before the process ends.";
-    "controlled.shutdown.enable", Boolean, "true", Any, Medium, ReadOnly, Accepted("a stopping broker always hands over its leaders first"),
-        "Whether leaders are handed over before the broker stops.";
-    "auto.create.topics.enable", Boolean, "true", Any, High, ReadOnly, Served,
-        "Whether asking for a topic that does not exist creates it.";
-    "delete.topic.enable", Boolean, "true", Any, High, ReadOnly, Served,
+    "node.id", Int, none, AtLeast(0), High, ReadOnly, Supported,
+        "The unique ID of this broker in the cluster. It must never change.";
+    "broker.id", Int, "-1", Any, High, ReadOnly, Supported,
+        "A legacy alias for node.id.";
+    "process.roles", List, none, Items(&["broker", "controller"]), High, ReadOnly, Supported,
+        "Either broker or broker,controller. Only controllers can vote in the metadata quorum, but every broker keeps a copy of the metadata.";
+    "broker.rack", String, none, Any, Medium, ReadOnly, Supported,
+        "The rack or zone of this broker. The replicas of a partition are spread across racks.";
+    "broker.heartbeat.interval.ms", Int, "2000", Any, Medium, ReadOnly, Ignored(LIVENESS),
+        "How often a broker sends a heartbeat to the controller.";
+    "broker.session.timeout.ms", Int, "9000", Any, Medium, ReadOnly, Ignored(LIVENESS),
+        "How long a broker counts as alive after its last heartbeat.";
+    "initial.broker.registration.timeout.ms", Int, "60000", Any, Medium, ReadOnly, Ignored(LIVENESS),
+        "How long a starting broker keeps trying to register.";
+    "server.max.startup.time.ms", Long, "9223372036854775807", AtLeast(0), Medium, Internal, Ignored("startup has no time limit"),
+        "How long startup may take before the process exits.";
+    "controlled.shutdown.enable", Boolean, "true", Any, Medium, ReadOnly, Ignored("a broker always transfers its leaderships before it shuts down"),
+        "Whether a broker transfers its leaderships before it shuts down.";
+    "auto.create.topics.enable", Boolean, "true", Any, High, ReadOnly, Supported,
+        "Whether requesting metadata for a missing topic creates the topic.";
+    "delete.topic.enable", Boolean, "true", Any, High, ReadOnly, Supported,
         "Whether topics may be deleted.";
-    "num.partitions", Int, "1", AtLeast(1), Medium, ReadOnly, Served,
-        "Partitions of a topic that is created without saying how many.";
-    "default.replication.factor", Int, "1", Any, Medium, ReadOnly, Served,
-        "Replicas of a topic that is created without saying how many.";
-    "create.topic.policy.class.name", Class, none, Any, Low, ReadOnly, Refused(NO_CLASSES),
-        "A class that judges new topics.";
-    "alter.config.policy.class.name", Class, none, Any, Low, ReadOnly, Refused(NO_CLASSES),
-        "A class that judges changes of settings.";
+    "num.partitions", Int, "1", AtLeast(1), Medium, ReadOnly, Supported,
+        "The partition count for topics that are created without one.";
+    "default.replication.factor", Int, "1", Any, Medium, ReadOnly, Supported,
+        "The replication factor for topics that are created without one.";
+    "create.topic.policy.class.name", Class, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
+        "A Java class that approves or rejects new topics.";
+    "alter.config.policy.class.name", Class, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
+        "A Java class that approves or rejects configuration changes.";
     "config.providers", List, "", Any, Low, ClusterWide,
-        Refused("values are taken as they are written; put secrets into environment variables MILLRACE_..."),
-        "Names of providers that fill in values when they are read.";
-    "client.quota.callback.class", Class, none, Any, Low, ReadOnly, Refused(NO_CLASSES),
-        "A class that computes clients' quotas.";
-    "quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Served,
-        "Samples kept to compute a client's rate.";
-    "quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Served,
-        "Length of each sample of a client's rate.";
-    "controller.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Served,
-        "Samples kept to compute the rate of topic changes.";
-    "controller.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Served,
-        "Length of each sample of the rate of topic changes.";
-    "replication.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Accepted(QUOTAS),
-        "Samples kept to compute the rate of replication.";
-    "replication.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Accepted(QUOTAS),
-        "Length of each sample of the rate of replication.";
-    "alter.log.dirs.replication.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Accepted(MOVES),
-        "Samples kept to compute the rate of moves between directories.";
-    "alter.log.dirs.replication.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Accepted(MOVES),
-        "Length of each sample of the rate of moves between directories.";
-    "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter", Any, Low, ClusterWide, Accepted(METRICS),
-        "Classes that publish metrics.";
-    "metrics.num.samples", Int, "2", AtLeast(1), Low, ReadOnly, Accepted(METRICS),
-        "Samples kept to compute a metric.";
-    "metrics.recording.level", String, "INFO", Any, Low, ReadOnly, Accepted(METRICS),
-        "How much is measured.";
-    "metrics.sample.window.ms", Long, "30000", AtLeast(1), Low, ReadOnly, Accepted(METRICS),
-        "Length of each sample of a metric.";
-    "kafka.metrics.polling.interval.secs", Int, "10", AtLeast(1), Low, ReadOnly, Accepted(METRICS),
-        "How often the older reporters are asked.";
-    "kafka.metrics.reporters", List, "", Any, Low, ReadOnly, Accepted(METRICS),
-        "Classes of the older kind that publish metrics.";
-    "telemetry.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Served,
-        "The most metrics a client may push at once.";
-    "unstable.api.versions.enable", Boolean, "false", Any, High, Internal, Accepted(UNSTABLE),
-        "Offers versions of requests that are not final.";
-    "unstable.feature.versions.enable", Boolean, "false", Any, High, Internal, Accepted(UNSTABLE),
-        "Offers versions of features that are not final.";
+        Rejected("values are used literally; pass secrets in MILLRACE_* environment variables"),
+        "The providers that resolve placeholders in setting values.";
+    "client.quota.callback.class", Class, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
+        "A Java class that computes client quotas.";
+    "quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Supported,
+        "How many samples are used to measure a client's rate.";
+    "quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Supported,
+        "How long each sample of a client's rate lasts.";
+    "controller.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Supported,
+        "How many samples are used to measure the rate of topic mutations.";
+    "controller.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Supported,
+        "How long each sample of the topic mutation rate lasts.";
+    "replication.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Ignored(QUOTAS),
+        "How many samples are used to measure the replication rate.";
+    "replication.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Ignored(QUOTAS),
+        "How long each sample of the replication rate lasts.";
+    "alter.log.dirs.replication.quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Ignored(MOVES),
+        "How many samples are used to measure the rate of moves between log directories.";
+    "alter.log.dirs.replication.quota.window.size.seconds", Int, "1", AtLeast(1), Low, ReadOnly, Ignored(MOVES),
+        "How long each sample of the rate of moves between log directories lasts.";
+    "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter", Any, Low, ClusterWide, Ignored(METRICS),
+        "The Java classes that publish metrics.";
+    "metrics.num.samples", Int, "2", AtLeast(1), Low, ReadOnly, Ignored(METRICS),
+        "How many samples are used to compute a metric.";
+    "metrics.recording.level", String, "INFO", Any, Low, ReadOnly, Ignored(METRICS),
+        "The level of detail at which metrics are recorded.";
+    "metrics.sample.window.ms", Long, "30000", AtLeast(1), Low, ReadOnly, Ignored(METRICS),
+        "How long each sample of a metric lasts.";
+    "kafka.metrics.polling.interval.secs", Int, "10", AtLeast(1), Low, ReadOnly, Ignored(METRICS),
+        "How often legacy metrics reporters are polled.";
+    "kafka.metrics.reporters", List, "", Any, Low, ReadOnly, Ignored(METRICS),
+        "The Java classes that publish legacy metrics.";
+    "telemetry.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Supported,
+        "The size limit for one push of client metrics.";
+    "unstable.api.versions.enable", Boolean, "false", Any, High, Internal, Ignored(UNSTABLE),
+        "Whether the broker offers API versions that are still in development.";
+    "unstable.feature.versions.enable", Boolean, "false", Any, High, Internal, Ignored(UNSTABLE),
+        "Whether the broker offers feature versions that are still in development.";
 }

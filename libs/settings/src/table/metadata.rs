@@ -1,59 +1,60 @@
-//! The metadata: who keeps it, and what Kafka's controllers use besides. Here the brokers hold it themselves.
+//! Settings for the metadata quorum. Brokers store the metadata themselves, so most of Kafka's
+//! controller settings have no effect.
 
 use super::reasons::METADATA;
 use super::settings;
-use crate::setting::Served::{Accepted, Served};
-use crate::setting::Valid::{Any, AtLeast};
+use crate::setting::Support::{Ignored, Supported};
+use crate::setting::Validator::{Any, AtLeast};
 
 settings! {
-    "controller.quorum.voters", List, "", Any, High, ReadOnly, Served,
-        "The first voters of the metadata, as id@host:port; the same on every broker.";
-    "controller.quorum.bootstrap.servers", List, "", Any, High, ReadOnly, Served,
-        "Where brokers that keep the metadata are found, as host:port.";
-    "controller.quorum.auto.join.enable", Boolean, "false", Any, Low, ReadOnly, Accepted("the cluster chooses its voters; one that was removed by hand stays removed"),
-        "Whether a new controller joins the voters by itself.";
-    "controller.quorum.append.linger.ms", Int, "25", AtLeast(0), Medium, ReadOnly, Accepted(METADATA),
-        "How long a change of the metadata waits for others.";
-    "controller.quorum.election.backoff.max.ms", Int, "1000", AtLeast(0), High, ReadOnly, Accepted(METADATA),
-        "Longest pause between two elections.";
-    "controller.quorum.election.timeout.ms", Int, "1000", AtLeast(0), High, ReadOnly, Accepted(METADATA),
+    "controller.quorum.voters", List, "", Any, High, ReadOnly, Supported,
+        "The initial voters of the metadata quorum, as id@host:port. Use the same list on every broker.";
+    "controller.quorum.bootstrap.servers", List, "", Any, High, ReadOnly, Supported,
+        "Addresses, as host:port, that a broker contacts to discover the metadata quorum.";
+    "controller.quorum.auto.join.enable", Boolean, "false", Any, Low, ReadOnly, Ignored("the cluster chooses its voters automatically, and a voter that was removed manually stays removed"),
+        "Whether a new controller adds itself to the voters.";
+    "controller.quorum.append.linger.ms", Int, "25", AtLeast(0), Medium, ReadOnly, Ignored(METADATA),
+        "How long the active controller batches metadata changes before it writes them.";
+    "controller.quorum.election.backoff.max.ms", Int, "1000", AtLeast(0), High, ReadOnly, Ignored(METADATA),
+        "The longest backoff between two elections.";
+    "controller.quorum.election.timeout.ms", Int, "1000", AtLeast(0), High, ReadOnly, Ignored(METADATA),
         "How long a candidate waits for votes.";
-    "controller.quorum.fetch.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Accepted(METADATA),
-        "What a controller fetches at once.";
-    "controller.quorum.fetch.snapshot.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Accepted(METADATA),
-        "What of a snapshot a controller fetches at once.";
-    "controller.quorum.fetch.timeout.ms", Int, "2000", AtLeast(0), High, ReadOnly, Accepted(METADATA),
-        "How long a follower waits for its leader.";
-    "controller.quorum.request.timeout.ms", Int, "2000", AtLeast(0), Medium, ReadOnly, Accepted(METADATA),
-        "How long a controller waits for an answer.";
-    "controller.quorum.retry.backoff.ms", Int, "20", AtLeast(0), Low, ReadOnly, Accepted(METADATA),
-        "Pause before a controller asks again.";
-    "controller.socket.timeout.ms", Int, "30000", Any, Medium, ReadOnly, Accepted(METADATA),
-        "How long a broker waits for its controller.";
-    "controller.performance.always.log.threshold.ms", Long, "2000", AtLeast(0), Medium, Internal, Accepted(METADATA),
-        "A slower event of the controller is always logged.";
-    "controller.performance.sample.period.ms", Long, "60000", AtLeast(100), Medium, Internal, Accepted(METADATA),
-        "How often the controller logs what was slow.";
-    "metadata.log.dir", String, none, Any, High, ReadOnly, Accepted("the metadata lies in the first of log.dirs"),
-        "The directory of the metadata.";
-    "metadata.log.max.record.bytes.between.snapshots", Long, "20971520", AtLeast(1), High, ReadOnly, Accepted(METADATA),
-        "How much the metadata's log grows before a snapshot.";
-    "metadata.log.max.snapshot.interval.ms", Long, "3600000", AtLeast(0), High, ReadOnly, Accepted(METADATA),
-        "Longest time between two snapshots.";
-    "metadata.log.segment.bytes", Int, "1073741824", AtLeast(8_388_608), High, ReadOnly, Accepted(METADATA),
-        "Segment size of the metadata's log.";
-    "metadata.log.segment.ms", Long, "604800000", Any, High, ReadOnly, Accepted(METADATA),
-        "How long a segment of the metadata's log takes records.";
-    "metadata.max.idle.interval.ms", Int, "500", AtLeast(0), Low, ReadOnly, Accepted(METADATA),
-        "How often an idle controller writes a sign of life.";
-    "metadata.max.retention.bytes", Long, "104857600", Any, High, ReadOnly, Accepted(METADATA),
-        "How much of the metadata's log is kept.";
-    "metadata.max.retention.ms", Long, "604800000", Any, High, ReadOnly, Accepted(METADATA),
-        "How long the metadata's log is kept.";
-    "internal.metadata.delete.delay.millis", Long, "60000", Any, Low, Internal, Accepted(METADATA),
-        "How long a removed file of the metadata stays on disk.";
-    "internal.metadata.log.segment.bytes", Int, none, Any, Low, Internal, Accepted(METADATA),
-        "Segment size of the metadata's log, for tests.";
-    "internal.metadata.max.batch.size.in.bytes", Int, "8388608", Any, Low, Internal, Accepted(METADATA),
-        "Largest batch of the metadata's log.";
+    "controller.quorum.fetch.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Ignored(METADATA),
+        "How many bytes a controller fetches in one request.";
+    "controller.quorum.fetch.snapshot.max.bytes", Int, "1048576", AtLeast(1), Low, ReadOnly, Ignored(METADATA),
+        "How many bytes of a snapshot a controller fetches in one request.";
+    "controller.quorum.fetch.timeout.ms", Int, "2000", AtLeast(0), High, ReadOnly, Ignored(METADATA),
+        "How long a follower waits for the leader before it starts an election.";
+    "controller.quorum.request.timeout.ms", Int, "2000", AtLeast(0), Medium, ReadOnly, Ignored(METADATA),
+        "How long a controller waits for a response.";
+    "controller.quorum.retry.backoff.ms", Int, "20", AtLeast(0), Low, ReadOnly, Ignored(METADATA),
+        "How long a controller waits before it retries a request.";
+    "controller.socket.timeout.ms", Int, "30000", Any, Medium, ReadOnly, Ignored(METADATA),
+        "How long a broker waits for a response from the controller.";
+    "controller.performance.always.log.threshold.ms", Long, "2000", AtLeast(0), Medium, Internal, Ignored(METADATA),
+        "Controller events that take longer than this are always logged.";
+    "controller.performance.sample.period.ms", Long, "60000", AtLeast(100), Medium, Internal, Ignored(METADATA),
+        "How often the controller logs its slowest events.";
+    "metadata.log.dir", String, none, Any, High, ReadOnly, Ignored("the metadata is stored in the first directory of log.dirs"),
+        "The directory that stores the metadata log.";
+    "metadata.log.max.record.bytes.between.snapshots", Long, "20971520", AtLeast(1), High, ReadOnly, Ignored(METADATA),
+        "How many bytes the metadata log may grow by before a snapshot is taken.";
+    "metadata.log.max.snapshot.interval.ms", Long, "3600000", AtLeast(0), High, ReadOnly, Ignored(METADATA),
+        "The longest time between two metadata snapshots.";
+    "metadata.log.segment.bytes", Int, "1073741824", AtLeast(8_388_608), High, ReadOnly, Ignored(METADATA),
+        "The segment size of the metadata log.";
+    "metadata.log.segment.ms", Long, "604800000", Any, High, ReadOnly, Ignored(METADATA),
+        "How long a segment of the metadata log accepts records.";
+    "metadata.max.idle.interval.ms", Int, "500", AtLeast(0), Low, ReadOnly, Ignored(METADATA),
+        "How often an idle controller writes a no-op record.";
+    "metadata.max.retention.bytes", Long, "104857600", Any, High, ReadOnly, Ignored(METADATA),
+        "How many bytes of the metadata log are kept.";
+    "metadata.max.retention.ms", Long, "604800000", Any, High, ReadOnly, Ignored(METADATA),
+        "How long the metadata log is kept.";
+    "internal.metadata.delete.delay.millis", Long, "60000", Any, Low, Internal, Ignored(METADATA),
+        "How long a deleted metadata file stays on disk.";
+    "internal.metadata.log.segment.bytes", Int, none, Any, Low, Internal, Ignored(METADATA),
+        "The segment size of the metadata log, for use in tests.";
+    "internal.metadata.max.batch.size.in.bytes", Int, "8388608", Any, Low, Internal, Ignored(METADATA),
+        "The size limit for a batch in the metadata log.";
 }

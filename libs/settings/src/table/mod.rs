@@ -1,17 +1,18 @@
-//! Every setting that is known: one row each, the broker's by area, the topics' and the groups'.
+//! The tables of all known settings: broker settings by area, topic settings and group settings.
 //!
-//! A row reads: name, kind, default, valid values, importance, scope, what comes of it, what it means. Names, kinds,
-//! defaults and bounds are those of Apache Kafka 4.3.1 (its `KafkaConfig` and `LogConfig`), and of 4.4 where a row says so.
+//! Each row lists the name, type, default, valid values, importance, scope, level of support and
+//! description. Names, types, defaults and bounds are those of Apache Kafka 4.3.1 (`KafkaConfig`
+//! and `LogConfig`), or of 4.4 where a row says so.
 
 mod broker;
 mod group;
 mod groups;
+mod legacy;
 mod log;
 mod metadata;
 mod millrace;
 mod network;
 mod observability;
-mod past;
 mod reasons;
 mod replication;
 mod security;
@@ -26,7 +27,7 @@ use super::setting::Setting;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// The rows of one file.
+/// Defines a file's `SETTINGS` table from its rows.
 macro_rules! settings {
     (@default none) => { None };
     (@default $text:literal) => { Some($text) };
@@ -39,12 +40,12 @@ macro_rules! settings {
         pub(super) const SETTINGS: &[$crate::setting::Setting] = &[$(
             $crate::setting::Setting {
                 name: $name,
-                kind: $crate::value::Kind::$kind,
+                kind: $crate::value::ConfigType::$kind,
                 default: settings!(@default $default),
                 valid: $valid,
                 importance: $crate::setting::Importance::$importance,
                 scope: $crate::setting::Scope::$scope,
-                served: $served,
+                support: $served,
                 synonyms: &[$($($crate::setting::Synonym {
                     name: $synonym,
                     factor: settings!(@factor $($factor)?),
@@ -56,11 +57,11 @@ macro_rules! settings {
 }
 use settings;
 
-/// The broker's settings by area, with the heading of the reference.
+/// The broker settings by area, each with its heading in the reference page.
 pub const BROKER: &[(&str, &[Setting])] = &[
-    ("The broker", broker::SETTINGS),
+    ("Broker", broker::SETTINGS),
     ("Network", network::SETTINGS),
-    ("Records", log::SETTINGS),
+    ("Logs and retention", log::SETTINGS),
     ("Storage engine", millrace::SETTINGS),
     ("Observability", observability::SETTINGS),
     ("Replication", replication::SETTINGS),
@@ -70,13 +71,13 @@ pub const BROKER: &[(&str, &[Setting])] = &[
     ("Metadata", metadata::SETTINGS),
     ("Tiered storage", tiered::SETTINGS),
     ("Security", security::SETTINGS),
-    ("Of older Kafkas", past::SETTINGS),
+    ("Legacy Kafka settings", legacy::SETTINGS),
 ];
 
-/// The topics' settings.
+/// The topic settings.
 pub const TOPIC: &[Setting] = topic::SETTINGS;
 
-/// What can be set on a single group.
+/// The per-group settings.
 pub const GROUP: &[Setting] = group::SETTINGS;
 
 static BROKER_BY_NAME: LazyLock<HashMap<&'static str, &'static Setting>> =
@@ -101,9 +102,11 @@ pub fn topic_setting(name: &str) -> Option<&'static Setting> {
     TOPIC_BY_NAME.get(name).copied()
 }
 
-/// All names of the broker that stand for one fact, first the one that wins: `log.retention.ms`, `.minutes`, `.hours`.
+/// Returns all broker settings that control the same value as `name`, in order of precedence, such
+/// as `log.retention.ms`, `.minutes` and `.hours`.
 pub fn broker_synonyms(name: &'static str) -> Vec<&'static str> {
-    // Kafka lists the scheduler's interval behind log.flush.interval.ms, but not the other way round.
+    // Kafka lists the scheduler interval as a synonym of log.flush.interval.ms, but not the
+    // reverse.
     if name != "log.flush.scheduler.interval.ms" {
         for row in TOPIC {
             if row.synonyms.iter().any(|synonym| synonym.name == name) {

@@ -2,74 +2,74 @@
 
 use super::reasons::{KERNEL_BUFFERS, NO_SECURITY, PEERS, PURGATORY, THREADS};
 use super::settings;
-use crate::setting::Served::{Accepted, Served};
-use crate::setting::Valid::{Any, AtLeast, OneOf};
+use crate::setting::Support::{Ignored, Supported};
+use crate::setting::Validator::{Any, AtLeast, OneOf};
 
 settings! {
-    "listeners", List, "PLAINTEXT://:9092", Any, High, ReadOnly, Served,
-        "Where the broker listens, as NAME://host:port; an empty host is every interface.";
-    "advertised.listeners", List, none, Any, High, ReadOnly, Served,
-        "What clients are told to connect to; without it, the listeners themselves.";
-    "listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", Any, Low, ReadOnly, Served,
-        "Which protocol each listener name speaks, as NAME:PROTOCOL.";
-    "inter.broker.listener.name", String, none, Any, Medium, ReadOnly, Served,
-        "The listener the other brokers connect to.";
-    "security.inter.broker.protocol", String, "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Medium, ReadOnly, Served,
-        "Chooses the listener the other brokers connect to by its protocol; inter.broker.listener.name does so by name.";
-    "controller.listener.names", List, none, Any, High, ReadOnly, Served,
-        "Names of the listeners that brokers use among themselves, first the one that others are told of; not for clients.";
-    "early.start.listeners", List, none, Any, High, ReadOnly, Accepted("listeners open when the broker can serve all of them"),
-        "Listeners that open before the broker is ready.";
-    "max.connections", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Served,
-        "Connections the broker holds at once; a further one is closed.";
-    "max.connections.per.ip", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Served,
-        "Connections from one address.";
-    "max.connections.per.ip.overrides", String, "", Any, Medium, ClusterWide, Served,
-        "Other limits for some addresses, as address:count,address:count.";
-    "max.connection.creation.rate", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Served,
-        "New connections a second; further ones wait.";
-    "connections.max.idle.ms", Long, "600000", Any, Medium, ReadOnly, Served,
-        "A connection without a request for this long is closed.";
-    "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), Low, ReadOnly, Accepted(NO_SECURITY),
-        "How long the answer to a failed login is held back.";
-    "connections.max.reauth.ms", Long, "0", Any, Medium, ReadOnly, Accepted(NO_SECURITY),
-        "How long a login lasts before it must be repeated; 0 is for ever.";
-    "socket.request.max.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Served,
-        "The largest request; a larger one closes its connection.";
-    "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Served,
-        "Bytes of requests being worked on, of all connections together; -1 leaves it to the broker's own bound.";
-    "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Accepted("requests are bounded in bytes: queued.max.request.bytes"),
-        "Requests waiting for a thread.";
-    "socket.listen.backlog.size", Int, "50", AtLeast(1), Medium, ReadOnly, Served,
-        "Connections the kernel holds until they are accepted.";
-    "socket.receive.buffer.bytes", Int, "102400", Any, High, ReadOnly, Accepted(KERNEL_BUFFERS),
-        "Size of a socket's receive buffer; -1 leaves it to the kernel.";
-    "socket.send.buffer.bytes", Int, "102400", Any, High, ReadOnly, Accepted(KERNEL_BUFFERS),
-        "Size of a socket's send buffer; -1 leaves it to the kernel.";
-    "socket.connection.setup.timeout.ms", Long, "10000", Any, Medium, ReadOnly, Accepted(PEERS),
-        "First wait for a connection to another broker.";
-    "socket.connection.setup.timeout.max.ms", Long, "30000", Any, Medium, ReadOnly, Accepted(PEERS),
-        "Longest wait for a connection to another broker.";
-    "request.timeout.ms", Int, "30000", Any, High, ReadOnly, Served,
-        "How long the broker lets another broker take over an answer.";
-    "num.network.threads", Int, "3", AtLeast(1), High, ClusterWide, Accepted(THREADS),
-        "Threads that read and write sockets.";
-    "num.io.threads", Int, "8", AtLeast(1), High, ClusterWide, Accepted(THREADS),
-        "Threads that work on requests.";
-    "background.threads", Int, "10", AtLeast(1), High, ClusterWide, Accepted(THREADS),
-        "Threads for housekeeping.";
-    "fetch.max.bytes", Int, "57671680", AtLeast(1024), Medium, ReadOnly, Served,
-        "The most one Fetch answer carries, whatever the client asks for. More than 8 MiB only go to a client that asks for more of one partition, or at least.";
-    "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), Medium, ReadOnly, Served,
-        "Fetch sessions remembered at once.";
-    "max.request.partition.size.limit", Int, "2000", AtLeast(1), Medium, ReadOnly, Served,
-        "Partitions described in one answer to DescribeTopicPartitions.";
-    "fetch.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Accepted(PURGATORY),
-        "Finished fetches that may pile up among the waiting ones.";
-    "producer.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Accepted(PURGATORY),
-        "Finished produce requests that may pile up among the waiting ones.";
-    "delete.records.purgatory.purge.interval.requests", Int, "1", Any, Medium, ReadOnly, Accepted(PURGATORY),
-        "Finished record deletions that may pile up among the waiting ones.";
-    "share.fetch.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Accepted(PURGATORY),
-        "Finished share fetches that may pile up among the waiting ones.";
+    "listeners", List, "PLAINTEXT://:9092", Any, High, ReadOnly, Supported,
+        "The addresses that the broker listens on, as NAME://host:port. An empty host means all interfaces.";
+    "advertised.listeners", List, none, Any, High, ReadOnly, Supported,
+        "The addresses that clients are told to connect to. The default is the value of listeners.";
+    "listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", Any, Low, ReadOnly, Supported,
+        "The security protocol of each listener name, as NAME:PROTOCOL.";
+    "inter.broker.listener.name", String, none, Any, Medium, ReadOnly, Supported,
+        "The name of the listener that other brokers connect to.";
+    "security.inter.broker.protocol", String, "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Medium, ReadOnly, Supported,
+        "Selects the inter-broker listener by its protocol, as an alternative to inter.broker.listener.name.";
+    "controller.listener.names", List, none, Any, High, ReadOnly, Supported,
+        "The listeners reserved for traffic between brokers. The first one is advertised to other brokers. Clients cannot use them.";
+    "early.start.listeners", List, none, Any, High, ReadOnly, Ignored("all listeners open together, once the broker is ready"),
+        "The listeners that open before the broker is ready.";
+    "max.connections", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Supported,
+        "How many connections the broker keeps open at a time. Further connections are closed.";
+    "max.connections.per.ip", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Supported,
+        "How many connections one IP address may have open.";
+    "max.connections.per.ip.overrides", String, "", Any, Medium, ClusterWide, Supported,
+        "Connection limits for specific addresses, as address:count,address:count.";
+    "max.connection.creation.rate", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Supported,
+        "How many new connections the broker accepts per second. Further connections wait.";
+    "connections.max.idle.ms", Long, "600000", Any, Medium, ReadOnly, Supported,
+        "How long a connection may go without a request before it is closed.";
+    "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), Low, ReadOnly, Ignored(NO_SECURITY),
+        "How long the broker delays the response to a failed authentication.";
+    "connections.max.reauth.ms", Long, "0", Any, Medium, ReadOnly, Ignored(NO_SECURITY),
+        "How long a session lasts before the client must authenticate again. With 0, it never expires.";
+    "socket.request.max.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
+        "The size limit for a request. A larger request closes its connection.";
+    "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Supported,
+        "The limit on the total size of in-flight requests across all connections. With -1, the broker uses its built-in limit.";
+    "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Ignored("in-flight requests are limited by size; see queued.max.request.bytes"),
+        "How many requests may wait for a handler thread.";
+    "socket.listen.backlog.size", Int, "50", AtLeast(1), Medium, ReadOnly, Supported,
+        "How many connections the kernel queues until the broker accepts them.";
+    "socket.receive.buffer.bytes", Int, "102400", Any, High, ReadOnly, Ignored(KERNEL_BUFFERS),
+        "The size of a socket's receive buffer. With -1, the kernel decides.";
+    "socket.send.buffer.bytes", Int, "102400", Any, High, ReadOnly, Ignored(KERNEL_BUFFERS),
+        "The size of a socket's send buffer. With -1, the kernel decides.";
+    "socket.connection.setup.timeout.ms", Long, "10000", Any, Medium, ReadOnly, Ignored(PEERS),
+        "The initial timeout for connecting to another broker.";
+    "socket.connection.setup.timeout.max.ms", Long, "30000", Any, Medium, ReadOnly, Ignored(PEERS),
+        "The longest timeout for connecting to another broker.";
+    "request.timeout.ms", Int, "30000", Any, High, ReadOnly, Supported,
+        "How long the broker waits for a response from another broker.";
+    "num.network.threads", Int, "3", AtLeast(1), High, ClusterWide, Ignored(THREADS),
+        "How many threads read from and write to sockets.";
+    "num.io.threads", Int, "8", AtLeast(1), High, ClusterWide, Ignored(THREADS),
+        "How many threads handle requests.";
+    "background.threads", Int, "10", AtLeast(1), High, ClusterWide, Ignored(THREADS),
+        "How many threads run maintenance tasks.";
+    "fetch.max.bytes", Int, "57671680", AtLeast(1024), Medium, ReadOnly, Supported,
+        "The size limit for a Fetch response, regardless of what the client requests. A response exceeds 8 MiB only if the client's per-partition limit or minimum size is larger than that.";
+    "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), Medium, ReadOnly, Supported,
+        "How many fetch sessions the broker caches.";
+    "max.request.partition.size.limit", Int, "2000", AtLeast(1), Medium, ReadOnly, Supported,
+        "How many partitions one DescribeTopicPartitions response may contain.";
+    "fetch.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Ignored(PURGATORY),
+        "How many completed fetch requests may accumulate before they are purged.";
+    "producer.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Ignored(PURGATORY),
+        "How many completed produce requests may accumulate before they are purged.";
+    "delete.records.purgatory.purge.interval.requests", Int, "1", Any, Medium, ReadOnly, Ignored(PURGATORY),
+        "How many completed DeleteRecords requests may accumulate before they are purged.";
+    "share.fetch.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Ignored(PURGATORY),
+        "How many completed share fetch requests may accumulate before they are purged.";
 }

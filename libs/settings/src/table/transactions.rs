@@ -2,40 +2,40 @@
 
 use super::reasons::{COORDINATOR_LOG, RETRIES, SHARED_LOG};
 use super::settings;
-use crate::setting::Served::{Accepted, Refused, Served};
-use crate::setting::Valid::{Any, AtLeast};
+use crate::setting::Support::{Ignored, Rejected, Supported};
+use crate::setting::Validator::{Any, AtLeast};
 
 settings! {
-    "transactional.id.expiration.ms", Int, "604800000", AtLeast(1), High, ReadOnly, Served,
-        "How long an unused transactional id is remembered.";
-    "transaction.max.timeout.ms", Int, "900000", AtLeast(1), High, ReadOnly, Served,
-        "The longest timeout a producer may ask for its transactions.";
-    "transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, "10000", AtLeast(1), Low, ReadOnly, Served,
-        "How often transactions that took too long are looked for.";
-    "transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", AtLeast(1), Low, ReadOnly, Served,
-        "How often transactional ids that are due are looked for.";
+    "transactional.id.expiration.ms", Int, "604800000", AtLeast(1), High, ReadOnly, Supported,
+        "How long an unused transactional ID is kept.";
+    "transaction.max.timeout.ms", Int, "900000", AtLeast(1), High, ReadOnly, Supported,
+        "The longest transaction timeout that a producer may request.";
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, "10000", AtLeast(1), Low, ReadOnly, Supported,
+        "How often the coordinator checks for transactions that have timed out.";
+    "transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", AtLeast(1), Low, ReadOnly, Supported,
+        "How often the coordinator checks for expired transactional IDs.";
     "transaction.partition.verification.enable", Boolean, "true", Any, Low, ClusterWide,
-        Accepted("a transactional write is always checked against its transaction"),
-        "Whether a leader asks the coordinator before it takes a transactional write.";
+        Ignored("a transactional write is always checked against its transaction"),
+        "Whether a leader verifies a transactional write with the coordinator before it accepts the write.";
     "transaction.two.phase.commit.enable", Boolean, "false", Any, Low, ReadOnly,
-        Refused("transactions are ended by their own producer; leave it false"),
-        "Whether a producer may leave the end of a transaction to an outside coordinator.";
-    "transaction.state.log.num.partitions", Int, "50", AtLeast(1), High, ReadOnly, Served,
-        "Partitions of __transaction_state; fixed once it exists.";
-    "transaction.state.log.replication.factor", Short, "3", AtLeast(1), High, ReadOnly, Served,
-        "Replicas of __transaction_state; fewer while there are fewer brokers.";
-    "transaction.state.log.min.isr", Int, "2", AtLeast(1), High, ReadOnly, Served,
-        "In-sync replicas that a write to __transaction_state needs.";
-    "transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Accepted(SHARED_LOG),
-        "Segment size of __transaction_state.";
-    "transaction.state.log.load.buffer.size", Int, "5242880", AtLeast(1), High, ReadOnly, Accepted(COORDINATOR_LOG),
-        "Batch size when a coordinator reads its log.";
-    "add.partitions.to.txn.retry.backoff.ms", Int, "20", AtLeast(1), High, ReadOnly, Accepted(RETRIES),
-        "First pause before a partition is added to a transaction again.";
-    "add.partitions.to.txn.retry.backoff.max.ms", Int, "100", AtLeast(0), High, ReadOnly, Accepted(RETRIES),
-        "How long adding a partition to a transaction is tried.";
-    "producer.id.expiration.ms", Int, "86400000", AtLeast(1), Low, ClusterWide, Served,
-        "How long an idle producer's sequence numbers are remembered.";
-    "producer.id.expiration.check.interval.ms", Int, "600000", AtLeast(1), Low, Internal, Served,
-        "How often idle producers are looked for.";
+        Rejected("only the producer can complete its transactions; leave this set to false"),
+        "Whether an external coordinator may decide the outcome of a producer's transaction.";
+    "transaction.state.log.num.partitions", Int, "50", AtLeast(1), High, ReadOnly, Supported,
+        "The partition count of __transaction_state. It cannot change once the topic exists.";
+    "transaction.state.log.replication.factor", Short, "3", AtLeast(1), High, ReadOnly, Supported,
+        "The replication factor of __transaction_state. The topic has fewer replicas while there are too few brokers.";
+    "transaction.state.log.min.isr", Int, "2", AtLeast(1), High, ReadOnly, Supported,
+        "How many in-sync replicas a write to __transaction_state requires.";
+    "transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Ignored(SHARED_LOG),
+        "The segment size of __transaction_state.";
+    "transaction.state.log.load.buffer.size", Int, "5242880", AtLeast(1), High, ReadOnly, Ignored(COORDINATOR_LOG),
+        "How many bytes a transaction coordinator reads at a time when it loads its log.";
+    "add.partitions.to.txn.retry.backoff.ms", Int, "20", AtLeast(1), High, ReadOnly, Ignored(RETRIES),
+        "The initial backoff before the broker retries adding a partition to a transaction.";
+    "add.partitions.to.txn.retry.backoff.max.ms", Int, "100", AtLeast(0), High, ReadOnly, Ignored(RETRIES),
+        "How long the broker keeps trying to add a partition to a transaction.";
+    "producer.id.expiration.ms", Int, "86400000", AtLeast(1), Low, ClusterWide, Supported,
+        "How long the sequence numbers of an idle producer are kept.";
+    "producer.id.expiration.check.interval.ms", Int, "600000", AtLeast(1), Low, Internal, Supported,
+        "How often the broker checks for expired producer IDs.";
 }

@@ -1,21 +1,28 @@
-//! The fixed head of a record batch.
+//! The fixed-size header of a record batch.
 //!
-//! | at | bytes | field | | at | bytes | field |
-//! |---|---|---|---|---|---|---|
-//! | 0 | 8 | base offset | | 27 | 8 | base timestamp, or the delete horizon |
-//! | 8 | 4 | length of what follows | | 35 | 8 | max timestamp |
-//! | 12 | 4 | partition leader epoch | | 43 | 8 | producer id |
-//! | 16 | 1 | magic, 2 | | 51 | 2 | producer epoch |
-//! | 17 | 4 | CRC32C of all that follows it | | 53 | 4 | base sequence |
-//! | 21 | 2 | attributes | | 57 | 4 | record count |
-//! | 23 | 4 | last offset delta | | 61 | | records |
+//! | position | bytes | field |
+//! |---|---|---|
+//! | 0 | 8 | base offset |
+//! | 8 | 4 | length of the rest of the batch |
+//! | 12 | 4 | partition leader epoch |
+//! | 16 | 1 | magic, always 2 |
+//! | 17 | 4 | CRC32C of the rest of the batch |
+//! | 21 | 2 | attributes |
+//! | 23 | 4 | last offset delta |
+//! | 27 | 8 | base timestamp, or the delete horizon |
+//! | 35 | 8 | max timestamp |
+//! | 43 | 8 | producer id |
+//! | 51 | 2 | producer epoch |
+//! | 53 | 4 | base sequence |
+//! | 57 | 4 | record count |
+//! | 61 | | records |
 
 use super::Error;
 use crate::compression::Compression;
 use crate::record::{MIN_RECORD_BYTES, Record};
 use bytes::{Buf, BufMut};
 
-/// Bytes of the header.
+/// The size of the header.
 pub const HEADER_BYTES: usize = 61;
 /// The only message format that is stored and served.
 pub const MAGIC: i8 = 2;
@@ -24,7 +31,7 @@ pub const NO_PRODUCER_EPOCH: i16 = -1;
 pub const NO_SEQUENCE: i32 = -1;
 pub const NO_TIMESTAMP: i64 = -1;
 
-/// Base offset and length, which the length does not count.
+/// The size of the base offset and length fields, which the length does not include.
 pub(super) const LENGTH_END: usize = 12;
 pub(super) const LEADER_EPOCH_AT: usize = 12;
 const MAGIC_AT: usize = 16;
@@ -32,15 +39,15 @@ pub(super) const CRC_AT: usize = 17;
 pub(super) const ATTRIBUTES_AT: usize = 21;
 pub(super) const MAX_TIMESTAMP_AT: usize = 35;
 
-/// A batch's flags, as they lie on the wire. Bits that Kafka does not define are kept.
+/// A batch's attribute flags in wire format. Bits that Kafka does not define are preserved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attributes(pub i16);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The producer set the timestamps.
     Create,
-    /// The broker's: the batch's max timestamp stands for every record's.
+    /// The broker set the timestamp. The batch's max timestamp applies to every record.
     LogAppend,
 }
 
@@ -77,12 +84,15 @@ impl Attributes {
     }
 }
 
-/// `HEADER_BYTES <= size`, `0 <= last_offset_delta`, `base_offset + last_offset_delta + 1` is an offset, and an uncompressed
-/// batch has room for its records.
+/// A decoded record batch header.
+///
+/// Invariants: `size_bytes >= HEADER_BYTES`, `last_offset_delta >= 0`, `base_offset +
+/// last_offset_delta + 1` does not overflow, and an uncompressed batch is large enough to hold
+/// `record_count` records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     pub base_offset: i64,
-    /// Of the whole batch, this header included.
+    /// The size of the whole batch, including this header.
     pub size_bytes: usize,
     pub leader_epoch: i32,
     pub crc: u32,
@@ -93,15 +103,17 @@ pub struct BatchHeader {
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub base_sequence: i32,
-    /// Less than the offsets of the batch after log compaction.
+    /// After log compaction, this can be less than the number of offsets that the batch spans.
     pub record_count: u32,
 }
 
 impl BatchHeader {
-    /// Reads the batch at the start of `bytes`, all of which must be there. The CRC is not checked.
+    /// Decodes the header of the batch at the start of `bytes`, which must contain the whole batch.
+    /// Does not verify the CRC.
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, Error> {
         let remaining = bytes.len();
-        // Old formats have their magic at the same place, but may be shorter.
+        // Check the magic first: older formats have it at the same position but may be shorter than
+        // this header.
         match bytes.get(MAGIC_AT).map(|&magic| magic as i8) {
             None => {
                 return Err(Error::Truncated {
@@ -119,9 +131,9 @@ impl BatchHeader {
                 remaining,
             });
         }
-        let mut at = bytes;
-        let base_offset = at.get_i64();
-        let length = at.get_i32();
+        let mut cursor = bytes;
+        let base_offset = cursor.get_i64();
+        let length = cursor.get_i32();
         let size_bytes = usize::try_from(length)
             .ok()
             .and_then(|length| length.checked_add(LENGTH_END))
@@ -133,11 +145,11 @@ impl BatchHeader {
                 remaining,
             });
         }
-        let leader_epoch = at.get_i32();
-        at.advance(1);
-        let crc = at.get_u32();
-        let attributes = Attributes(at.get_i16());
-        let last_offset_delta = at.get_i32();
+        let leader_epoch = cursor.get_i32();
+        cursor.advance(1);
+        let crc = cursor.get_u32();
+        let attributes = Attributes(cursor.get_i16());
+        let last_offset_delta = cursor.get_i32();
         let offsets = i64::from(last_offset_delta) + 1;
         if last_offset_delta < 0 || base_offset.checked_add(offsets).is_none() {
             return Err(Error::BadOffsets {
@@ -145,18 +157,18 @@ impl BatchHeader {
                 last_offset_delta,
             });
         }
-        let base_timestamp_ms = at.get_i64();
-        let max_timestamp_ms = at.get_i64();
-        let producer_id = at.get_i64();
-        let producer_epoch = at.get_i16();
-        let base_sequence = at.get_i32();
-        let count = at.get_i32();
+        let base_timestamp_ms = cursor.get_i64();
+        let max_timestamp_ms = cursor.get_i64();
+        let producer_id = cursor.get_i64();
+        let producer_epoch = cursor.get_i16();
+        let base_sequence = cursor.get_i32();
+        let count = cursor.get_i32();
         let payload = size_bytes - HEADER_BYTES;
-        // How many records compressed bytes hold cannot be told.
-        let is_plain = attributes.compression() == Ok(Compression::None);
+        // The size of a compressed payload does not bound its record count.
+        let is_uncompressed = attributes.compression() == Ok(Compression::None);
         let record_count = u32::try_from(count)
             .ok()
-            .filter(|&count| !is_plain || count as usize <= payload / MIN_RECORD_BYTES)
+            .filter(|&count| !is_uncompressed || count as usize <= payload / MIN_RECORD_BYTES)
             .ok_or(Error::BadCount { count, payload })?;
         Ok(BatchHeader {
             base_offset,
@@ -174,7 +186,7 @@ impl BatchHeader {
         })
     }
 
-    /// Writes the header, its CRC as it stands: whoever builds a batch computes that last.
+    /// Writes the header with its current `crc` value. The caller computes the real CRC last.
     pub(crate) fn encode(&self, mut out: &mut [u8]) {
         out.put_i64(self.base_offset);
         out.put_i32((self.size_bytes - LENGTH_END) as i32);
@@ -203,7 +215,8 @@ impl BatchHeader {
         self.producer_id > NO_PRODUCER_ID
     }
 
-    /// The sequence of the last offset; sequences wrap from `i32::MAX` to 0. `None` without a producer.
+    /// Returns the sequence number of the last offset, or `None` if the batch has no sequence.
+    /// Sequence numbers wrap from `i32::MAX` to 0.
     pub fn last_sequence(&self) -> Option<i32> {
         if self.base_sequence < 0 {
             return None;
@@ -212,7 +225,8 @@ impl BatchHeader {
         Some((last & i64::from(i32::MAX)) as i32)
     }
 
-    /// When tombstones and markers of this batch may go, once log compaction has seen them (KIP-534).
+    /// Returns the time after which log compaction may remove this batch's tombstones and
+    /// transaction markers (KIP-534).
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         self.attributes
             .has_delete_horizon()
@@ -225,14 +239,15 @@ impl BatchHeader {
 
     pub(crate) fn timestamp_of(&self, timestamp_delta: i64) -> i64 {
         match self.attributes.timestamp_type() {
-            // A producer chooses both, so their sum may overflow; Java's wraps too.
+            // The producer chooses both values, so the sum can overflow. Kafka's Java code wraps
+            // too.
             TimestampType::Create => self.base_timestamp_ms.wrapping_add(timestamp_delta),
             TimestampType::LogAppend => self.max_timestamp_ms,
         }
     }
 }
 
-/// CRC32C of everything from the attributes on. `batch` is at least a header.
+/// Returns the CRC32C of the batch from the attributes onward. `batch` must hold at least a header.
 pub(crate) fn checksum(batch: &[u8]) -> u32 {
     crc32c::crc32c(&batch[ATTRIBUTES_AT..])
 }

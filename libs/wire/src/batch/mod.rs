@@ -1,8 +1,9 @@
-//! Record batches, message format v2: a checked view of the bytes as a client sent them.
+//! Record batches in message format v2, as validated views of the bytes that a client sent.
 //!
-//! [`split`] cuts a stream of batches, [`Batch::validate_produced`] says what a client may send, [`BatchMut`] changes the few
-//! fields that the broker owns. What is stored and served is the bytes that came in, but where a topic's codec is another:
-//! [`Batch::recompressed`].
+//! [`split`] splits a buffer into batches, [`Batch::validate_produced`] enforces the rules for
+//! produced batches, and [`BatchMut`] updates the few fields that the broker assigns. The broker
+//! stores and serves the original bytes, unless the topic requires a different codec (see
+//! [`Batch::recompressed`]).
 
 mod header;
 mod patch;
@@ -16,7 +17,8 @@ pub use header::{
 };
 pub use patch::BatchMut;
 pub use produced::{
-    Produced, RecordFault, RecordRules, RecordsRefusal, Refusal, RefusedRecord, RefusedRecords,
+    InvalidRecord, InvalidRecords, ProducedBatchError, ProducedRecordsError, RecordFault,
+    RecordRules, RecordsSummary,
 };
 pub use recompress::RecompressError;
 
@@ -24,29 +26,30 @@ use crate::compression::{self, Compression};
 use crate::record::Records;
 use bytes::Bytes;
 
-/// Bytes that are no record batch. A broker answers CORRUPT_MESSAGE, but for the two variants that say otherwise.
+/// The bytes are not a valid record batch. The broker responds with CORRUPT_MESSAGE unless the
+/// variant names another error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("a record batch needs {needed} bytes, {remaining} remain")]
+    #[error("record batch is truncated: it needs {needed} bytes, but only {remaining} remain")]
     Truncated { needed: usize, remaining: usize },
-    #[error("a record batch claims a length of {length}, the least is {}", HEADER_BYTES - header::LENGTH_END)]
+    #[error("record batch has length {length}, but the minimum is {}", HEADER_BYTES - header::LENGTH_END)]
     BadLength { length: i32 },
     /// UNSUPPORTED_FOR_MESSAGE_FORMAT.
     #[error("message format {magic} is no longer supported, the batch must have magic 2")]
     OldMagic { magic: i8 },
-    #[error("a record batch has the unknown magic {magic}, expected 2")]
+    #[error("record batch has unknown magic {magic}, expected 2")]
     UnknownMagic { magic: i8 },
     #[error(
-        "a record batch at offset {base_offset} claims the last offset delta {last_offset_delta}"
+        "record batch at offset {base_offset} has invalid last offset delta {last_offset_delta}"
     )]
     BadOffsets {
         base_offset: i64,
         last_offset_delta: i32,
     },
-    #[error("a record batch claims {count} records in {payload} bytes")]
+    #[error("record batch has invalid record count {count} for a payload of {payload} bytes")]
     BadCount { count: i32, payload: usize },
     #[error(
-        "the record batch at offset {base_offset} has CRC {computed:08x}, its header says {stored:08x}"
+        "record batch at offset {base_offset} has CRC {computed:08x}, but its header says {stored:08x}"
     )]
     BadCrc {
         base_offset: i64,
@@ -54,13 +57,13 @@ pub enum Error {
         computed: u32,
     },
     /// UNSUPPORTED_COMPRESSION_TYPE.
-    #[error("a record batch has the unknown compression type {bits}")]
+    #[error("record batch has unknown compression type {bits}")]
     UnknownCompression { bits: u8 },
-    #[error("{bytes} bytes follow the record batch")]
-    Stray { bytes: usize },
+    #[error("{bytes} unexpected bytes follow the record batch")]
+    TrailingBytes { bytes: usize },
 }
 
-/// The records of a batch cannot be reached, or one of them not be read.
+/// A batch's records cannot be decompressed, or a record cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordsError {
     #[error(transparent)]
@@ -71,7 +74,7 @@ pub enum RecordsError {
     Record(#[from] crate::record::Error),
 }
 
-/// One batch, header checked, and its bytes.
+/// The bytes of one record batch, with a validated header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     header: BatchHeader,
@@ -79,12 +82,12 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// `bytes` is one batch and nothing else. The CRC is not checked.
+    /// Decodes `bytes`, which must be exactly one batch. Does not verify the CRC.
     pub fn decode(bytes: Bytes) -> Result<Batch, Error> {
         let header = BatchHeader::decode(&bytes)?;
         match bytes.len() - header.size_bytes {
             0 => Ok(Batch { header, bytes }),
-            stray => Err(Error::Stray { bytes: stray }),
+            trailing => Err(Error::TrailingBytes { bytes: trailing }),
         }
     }
 
@@ -112,16 +115,16 @@ impl Batch {
         })
     }
 
-    /// The records section as it lies on the wire.
+    /// Returns the records section in wire format, possibly compressed.
     pub fn payload(&self) -> Bytes {
         self.bytes.slice(HEADER_BYTES..)
     }
 
-    /// The records, decompressed into at most `limit_bytes`.
+    /// Returns an iterator over the records. Fails if they decompress to more than `limit_bytes`.
     pub fn records(&self, limit_bytes: usize) -> Result<Records, RecordsError> {
         let codec = self.header.attributes.compression()?;
         let payload = self.payload();
-        // A batch that log compaction emptied has no frame either, whatever its codec.
+        // A batch emptied by log compaction has no compression frame, regardless of its codec.
         let is_empty = payload.is_empty() && self.header.record_count == 0;
         let section = if is_empty || codec == Compression::None {
             payload
@@ -132,14 +135,14 @@ impl Batch {
     }
 }
 
-/// Whether the bytes are a batch's as its sender wrote them, whatever its header says of counts and offsets.
-pub fn has_right_crc(batch: &[u8]) -> bool {
+/// Returns whether the stored CRC matches, without validating the header's counts and offsets.
+pub fn has_valid_crc(batch: &[u8]) -> bool {
     let stored = batch.get(header::CRC_AT..).and_then(|at| at.first_chunk());
     batch.len() >= HEADER_BYTES
         && stored.is_some_and(|stored| u32::from_be_bytes(*stored) == checksum(batch))
 }
 
-/// A batch in the middle of a stream is not one.
+/// An invalid batch at byte `position` of a sequence of batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("at byte {position}: {error}")]
 pub struct SplitError {
@@ -147,7 +150,7 @@ pub struct SplitError {
     pub error: Error,
 }
 
-/// The batches of `bytes`, one after the other and sharing them; the first error is the last item.
+/// Iterates over the batches in `bytes` without copying them. Iteration ends after the first error.
 pub fn split(bytes: Bytes) -> Split {
     Split { bytes, position: 0 }
 }

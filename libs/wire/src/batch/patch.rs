@@ -1,18 +1,19 @@
-//! The fields that a broker writes into a client's batch.
+//! In-place updates of the header fields that the broker assigns to a produced batch.
 
 use super::header::{ATTRIBUTES_AT, CRC_AT, LEADER_EPOCH_AT, MAX_TIMESTAMP_AT};
 use super::{Attributes, BatchHeader, Error, TimestampType, checksum};
 
-/// One batch in bytes that may still change. Base offset and leader epoch lie outside the CRC.
+/// A mutable view of one record batch. The CRC does not cover the base offset or the leader epoch,
+/// so setting them does not recompute it.
 #[derive(Debug)]
 pub struct BatchMut<'a> {
     header: BatchHeader,
-    /// Exactly the batch.
+    /// The bytes of exactly this batch.
     bytes: &'a mut [u8],
 }
 
 impl<'a> BatchMut<'a> {
-    /// The batch at the start of `bytes`, and what follows it.
+    /// Returns the batch at the start of `bytes` and the bytes that follow it.
     pub fn split_first(bytes: &'a mut [u8]) -> Result<(BatchMut<'a>, &'a mut [u8]), Error> {
         let header = BatchHeader::decode(bytes)?;
         let (bytes, rest) = bytes.split_at_mut(header.size_bytes);
@@ -23,7 +24,7 @@ impl<'a> BatchMut<'a> {
         &self.header
     }
 
-    /// Refused when the batch would then end beyond the last offset there is.
+    /// Sets the base offset. Fails if the batch's offsets would overflow.
     pub fn set_base_offset(&mut self, base_offset: i64) -> Result<(), Error> {
         let last_offset_delta = self.header.last_offset_delta;
         let offsets = i64::from(last_offset_delta) + 1;
@@ -43,13 +44,14 @@ impl<'a> BatchMut<'a> {
         self.put(LEADER_EPOCH_AT, leader_epoch.to_be_bytes());
     }
 
-    /// The batch takes the broker's time: type and max timestamp change, and with them the CRC. The base timestamp and the
-    /// records stay as they are, since readers take the max timestamp for every record's.
+    /// Switches the batch to LogAppendTime, which updates the timestamp type, the max timestamp and
+    /// the CRC. The base timestamp and the records are unchanged, because readers use the max
+    /// timestamp for every record.
     pub fn set_log_append_time(&mut self, max_timestamp_ms: i64) {
         self.set_timestamps(TimestampType::LogAppend, max_timestamp_ms);
     }
 
-    /// The records' own times stand, and this is the latest of them.
+    /// Switches the batch to CreateTime. `max_timestamp_ms` must be the largest record timestamp.
     pub fn set_create_time(&mut self, max_timestamp_ms: i64) {
         self.set_timestamps(TimestampType::Create, max_timestamp_ms);
     }

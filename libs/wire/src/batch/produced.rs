@@ -1,25 +1,27 @@
-//! What a client may append, as Kafka's brokers decide it.
+//! Validation of produced batches, following the same rules as Kafka's brokers.
 
 use super::{Batch, Error, HEADER_BYTES, NO_TIMESTAMP, RecordsError, TimestampType};
 use crate::compression::{Compression, Decoder};
-use crate::walk::{Section, Stream, walk};
+use crate::scan::{DecompressingSource, SliceSource, scan_records};
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// As many refused records of a batch are named; what a client learns of the rest is that the batch was refused.
-const MAX_NAMED_RECORDS: usize = 1000;
+/// The maximum number of invalid records reported individually for one batch. Further invalid
+/// records are only counted.
+const MAX_REPORTED_RECORDS: usize = 1000;
 
-/// A well-formed batch that a client must not send. Decoding and the CRC are checked before.
+/// A well-formed batch whose header is not allowed in a Produce request. The caller has already
+/// decoded the batch and verified its CRC.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ProducedBatchError {
     /// UNSUPPORTED_COMPRESSION_TYPE.
-    #[error("the record batch has the unknown compression type {bits}")]
+    #[error("record batch has unknown compression type {bits}")]
     UnknownCompression { bits: u8 },
     /// INVALID_RECORD.
-    #[error("the record batch has no records")]
+    #[error("record batch has no records")]
     NoRecords,
     /// INVALID_RECORD.
-    #[error("the record batch has {records} records, its offsets are {offsets}")]
+    #[error("record batch has {records} records but spans {offsets} offsets")]
     CountMismatch { records: u32, offsets: u32 },
     /// INVALID_RECORD.
     #[error("clients must not write control records")]
@@ -32,33 +34,37 @@ pub enum Refusal {
     },
 }
 
-/// A batch whose header is right and whose records a client must not send.
+/// A produced batch has a valid header but invalid records.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RecordsRefusal {
+pub enum ProducedRecordsError {
     /// INVALID_RECORD.
-    #[error("record {index} has offset delta {found}")]
+    #[error(
+        "record {index} has offset delta {found}, but offset deltas must be consecutive from 0"
+    )]
     SparseOffset { index: u32, found: i32 },
-    /// INVALID_TIMESTAMP when one of them has such a fault, INVALID_RECORD otherwise.
+    /// INVALID_TIMESTAMP if any of the records has a timestamp fault, otherwise INVALID_RECORD.
     #[error("{0}")]
-    Records(RefusedRecords),
-    /// INVALID_RECORD: the bytes are those that the client sent.
+    Records(InvalidRecords),
+    /// INVALID_RECORD rather than CORRUPT_MESSAGE, because the CRC shows that the client sent these
+    /// bytes.
     #[error("the records cannot be read: {0}")]
     Unreadable(#[from] RecordsError),
 }
 
-/// Records of a batch that are whole and yet must not be appended, and with them the batch.
+/// The well-formed records of a batch that violate [`RecordRules`]. They cause the whole batch to
+/// be rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedRecords {
-    /// The first of them, by their place in the batch.
-    pub named: Vec<RefusedRecord>,
+pub struct InvalidRecords {
+    /// The first `MAX_REPORTED_RECORDS` of them, in batch order.
+    pub reported: Vec<InvalidRecord>,
     pub count: u32,
 }
 
-impl fmt::Display for RefusedRecords {
+impl fmt::Display for InvalidRecords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} records of the batch are refused", self.count)?;
+        write!(f, "{} records in the batch are invalid", self.count)?;
         let mut separator = ": ";
-        for record in self.named.iter().take(3) {
+        for record in self.reported.iter().take(3) {
             write!(f, "{separator}{record}")?;
             separator = "; ";
         }
@@ -68,33 +74,33 @@ impl fmt::Display for RefusedRecords {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("record {index} {fault}")]
-pub struct RefusedRecord {
+pub struct InvalidRecord {
     pub index: u32,
     pub fault: RecordFault,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordFault {
-    #[error("has no key, a compacted topic needs one")]
+    #[error("has no key, which a compacted topic requires")]
     NoKey,
-    #[error("has the timestamp {found}, which is outside {earliest}..={latest}")]
+    #[error("has timestamp {found}, which is outside the allowed range {earliest}..={latest}")]
     Timestamp {
         found: i64,
         earliest: i64,
         latest: i64,
     },
-    #[error("claims the broker's own timestamp type")]
-    TimestampOfBroker,
+    #[error("has timestamp type LogAppendTime, which only the broker may set")]
+    LogAppendTimeSet,
 }
 
-/// How records themselves are checked, for which they are decompressed.
+/// The rules for the individual records of a produced batch. Checking them requires decompression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordRules {
-    /// The topic is compacted.
+    /// Whether every record must have a key, as in a compacted topic.
     pub needs_keys: bool,
-    /// What a producer's timestamps must lie in; `None` where the broker's replace them.
+    /// The allowed range of producer timestamps, or `None` if the broker overwrites them.
     pub timestamps: Option<RangeInclusive<i64>>,
-    /// Of one batch, decompressed.
+    /// The maximum decompressed size of one batch.
     pub limit_bytes: usize,
 }
 
@@ -111,43 +117,44 @@ impl RecordRules {
                     latest: *range.end(),
                 })
             }
-            _ if kind == TimestampType::LogAppend => Some(RecordFault::TimestampOfBroker),
+            _ if kind == TimestampType::LogAppend => Some(RecordFault::LogAppendTimeSet),
             _ => None,
         }
     }
 }
 
-/// What the records of a batch turned out to be.
+/// The result of validating a batch's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Produced {
-    /// Of all records; the header may say another, which is then to be corrected.
+pub struct RecordsSummary {
+    /// The largest record timestamp. If the header has a different value, the caller must correct
+    /// it.
     pub max_timestamp_ms: i64,
-    /// The records, decompressed.
+    /// The decompressed size of the records.
     pub bytes: usize,
 }
 
 impl Batch {
     /// Checks the header of a batch that a client produced.
-    pub fn validate_produced(&self) -> Result<(), Refusal> {
+    pub fn validate_produced(&self) -> Result<(), ProducedBatchError> {
         let header = self.header();
         if let Err(Error::UnknownCompression { bits }) = header.attributes.compression() {
-            return Err(Refusal::UnknownCompression { bits });
+            return Err(ProducedBatchError::UnknownCompression { bits });
         }
         if header.record_count == 0 {
-            return Err(Refusal::NoRecords);
+            return Err(ProducedBatchError::NoRecords);
         }
         let offsets = header.last_offset_delta as u32 + 1;
         if header.record_count != offsets {
-            return Err(Refusal::CountMismatch {
+            return Err(ProducedBatchError::CountMismatch {
                 records: header.record_count,
                 offsets,
             });
         }
         if header.attributes.is_control() {
-            return Err(Refusal::ControlBatch);
+            return Err(ProducedBatchError::ControlBatch);
         }
         if header.has_producer_id() && header.base_sequence < 0 {
-            return Err(Refusal::NegativeSequence {
+            return Err(ProducedBatchError::NegativeSequence {
                 producer_id: header.producer_id,
                 base_sequence: header.base_sequence,
             });
@@ -155,67 +162,68 @@ impl Batch {
         Ok(())
     }
 
-    /// Looks at every record of a batch that a client produced. Of compressed ones a buffer is held at a time, and what
-    /// [`crate::compression::decoder_memory_bytes`] says.
+    /// Validates every record of a produced batch. A compressed batch is streamed, so it needs only
+    /// one buffer plus the memory reported by [`crate::compression::decoder_memory_bytes`].
     pub fn validate_produced_records(
         &self,
         rules: &RecordRules,
-    ) -> Result<Produced, RecordsRefusal> {
+    ) -> Result<RecordsSummary, ProducedRecordsError> {
         let codec = self.header.attributes.compression();
         let payload = &self.bytes[HEADER_BYTES..];
         match codec.map_err(RecordsError::Batch)? {
-            Compression::None => self.look_through(&mut Section::new(payload), rules),
+            Compression::None => self.validate_records(&mut SliceSource::new(payload), rules),
             codec => {
                 let decoder = Decoder::new(codec, payload, rules.limit_bytes);
                 let decoder = decoder.map_err(RecordsError::Compression)?;
-                self.look_through(&mut Stream::new(decoder), rules)
+                self.validate_records(&mut DecompressingSource::new(decoder), rules)
             }
         }
     }
 
-    /// The same for records that somebody decompressed already.
+    /// Like [`Batch::validate_produced_records`], for a records section that the caller has already
+    /// decompressed.
     pub fn validate_decompressed_records(
         &self,
         section: &[u8],
         rules: &RecordRules,
-    ) -> Result<Produced, RecordsRefusal> {
-        self.look_through(&mut Section::new(section), rules)
+    ) -> Result<RecordsSummary, ProducedRecordsError> {
+        self.validate_records(&mut SliceSource::new(section), rules)
     }
 
-    fn look_through(
+    fn validate_records(
         &self,
-        source: &mut impl crate::walk::Source,
+        source: &mut impl crate::scan::ByteSource,
         rules: &RecordRules,
-    ) -> Result<Produced, RecordsRefusal> {
+    ) -> Result<RecordsSummary, ProducedRecordsError> {
         let kind = self.header.attributes.timestamp_type();
         let mut max_timestamp_ms = NO_TIMESTAMP;
-        let mut refused = RefusedRecords {
-            named: Vec::new(),
+        let mut invalid = InvalidRecords {
+            reported: Vec::new(),
             count: 0,
         };
-        let bytes = walk(source, &self.header, |record| {
+        let bytes = scan_records(source, &self.header, |record| {
             let index = record.index;
             if u32::try_from(record.offset_delta) != Ok(index) {
-                return Err(RecordsRefusal::SparseOffset {
+                return Err(ProducedRecordsError::SparseOffset {
                     index,
                     found: record.offset_delta,
                 });
             }
             max_timestamp_ms = max_timestamp_ms.max(record.timestamp_ms);
             if let Some(fault) = rules.fault(record.has_key, record.timestamp_ms, kind) {
-                refused.count += 1;
-                if refused.named.len() < MAX_NAMED_RECORDS {
-                    refused.named.push(RefusedRecord { index, fault });
+                invalid.count += 1;
+                if invalid.reported.len() < MAX_REPORTED_RECORDS {
+                    invalid.reported.push(InvalidRecord { index, fault });
                 }
             }
             Ok(())
         })?;
-        match refused.count {
-            0 => Ok(Produced {
+        match invalid.count {
+            0 => Ok(RecordsSummary {
                 max_timestamp_ms,
                 bytes,
             }),
-            _ => Err(RecordsRefusal::Records(refused)),
+            _ => Err(ProducedRecordsError::Records(invalid)),
         }
     }
 }

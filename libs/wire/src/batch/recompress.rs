@@ -1,12 +1,12 @@
-//! The same batch in another codec.
+//! Recompression of a batch with a different codec.
 
 use super::header::{ATTRIBUTES_AT, CRC_AT};
-use super::{Attributes, Batch, BatchHeader, HEADER_BYTES, Produced, RecordsError, checksum};
+use super::{Attributes, Batch, BatchHeader, HEADER_BYTES, RecordsError, RecordsSummary, checksum};
 use crate::compression::{Codec, Compression, Decoder, Encoder};
 use bytes::{Bytes, BytesMut};
 use std::io::{self, Write};
 
-/// As much as lies between the two codecs.
+/// The size of the buffer between the decoder and the encoder.
 const BUFFER_BYTES: usize = 32 << 10;
 
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +14,7 @@ pub enum RecompressError {
     #[error(transparent)]
     Records(#[from] RecordsError),
     /// RECORD_TOO_LARGE
-    #[error("the record batch has more than {limit_bytes} bytes when it is stored as {codec}")]
+    #[error("record batch exceeds {limit_bytes} bytes when stored as {codec}")]
     TooLarge {
         codec: &'static str,
         limit_bytes: usize,
@@ -28,25 +28,26 @@ pub enum RecompressError {
 }
 
 impl Batch {
-    /// The batch with its records in `codec`, in at most `limit_bytes`. They were validated before, which told what they are:
-    /// `produced`. Records stay as they are, byte for byte; neither side of them lies in memory as a whole.
+    /// Returns the batch recompressed with `codec`, or an error if it would exceed `limit_bytes`.
+    /// `summary` is the result of validating the records. The records are streamed byte for byte
+    /// from the decoder to the encoder, so the decompressed data is never buffered in full.
     pub fn recompressed(
         &self,
         codec: Codec,
-        produced: Produced,
+        summary: RecordsSummary,
         limit_bytes: usize,
     ) -> Result<Bytes, RecompressError> {
         let from = self.header.attributes.compression();
         let payload = &self.bytes[HEADER_BYTES..];
-        let decoder = Decoder::new(from.map_err(RecordsError::Batch)?, payload, produced.bytes);
-        let out = Bounded {
+        let decoder = Decoder::new(from.map_err(RecordsError::Batch)?, payload, summary.bytes);
+        let out = BoundedWriter {
             bytes: BytesMut::zeroed(HEADER_BYTES),
             limit_bytes,
         };
         let mut out = transcode(
             decoder.map_err(RecordsError::Compression)?,
             codec,
-            produced.bytes,
+            summary.bytes,
             out,
         )?;
         self.finish(codec.compression, &mut out);
@@ -70,7 +71,7 @@ fn transcode(
     mut decoder: Decoder<'_>,
     codec: Codec,
     bytes: usize,
-    out: Bounded,
+    out: BoundedWriter,
 ) -> Result<BytesMut, RecompressError> {
     let limit_bytes = out.limit_bytes;
     let name = codec.compression.name();
@@ -99,13 +100,13 @@ fn transcode(
     Ok(encoder.finish().map_err(fail)?.bytes)
 }
 
-/// Takes so many bytes and no more.
-struct Bounded {
+/// A writer that fails once its output would exceed `limit_bytes`.
+struct BoundedWriter {
     bytes: BytesMut,
     limit_bytes: usize,
 }
 
-impl Write for Bounded {
+impl Write for BoundedWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if bytes.len() > self.limit_bytes.saturating_sub(self.bytes.len()) {
             return Err(io::ErrorKind::FileTooLarge.into());

@@ -1,6 +1,6 @@
-//! Reads the primitives of the protocol from a slice, each checked against what remains. Allocates nothing.
+//! Reads protocol primitives from a slice, with bounds checks and without allocating.
 
-use super::Problem;
+use super::FieldError;
 use std::ops::Range;
 
 #[derive(Clone, Debug)]
@@ -22,9 +22,9 @@ impl<'a> Cursor<'a> {
         self.bytes.len() - self.position
     }
 
-    pub fn take(&mut self, count: usize) -> Result<&'a [u8], Problem> {
+    pub fn take(&mut self, count: usize) -> Result<&'a [u8], FieldError> {
         let remaining = &self.bytes[self.position..];
-        let taken = remaining.get(..count).ok_or(Problem::Truncated {
+        let taken = remaining.get(..count).ok_or(FieldError::Truncated {
             needed: count,
             remaining: remaining.len(),
         })?;
@@ -32,8 +32,9 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// Ends after `size` bytes more, until [`Cursor::widen`] is given what this returns.
-    pub(super) fn narrow(&mut self, size: usize) -> Result<&'a [u8], Problem> {
+    /// Limits the cursor to the next `size` bytes. Pass the returned slice to [`Cursor::widen`] to
+    /// lift the limit.
+    pub(super) fn narrow(&mut self, size: usize) -> Result<&'a [u8], FieldError> {
         let outer = self.bytes;
         let start = self.position;
         self.take(size)?;
@@ -46,26 +47,27 @@ impl<'a> Cursor<'a> {
         self.bytes = outer;
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], FieldError> {
         let mut array = [0; N];
         array.copy_from_slice(self.take(N)?);
         Ok(array)
     }
 
-    pub fn u8(&mut self) -> Result<u8, Problem> {
+    pub fn u8(&mut self) -> Result<u8, FieldError> {
         Ok(self.array::<1>()?[0])
     }
 
-    pub fn i16(&mut self) -> Result<i16, Problem> {
+    pub fn i16(&mut self) -> Result<i16, FieldError> {
         self.array().map(i16::from_be_bytes)
     }
 
-    pub fn i32(&mut self) -> Result<i32, Problem> {
+    pub fn i32(&mut self) -> Result<i32, FieldError> {
         self.array().map(i32::from_be_bytes)
     }
 
-    /// Seven bits a byte, the low ones first. The fifth byte has four bits left.
-    pub fn varint(&mut self) -> Result<u32, Problem> {
+    /// Reads an unsigned varint: seven bits per byte, low bits first. The fifth byte may use only
+    /// four bits.
+    pub fn varint(&mut self) -> Result<u32, FieldError> {
         let mut value = 0;
         for shift in [0, 7, 14, 21] {
             let byte = self.u8()?;
@@ -76,25 +78,25 @@ impl<'a> Cursor<'a> {
         }
         match self.u8()? {
             last @ 0..=0x0f => Ok(value | u32::from(last) << 28),
-            _ => Err(Problem::LongVarint),
+            _ => Err(FieldError::LongVarint),
         }
     }
 
-    /// The range of a nullable string whose length has two bytes.
-    pub fn short_string(&mut self) -> Result<Option<Range<usize>>, Problem> {
+    /// Reads a nullable string with a two-byte length and returns its byte range.
+    pub fn short_string(&mut self) -> Result<Option<Range<usize>>, FieldError> {
         let length = match self.i16()? {
             -1 => return Ok(None),
-            length => {
-                usize::try_from(length).map_err(|_| Problem::NegativeLength(i32::from(length)))?
-            }
+            length => usize::try_from(length)
+                .map_err(|_| FieldError::NegativeLength(i32::from(length)))?,
         };
         let start = self.position;
         self.take(length)?;
         Ok(Some(start..self.position))
     }
 
-    /// Tagged fields of which none is known here, as in headers. Their number is bounded by their two bytes at least.
-    pub fn skip_tagged_fields(&mut self) -> Result<(), Problem> {
+    /// Skips all tagged fields, as needed for headers. Each field takes at least two bytes, so the
+    /// input size bounds the loop.
+    pub fn skip_tagged_fields(&mut self) -> Result<(), FieldError> {
         for _ in 0..self.varint()? {
             self.varint()?;
             let size = self.varint()?;

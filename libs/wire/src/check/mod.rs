@@ -1,16 +1,22 @@
-//! Verifies the bytes of a message against Kafka's schema before anything is allocated for them.
+//! The checker validates a message's bytes against Kafka's schema before they are decoded.
 //!
-//! The decoders allocate by the counts that they read. So this comes before them, walks once over the body, allocates
-//! nothing, and lets pass only what is a whole message of its version: each length within the bytes that remain (an
-//! array's by the least size of its elements), strings in UTF-8, nulls where the version has them, tagged fields of exactly
-//! the size they say and in ascending order, no more of anything than Kafka takes itself, and after an answer nothing
-//! left over.
+//! The decoders allocate memory based on the counts that they read, so untrusted input must be
+//! checked first. The checker makes one pass over the body without allocating. It accepts only a
+//! complete message of the given version, in which:
 //!
-//! What passes can still grow when it is decoded: an element of two bytes may become a structure of a hundred. The walk adds
-//! up what the structures will need and stops at [`decoded_limit_bytes`]. Strings and bytes need nothing: they share the
-//! body's memory. Neither do records, which are passed over.
+//! - every length fits in the remaining bytes (for arrays, using the minimum element size);
+//! - strings are valid UTF-8;
+//! - nulls appear only where the version allows them;
+//! - tagged fields have exactly their declared size and are in ascending order;
+//! - no length or count exceeds Kafka's own limits;
+//! - no bytes follow the message, if it is a response.
 //!
-//! **Architecture invariant:** there is no other way from bytes to a message than through here (`codec`).
+//! A valid message can still grow when decoded: a 2-byte element may become a 100-byte struct. The
+//! checker adds up the memory that the structs will need and fails at [`decoded_limit_bytes`].
+//! Strings, bytes and records are not counted, because they share the body's memory. The contents
+//! of records are not inspected.
+//!
+//! **Architecture invariant:** every message is checked here before it is decoded (see `codec`).
 
 mod cursor;
 mod schema;
@@ -20,58 +26,60 @@ pub(crate) use cursor::Cursor;
 use crate::{ApiKey, Error};
 use schema::{Field, Kind, Message, Structure};
 
-/// What is wrong with a field's bytes. Read after the field's name.
+/// The reason why a field is invalid. Each message is phrased to follow the field's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Problem {
-    #[error("needs {needed} bytes, and {remaining} remain")]
+pub enum FieldError {
+    #[error("needs {needed} bytes, but only {remaining} remain")]
     Truncated { needed: usize, remaining: usize },
     #[error("has a variable-length integer of more than 32 bits")]
     LongVarint,
-    #[error("has length {0}: lengths are not negative")]
+    #[error("has invalid negative length {0}")]
     NegativeLength(i32),
-    #[error("has {count} elements of {min_bytes} bytes at least, and {remaining} remain")]
+    #[error(
+        "has {count} elements of at least {min_bytes} bytes each, but only {remaining} bytes remain"
+    )]
     LongArray {
         count: usize,
         min_bytes: usize,
         remaining: usize,
     },
-    #[error("has length {length}: Kafka 4.4 takes {limit} at most")]
+    #[error("has length {length}, but Kafka 4.4 allows at most {limit}")]
     OverLimit { length: usize, limit: usize },
-    #[error("is null, which it must not be in this version")]
+    #[error("is null, which this version does not allow")]
     Null,
     #[error("is not valid UTF-8")]
     NotUtf8,
-    #[error("is a structure that is neither there (1) nor null (-1), but {0}")]
+    #[error("has presence marker {0}, expected 1 (present) or -1 (null)")]
     Presence(i8),
-    #[error("follow one another with tag {0}, which is not greater than the one before")]
+    #[error("are out of order: tag {0} is not greater than the previous tag")]
     TagOrder(u32),
-    #[error("have tag {0}: it is at most 2147483647")]
+    #[error("include tag {0}, but the maximum is 2147483647")]
     TagRange(u32),
-    #[error("has tag {0}, which this version does not have")]
+    #[error("has tag {0}, which does not exist in this version")]
     TagVersion(u32),
-    #[error("says a size that is {0} bytes more than it needs")]
+    #[error("declares a size that is {0} bytes larger than its value")]
     TagSize(usize),
-    #[error("would need more than {limit} bytes of memory together with what is before it")]
+    #[error("would bring the decoded message above the memory limit of {limit} bytes")]
     Memory { limit: usize },
-    #[error("is followed by {0} bytes")]
+    #[error("is followed by {0} unexpected bytes")]
     Trailing(usize),
 }
 
-// What Kafka 4.4's own decoders take at most, whatever the bytes that remain (`MessageUtil`).
+// The limits that Kafka 4.4's decoders enforce regardless of the remaining bytes (`MessageUtil`).
 const MAX_ARRAY_LENGTH: usize = 1_000_000;
 const MAX_TAGGED_FIELDS: usize = 10_000;
 const MAX_STRING_BYTES: usize = i16::MAX as usize;
 
-fn within(length: usize, limit: usize) -> Result<usize, Problem> {
+fn check_limit(length: usize, limit: usize) -> Result<usize, FieldError> {
     if length > limit {
-        return Err(Problem::OverLimit { length, limit });
+        return Err(FieldError::OverLimit { length, limit });
     }
     Ok(length)
 }
 
-/// How much memory the structures of a message may need whose body has so many bytes: sixteen times as many and 4 MiB, but
-/// never more than 256 MiB. Of honest messages few need more than five times their bytes; names of a handful of letters, alone
-/// in their structures, can need twelve.
+/// Returns the memory limit for the decoded structs of a message with this body size: 16 times the
+/// body plus 4 MiB, capped at 256 MiB. Legitimate messages rarely need more than 5 times their
+/// size, although structs that hold only a very short name can need 12 times.
 pub fn decoded_limit_bytes(body_bytes: usize) -> usize {
     const BASE_BYTES: usize = 4 << 20;
     const GROWTH: usize = 16;
@@ -82,30 +90,37 @@ pub fn decoded_limit_bytes(body_bytes: usize) -> usize {
         .min(MAX_BYTES)
 }
 
-/// What an unknown tagged field needs in its map: the first one brings the map's first node.
+/// The memory that an unknown tagged field takes in its `BTreeMap`. The first field also allocates
+/// the map's first node.
 const FIRST_UNKNOWN_TAG_BYTES: usize = 448;
 const NEXT_UNKNOWN_TAG_BYTES: usize = 96;
 
-/// An element of an array of strings or bytes: a handle on the body's memory, which is optional at most.
+/// The memory for one element of a string or bytes array: at most an optional handle to the body's
+/// memory.
 const HANDLE_BYTES: usize = size_of::<Option<bytes::Bytes>>();
 
-/// How many of the bytes are a request of this api and version. What follows it means nothing: Kafka passes over it, and
-/// librdkafka's request for the metadata of all topics (version 9 and later) has three bytes too many.
+/// Validates a request and returns its length. Trailing bytes are ignored, as in Kafka:
+/// librdkafka's Metadata request for all topics (version 9 and later) has three extra bytes.
 pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Error> {
     message(&schema::REQUESTS[api as usize], api, version, body, false)
 }
 
-/// Whether the bytes are a whole answer of this api and version.
+/// Validates that `body` is exactly one response of this API and version.
 pub fn response(api: ApiKey, version: i16, body: &[u8]) -> Result<(), Error> {
     message(&schema::RESPONSES[api as usize], api, version, body, true).map(|_| ())
 }
 
-/// Where in an intact answer of this api and version the lengths of its bytes and records stand, in their order.
-pub(crate) fn places_of_bytes(api: ApiKey, version: i16, body: &[u8]) -> Result<Vec<usize>, Error> {
-    let mut places = Vec::new();
+/// Returns the positions of the length prefixes of all bytes and records fields in a valid
+/// response, in order.
+pub(crate) fn bytes_field_positions(
+    api: ApiKey,
+    version: i16,
+    body: &[u8],
+) -> Result<Vec<usize>, Error> {
+    let mut positions = Vec::new();
     let message = &schema::RESPONSES[api as usize];
-    walk_through(message, version, body, true, Some(&mut places))?;
-    Ok(places)
+    check_body_collecting(message, version, body, true, Some(&mut positions))?;
+    Ok(positions)
 }
 
 fn message(
@@ -113,20 +128,21 @@ fn message(
     api: ApiKey,
     version: i16,
     body: &[u8],
-    is_whole: bool,
+    reject_trailing: bool,
 ) -> Result<usize, Error> {
     if !api.versions().contains(&version) {
         return Err(Error::UnsupportedVersion { api, version });
     }
-    walk(message, version, body, is_whole)
+    check_body(message, version, body, reject_trailing)
 }
 
-/// Whether the bytes are a whole key of the record at this place of the table.
+/// Returns a validator for the key of the group record at index `at` of the schema table.
 pub(crate) fn group_record_key(at: usize, version: i16) -> impl FnOnce(&[u8]) -> Result<(), Error> {
-    move |body| walk(&schema::group_records::KEYS[at], version, body, true).map(drop)
+    move |body| check_body(&schema::group_records::KEYS[at], version, body, true).map(drop)
 }
 
-/// The same of a value, whose versions are 0 to `last`.
+/// Returns a validator for the value of the group record at index `at`, whose versions are 0 to
+/// `last`.
 pub(crate) fn group_record_value(
     at: usize,
     version: i16,
@@ -134,7 +150,7 @@ pub(crate) fn group_record_value(
 ) -> impl FnOnce(&[u8]) -> Result<(), Error> {
     let value = &schema::group_records::VALUES[at];
     move |body| match version {
-        _ if (0..=last).contains(&version) => walk(value, version, body, true).map(drop),
+        _ if (0..=last).contains(&version) => check_body(value, version, body, true).map(drop),
         _ => Err(Error::UnknownRecordVersion {
             message: value.name,
             version,
@@ -143,64 +159,70 @@ pub(crate) fn group_record_value(
     }
 }
 
-fn walk(message: &Message, version: i16, body: &[u8], is_whole: bool) -> Result<usize, Error> {
-    walk_through(message, version, body, is_whole, None)
-}
-
-fn walk_through(
+fn check_body(
     message: &Message,
     version: i16,
     body: &[u8],
-    is_whole: bool,
-    places_of_bytes: Option<&mut Vec<usize>>,
+    reject_trailing: bool,
+) -> Result<usize, Error> {
+    check_body_collecting(message, version, body, reject_trailing, None)
+}
+
+fn check_body_collecting(
+    message: &Message,
+    version: i16,
+    body: &[u8],
+    reject_trailing: bool,
+    bytes_field_positions: Option<&mut Vec<usize>>,
 ) -> Result<usize, Error> {
     let limit = decoded_limit_bytes(body.len());
-    let mut walk = Walk {
+    let mut checker = Checker {
         cursor: Cursor::new(body),
         version,
         is_flexible: version >= message.first_flexible,
         limit,
         budget: limit,
         field: "the body",
-        places_of_bytes,
+        bytes_field_positions,
     };
-    let walked = walk
+    let result = checker
         .fields(message.fields)
-        .and_then(|()| match walk.cursor.remaining() {
-            bytes if bytes > 0 && is_whole => Err(Problem::Trailing(bytes)),
-            _ => Ok(walk.cursor.position()),
+        .and_then(|()| match checker.cursor.remaining() {
+            bytes if bytes > 0 && reject_trailing => Err(FieldError::Trailing(bytes)),
+            _ => Ok(checker.cursor.position()),
         });
-    walked.map_err(|problem| Error::Malformed {
+    result.map_err(|problem| Error::Malformed {
         message: message.name,
         version,
-        field: walk.field,
-        at_byte: walk.cursor.position(),
+        field: checker.field,
+        at_byte: checker.cursor.position(),
         problem,
     })
 }
 
-struct Walk<'a> {
+/// The state of one validation pass over a message body.
+struct Checker<'a> {
     cursor: Cursor<'a>,
     version: i16,
     is_flexible: bool,
     limit: usize,
-    /// What remains of the limit.
+    /// The part of the memory limit that is still unused.
     budget: usize,
-    /// The last that was looked at, for the error.
+    /// The name of the field being checked, for error messages.
     field: &'static str,
-    /// Where those that are met are noted.
-    places_of_bytes: Option<&'a mut Vec<usize>>,
+    /// If set, collects the position of every bytes or records field.
+    bytes_field_positions: Option<&'a mut Vec<usize>>,
 }
 
-/// How many bytes a length has when it is not compact.
+/// The width in bytes of a non-compact length prefix.
 #[derive(Clone, Copy)]
-enum Length {
+enum LengthWidth {
     Two,
     Four,
 }
 
-impl Walk<'_> {
-    fn fields(&mut self, fields: &'static [Field]) -> Result<(), Problem> {
+impl Checker<'_> {
+    fn fields(&mut self, fields: &'static [Field]) -> Result<(), FieldError> {
         for field in fields {
             if field.tag.is_none() && field.is_in(self.version) {
                 self.field(field)?;
@@ -212,7 +234,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn field(&mut self, field: &'static Field) -> Result<(), Problem> {
+    fn field(&mut self, field: &'static Field) -> Result<(), FieldError> {
         self.field = field.name;
         let is_nullable = field.is_nullable_in(self.version);
         if field.is_array {
@@ -222,39 +244,39 @@ impl Walk<'_> {
         }
     }
 
-    fn value(&mut self, kind: Kind, is_nullable: bool) -> Result<(), Problem> {
+    fn value(&mut self, kind: Kind, is_nullable: bool) -> Result<(), FieldError> {
         match kind {
             Kind::Fixed(bytes) => self.cursor.take(bytes).map(drop),
             Kind::String => {
-                let bytes = self.bytes(Length::Two, is_nullable)?;
-                // A compact length could say more.
-                within(bytes.len(), MAX_STRING_BYTES)?;
+                let bytes = self.bytes(LengthWidth::Two, is_nullable)?;
+                // A compact length can encode longer strings than Kafka allows.
+                check_limit(bytes.len(), MAX_STRING_BYTES)?;
                 match std::str::from_utf8(bytes) {
                     Ok(_) => Ok(()),
-                    Err(_) => Err(Problem::NotUtf8),
+                    Err(_) => Err(FieldError::NotUtf8),
                 }
             }
             Kind::Bytes => {
-                if let Some(places) = &mut self.places_of_bytes {
-                    places.push(self.cursor.position());
+                if let Some(positions) = &mut self.bytes_field_positions {
+                    positions.push(self.cursor.position());
                 }
-                self.bytes(Length::Four, is_nullable).map(drop)
+                self.bytes(LengthWidth::Four, is_nullable).map(drop)
             }
             Kind::Structure(structure) if is_nullable => match self.cursor.u8()? as i8 {
                 1 => self.structure(structure),
                 -1 => Ok(()),
-                other => Err(Problem::Presence(other)),
+                other => Err(FieldError::Presence(other)),
             },
             Kind::Structure(structure) => self.structure(structure),
         }
     }
 
-    fn structure(&mut self, structure: &'static Structure) -> Result<(), Problem> {
+    fn structure(&mut self, structure: &'static Structure) -> Result<(), FieldError> {
         self.fields(structure.fields)
     }
 
-    fn array(&mut self, kind: Kind, is_nullable: bool) -> Result<(), Problem> {
-        let Some(count) = self.length(Length::Four, is_nullable)? else {
+    fn array(&mut self, kind: Kind, is_nullable: bool) -> Result<(), FieldError> {
+        let Some(count) = self.length(LengthWidth::Four, is_nullable)? else {
             return Ok(());
         };
         let (min_bytes, decoded_bytes) = match kind {
@@ -270,13 +292,13 @@ impl Walk<'_> {
         let remaining = self.cursor.remaining();
         let needed = count.saturating_mul(min_bytes);
         if needed > remaining {
-            return Err(Problem::LongArray {
+            return Err(FieldError::LongArray {
                 count,
                 min_bytes,
                 remaining,
             });
         }
-        within(count, MAX_ARRAY_LENGTH)?;
+        check_limit(count, MAX_ARRAY_LENGTH)?;
         self.charge(count.saturating_mul(decoded_bytes))?;
         if let Kind::Fixed(_) = kind {
             return self.cursor.take(needed).map(drop);
@@ -287,14 +309,18 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn bytes(&mut self, width: Length, is_nullable: bool) -> Result<&[u8], Problem> {
+    fn bytes(&mut self, width: LengthWidth, is_nullable: bool) -> Result<&[u8], FieldError> {
         match self.length(width, is_nullable)? {
             Some(length) => self.cursor.take(length),
             None => Ok(&[]),
         }
     }
 
-    fn length(&mut self, width: Length, is_nullable: bool) -> Result<Option<usize>, Problem> {
+    fn length(
+        &mut self,
+        width: LengthWidth,
+        is_nullable: bool,
+    ) -> Result<Option<usize>, FieldError> {
         let length = if self.is_flexible {
             self.cursor
                 .varint()?
@@ -302,37 +328,37 @@ impl Walk<'_> {
                 .map(|length| length as usize)
         } else {
             let length = match width {
-                Length::Two => i32::from(self.cursor.i16()?),
-                Length::Four => self.cursor.i32()?,
+                LengthWidth::Two => i32::from(self.cursor.i16()?),
+                LengthWidth::Four => self.cursor.i32()?,
             };
             match usize::try_from(length) {
                 Ok(length) => Some(length),
                 Err(_) if length == -1 => None,
-                Err(_) => return Err(Problem::NegativeLength(length)),
+                Err(_) => return Err(FieldError::NegativeLength(length)),
             }
         };
         match length {
-            None if !is_nullable => Err(Problem::Null),
+            None if !is_nullable => Err(FieldError::Null),
             length => Ok(length),
         }
     }
 
-    fn tagged_fields(&mut self, fields: &'static [Field]) -> Result<(), Problem> {
+    fn tagged_fields(&mut self, fields: &'static [Field]) -> Result<(), FieldError> {
         const FIELD: &str = "the tagged fields";
         self.field = FIELD;
-        let mut before = None;
+        let mut previous_tag = None;
         let mut unknown_bytes = FIRST_UNKNOWN_TAG_BYTES;
-        let count = within(self.cursor.varint()? as usize, MAX_TAGGED_FIELDS)?;
+        let count = check_limit(self.cursor.varint()? as usize, MAX_TAGGED_FIELDS)?;
         for _ in 0..count {
             self.field = FIELD;
             let tag = self.cursor.varint()?;
-            if before.is_some_and(|before| tag <= before) {
-                return Err(Problem::TagOrder(tag));
+            if previous_tag.is_some_and(|previous_tag| tag <= previous_tag) {
+                return Err(FieldError::TagOrder(tag));
             }
-            before = Some(tag);
-            // The decoders keep tags as signed integers.
+            previous_tag = Some(tag);
+            // The decoders store tags as signed integers.
             if tag > i32::MAX as u32 {
-                return Err(Problem::TagRange(tag));
+                return Err(FieldError::TagRange(tag));
             }
             let size = self.cursor.varint()? as usize;
             match fields.iter().find(|field| field.tag == Some(tag)) {
@@ -352,10 +378,10 @@ impl Walk<'_> {
         field: &'static Field,
         tag: u32,
         size: usize,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), FieldError> {
         self.field = field.name;
         if !field.is_in(self.version) {
-            return Err(Problem::TagVersion(tag));
+            return Err(FieldError::TagVersion(tag));
         }
         let outer = self.cursor.narrow(size)?;
         self.field(field)?;
@@ -363,18 +389,18 @@ impl Walk<'_> {
             0 => self.cursor.widen(outer),
             bytes => {
                 self.field = field.name;
-                return Err(Problem::TagSize(bytes));
+                return Err(FieldError::TagSize(bytes));
             }
         }
         Ok(())
     }
 
-    fn charge(&mut self, bytes: usize) -> Result<(), Problem> {
+    fn charge(&mut self, bytes: usize) -> Result<(), FieldError> {
         let limit = self.limit;
         self.budget = self
             .budget
             .checked_sub(bytes)
-            .ok_or(Problem::Memory { limit })?;
+            .ok_or(FieldError::Memory { limit })?;
         Ok(())
     }
 }

@@ -1,7 +1,8 @@
-//! Kafka's schema as tables: what the checker walks along. `build/checker.rs` makes them of `schema/`.
+//! Kafka's message schemas as static tables for the checker. `build/checker.rs` generates them from
+//! `schema/`.
 
 pub struct Message {
-    /// As Kafka names it: `MetadataRequest`.
+    /// Kafka's name for the message, such as `MetadataRequest`.
     pub name: &'static str,
     pub first_flexible: i16,
     pub fields: &'static [Field],
@@ -12,30 +13,30 @@ pub struct Field {
     pub kind: Kind,
     pub is_array: bool,
     pub versions: Versions,
-    /// The versions in which it may be null.
+    /// The versions in which the field may be null.
     pub null: Versions,
-    /// A tagged field has its tag in all its versions.
+    /// The tag of a tagged field, which is the same in all of its versions.
     pub tag: Option<u32>,
 }
 
-/// From the first to the last, both included; none where the last is less.
+/// An inclusive `(first, last)` range of versions. It is empty if `last < first`.
 pub type Versions = (i16, i16);
 
 #[derive(Clone, Copy)]
 pub enum Kind {
-    /// A number, a boolean or an id of so many bytes.
+    /// A number, boolean or UUID of this many bytes.
     Fixed(usize),
     String,
-    /// Records, too: what is in them is not looked at here.
+    /// A bytes or records field. The checker does not inspect its contents.
     Bytes,
     Structure(&'static Structure),
 }
 
 pub struct Structure {
     pub fields: &'static [Field],
-    /// By version: the bytes that one has at least.
+    /// The minimum encoded size, indexed by version.
     pub min_bytes: &'static [usize],
-    /// The bytes that one has in memory, without what its fields point to.
+    /// The size of the decoded struct, excluding heap memory that its fields own.
     pub decoded_bytes: usize,
 }
 

@@ -1,4 +1,5 @@
-//! Decompression a buffer at a time: what is read and forgotten need not lie in memory at once.
+//! Streaming decompression, so that a caller can scan the output without holding all of it in
+//! memory.
 
 use super::{Compression, Error, snappy};
 use flate2::read::MultiGzDecoder;
@@ -6,34 +7,35 @@ use lz4_flex::frame::FrameDecoder;
 use std::io::{self, Read};
 use zstd::zstd_safe;
 
-/// Gzip's window and the tables of its decoder.
+/// The memory for gzip's window and decoder tables.
 const GZIP_BYTES: usize = 64 << 10;
-/// Zstd's tables, and the blocks at both ends of its window.
+/// The memory for zstd's tables and for its input and output blocks, in addition to the window.
 const ZSTD_BYTES: usize = 512 << 10;
-/// Where a frame does not begin as frames do, its window may be as large as that of the highest common level.
+/// The window size assumed when a frame has no recognizable header. It is the window of the highest
+/// commonly used level.
 const ZSTD_WINDOW_BYTES: usize = 8 << 20;
 const ZSTD_WINDOW_LOGS: std::ops::RangeInclusive<u32> = 10..=27;
 
-/// Why a codec gave up; [`Decoder`] adds which codec and how many bytes.
-pub(super) enum Fault {
+/// A codec failure. [`Decoder`] converts it to an [`Error`] that adds the codec name and sizes.
+pub(super) enum CodecError {
     TooLarge,
     Malformed(String),
 }
 
-impl From<io::Error> for Fault {
-    fn from(error: io::Error) -> Fault {
-        Fault::Malformed(error.to_string())
+impl From<io::Error> for CodecError {
+    fn from(error: io::Error) -> CodecError {
+        CodecError::Malformed(error.to_string())
     }
 }
 
-impl From<snap::Error> for Fault {
-    fn from(error: snap::Error) -> Fault {
-        Fault::Malformed(error.to_string())
+impl From<snap::Error> for CodecError {
+    fn from(error: snap::Error) -> CodecError {
+        CodecError::Malformed(error.to_string())
     }
 }
 
-impl Fault {
-    pub(super) fn of(
+impl CodecError {
+    pub(super) fn into_error(
         self,
         codec: Compression,
         compressed_bytes: usize,
@@ -41,12 +43,12 @@ impl Fault {
     ) -> Error {
         let codec = codec.name();
         match self {
-            Fault::TooLarge => Error::TooLarge {
+            CodecError::TooLarge => Error::TooLarge {
                 codec,
                 compressed_bytes,
                 limit_bytes,
             },
-            Fault::Malformed(reason) => Error::Malformed {
+            CodecError::Malformed(reason) => Error::Malformed {
                 codec,
                 compressed_bytes,
                 reason,
@@ -55,12 +57,12 @@ impl Fault {
     }
 }
 
-/// Gives at most `limit_bytes` in all; more is an error.
+/// A streaming decompressor that fails if its total output would exceed `limit_bytes`.
 pub struct Decoder<'a> {
     codec: Compression,
     compressed_bytes: usize,
     limit_bytes: usize,
-    given_bytes: usize,
+    output_bytes: usize,
     stream: Stream<'a>,
 }
 
@@ -68,32 +70,33 @@ enum Stream<'a> {
     Plain(&'a [u8]),
     Gzip(Box<MultiGzDecoder<&'a [u8]>>),
     Snappy(Box<snappy::Reader<'a>>),
-    Lz4(Box<FrameDecoder<Source<'a>>>),
+    Lz4(Box<FrameDecoder<EofTracker<'a>>>),
     Zstd(Box<zstd::Decoder<'static, &'a [u8]>>),
 }
 
-/// What a [`Decoder`] of these bytes will hold in memory, at the most.
+/// Returns an upper bound on the memory that a [`Decoder`] needs for this input.
 pub fn decoder_memory_bytes(codec: Compression, bytes: &[u8]) -> usize {
     match codec {
         Compression::None => 0,
         Compression::Gzip => GZIP_BYTES,
         Compression::Snappy => snappy::Reader::memory_bytes(bytes),
-        // A compressed block, two decompressed ones, and the bytes that they refer back to.
+        // One compressed block, two decompressed blocks, and the 64 KiB back-reference window.
         Compression::Lz4 => 3 * lz4_block_bytes(bytes) + (64 << 10),
         Compression::Zstd => zstd_window_bytes(bytes).saturating_add(ZSTD_BYTES),
     }
 }
 
-/// From the frame's descriptor, which follows four bytes of magic and one of flags.
+/// Reads the maximum block size from the frame descriptor, which follows the four magic bytes and
+/// one flags byte.
 fn lz4_block_bytes(bytes: &[u8]) -> usize {
     match bytes.get(5).map(|descriptor| descriptor >> 4 & 7) {
         Some(size @ 4..=7) => 1 << (2 * size + 8),
-        // The old format of frames has none; its blocks have this size.
+        // The legacy frame format has no descriptor and uses 8 MiB blocks.
         _ => 8 << 20,
     }
 }
 
-/// RFC 8878, 3.1.1.1: how far back the first frame refers.
+/// Returns the window size of the first frame (RFC 8878, section 3.1.1.1).
 fn zstd_window_bytes(bytes: &[u8]) -> usize {
     const MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
     const SINGLE_SEGMENT: u8 = 1 << 5;
@@ -124,40 +127,41 @@ impl<'a> Decoder<'a> {
             codec,
             compressed_bytes: bytes.len(),
             limit_bytes,
-            given_bytes: 0,
+            output_bytes: 0,
             stream: Stream::Plain(bytes),
         };
         decoder.stream = match codec {
             Compression::None => Stream::Plain(bytes),
             Compression::Gzip => Stream::Gzip(Box::new(MultiGzDecoder::new(bytes))),
             Compression::Snappy => Stream::Snappy(Box::new(snappy::Reader::new(bytes))),
-            Compression::Lz4 => Stream::Lz4(Box::new(FrameDecoder::new(Source {
+            Compression::Lz4 => Stream::Lz4(Box::new(FrameDecoder::new(EofTracker {
                 bytes,
-                starved: false,
+                hit_eof: false,
             }))),
             Compression::Zstd => {
-                zstd_stream(bytes, limit_bytes).map_err(|why| decoder.error(why))?
+                zstd_stream(bytes, limit_bytes).map_err(|cause| decoder.error(cause))?
             }
         };
         Ok(decoder)
     }
 
-    /// Puts what comes next into the front of `out`; 0 is the end, where `out` is not empty.
+    /// Decompresses into the front of `out` and returns the number of bytes written. If `out` is
+    /// not empty, 0 means the end of the stream.
     pub fn fill(&mut self, out: &mut [u8]) -> Result<usize, Error> {
-        let left = self.limit_bytes - self.given_bytes;
-        let given = self
+        let remaining = self.limit_bytes - self.output_bytes;
+        let written = self
             .stream
-            .read(out, left)
-            .and_then(|given| match given <= left {
-                true => Ok(given),
-                false => Err(Fault::TooLarge),
+            .read(out, remaining)
+            .and_then(|written| match written <= remaining {
+                true => Ok(written),
+                false => Err(CodecError::TooLarge),
             })
-            .map_err(|fault| self.error(fault))?;
-        self.given_bytes += given;
-        Ok(given)
+            .map_err(|cause| self.error(cause))?;
+        self.output_bytes += written;
+        Ok(written)
     }
 
-    /// All that is left.
+    /// Decompresses all remaining input.
     pub(super) fn read_all(mut self) -> Result<Vec<u8>, Error> {
         const STEP: usize = 16 << 10;
         let mut out = Vec::new();
@@ -168,67 +172,74 @@ impl<'a> Decoder<'a> {
             }
             match self.fill(&mut out[end..])? {
                 0 => break,
-                given => end += given,
+                written => end += written,
             }
         }
         out.truncate(end);
         Ok(out)
     }
 
-    fn error(&self, fault: Fault) -> Error {
-        fault.of(self.codec, self.compressed_bytes, self.limit_bytes)
+    fn error(&self, cause: CodecError) -> Error {
+        cause.into_error(self.codec, self.compressed_bytes, self.limit_bytes)
     }
 }
 
 impl Stream<'_> {
-    fn read(&mut self, out: &mut [u8], left: usize) -> Result<usize, Fault> {
+    fn read(&mut self, out: &mut [u8], remaining: usize) -> Result<usize, CodecError> {
         Ok(match self {
             Stream::Plain(bytes) => bytes.read(out)?,
             Stream::Gzip(stream) => stream.read(out)?,
-            Stream::Snappy(stream) => stream.read(out, left)?,
+            Stream::Snappy(stream) => stream.read(out, remaining)?,
             Stream::Lz4(stream) => lz4_read(stream, out)?,
             Stream::Zstd(stream) => stream.read(out)?,
         })
     }
 }
 
-/// One frame and nothing after it, as Java's clients read it.
-fn lz4_read(stream: &mut FrameDecoder<Source<'_>>, out: &mut [u8]) -> Result<usize, Fault> {
-    let given = stream.read(out)?;
-    if given == 0 && !out.is_empty() {
+/// Reads exactly one lz4 frame and rejects trailing bytes, as the Java clients do.
+fn lz4_read(
+    stream: &mut FrameDecoder<EofTracker<'_>>,
+    out: &mut [u8],
+) -> Result<usize, CodecError> {
+    let written = stream.read(out)?;
+    if written == 0 && !out.is_empty() {
         let source = stream.get_ref();
-        // The decoder takes a missing end mark for the end of the frame, but only then does it ask for bytes beyond the last.
-        if source.starved {
-            return Err(Fault::Malformed("the frame has no end".into()));
+        // The decoder treats a missing end mark as the end of the frame. That is the only case in
+        // which it reads past the end of the input, so detect it that way.
+        if source.hit_eof {
+            return Err(CodecError::Malformed("the frame has no end mark".into()));
         }
         if !source.bytes.is_empty() {
-            let stray = source.bytes.len();
-            return Err(Fault::Malformed(format!("{stray} bytes follow the frame")));
+            let trailing = source.bytes.len();
+            return Err(CodecError::Malformed(format!(
+                "{trailing} unexpected bytes follow the frame"
+            )));
         }
     }
-    Ok(given)
+    Ok(written)
 }
 
-/// Remembers whether it was asked for more than there was.
-struct Source<'a> {
+/// A slice reader that records whether a read hit the end of the input.
+struct EofTracker<'a> {
     bytes: &'a [u8],
-    starved: bool,
+    hit_eof: bool,
 }
 
-impl Read for Source<'_> {
+impl Read for EofTracker<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.bytes.read(out)?;
-        self.starved |= read == 0 && !out.is_empty();
+        self.hit_eof |= read == 0 && !out.is_empty();
         Ok(read)
     }
 }
 
-/// The window that the first frame claims is allocated and no larger one: up to 128 MiB, which the highest level uses.
-fn zstd_stream(bytes: &[u8], limit_bytes: usize) -> Result<Stream<'_>, Fault> {
+/// Creates a zstd stream whose window is limited to the size that the first frame declares, up to
+/// the 128 MiB that the highest level uses.
+fn zstd_stream(bytes: &[u8], limit_bytes: usize) -> Result<Stream<'_>, CodecError> {
     if let Ok(Some(size)) = zstd_safe::get_frame_content_size(bytes)
         && size > limit_bytes as u64
     {
-        return Err(Fault::TooLarge);
+        return Err(CodecError::TooLarge);
     }
     let mut decoder = zstd::Decoder::with_buffer(bytes)?;
     let log = zstd_window_bytes(bytes).next_power_of_two().ilog2();
@@ -236,25 +247,27 @@ fn zstd_stream(bytes: &[u8], limit_bytes: usize) -> Result<Stream<'_>, Fault> {
     Ok(Stream::Zstd(Box::new(decoder)))
 }
 
-/// In one call rather than as a stream where all of it is wanted: a stream has a window beside its output.
-pub(super) fn zstd_decompress(bytes: &[u8], limit_bytes: usize) -> Result<Vec<u8>, Fault> {
-    /// What zstd says when the output does not fit: the only error after which a larger buffer can help.
-    const NO_ROOM: &str = "Destination buffer is too small";
-    const FIRST_GUESS: usize = 64 << 10;
+/// Decompresses in a single call. When the caller needs all of the output, this saves the window
+/// that a stream would allocate in addition.
+pub(super) fn zstd_decompress(bytes: &[u8], limit_bytes: usize) -> Result<Vec<u8>, CodecError> {
+    /// The zstd error for an output buffer that is too small. It is the only error that a larger
+    /// buffer can fix.
+    const BUFFER_TOO_SMALL: &str = "Destination buffer is too small";
+    const INITIAL_CAPACITY: usize = 64 << 10;
     let mut capacity = match zstd_safe::get_frame_content_size(bytes) {
         Ok(Some(size)) => usize::try_from(size).unwrap_or(usize::MAX),
-        // What a stream wrote does not say its size.
+        // A frame written by a streaming encoder does not declare its content size.
         Ok(None) => bytes
             .len()
             .saturating_mul(4)
-            .clamp(FIRST_GUESS.min(limit_bytes), limit_bytes),
-        Err(error) => return Err(Fault::Malformed(error.to_string())),
+            .clamp(INITIAL_CAPACITY.min(limit_bytes), limit_bytes),
+        Err(error) => return Err(CodecError::Malformed(error.to_string())),
     };
     if capacity > limit_bytes {
-        return Err(Fault::TooLarge);
+        return Err(CodecError::TooLarge);
     }
     let mut context = zstd_safe::DCtx::try_create()
-        .ok_or_else(|| Fault::Malformed("no memory for a decompression context".into()))?;
+        .ok_or_else(|| CodecError::Malformed("cannot allocate a decompression context".into()))?;
     loop {
         let mut out = Vec::with_capacity(capacity);
         match context
@@ -262,9 +275,9 @@ pub(super) fn zstd_decompress(bytes: &[u8], limit_bytes: usize) -> Result<Vec<u8
             .map_err(zstd_safe::get_error_name)
         {
             Ok(_) => return Ok(out),
-            Err(NO_ROOM) if capacity >= limit_bytes => return Err(Fault::TooLarge),
-            Err(NO_ROOM) => capacity = capacity.saturating_mul(4).clamp(1, limit_bytes),
-            Err(reason) => return Err(Fault::Malformed(reason.into())),
+            Err(BUFFER_TOO_SMALL) if capacity >= limit_bytes => return Err(CodecError::TooLarge),
+            Err(BUFFER_TOO_SMALL) => capacity = capacity.saturating_mul(4).clamp(1, limit_bytes),
+            Err(reason) => return Err(CodecError::Malformed(reason.into())),
         }
     }
 }

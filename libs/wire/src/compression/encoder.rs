@@ -1,12 +1,12 @@
-//! Compression a buffer at a time, at the level that is asked for.
+//! Streaming compression at a configurable level.
 
 use super::{Compression, snappy};
 use flate2::write::GzEncoder;
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 use std::io::{self, Write};
 
-/// A codec, and how hard it tries by its own scale: gzip from 1 to 9, lz4 from 1 to 17, zstd up to 22. Without a level, as
-/// its default is.
+/// A compression type and level. Levels are 1 to 9 for gzip, 1 to 17 for lz4, and up to 22 for
+/// zstd. `None` selects the codec's default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Codec {
     pub compression: Compression,
@@ -22,10 +22,10 @@ impl From<Compression> for Codec {
     }
 }
 
-/// Kafka's default for lz4 is another compressor than the one with levels.
+/// At this default level, Kafka uses the fast lz4 compressor instead of the high-compression one.
 const LZ4_DEFAULT_LEVEL: i32 = 9;
 
-/// Writes what it is given compressed; whole only after [`Encoder::finish`].
+/// A compressing writer. The output is complete only after [`Encoder::finish`].
 pub struct Encoder<W: Write>(Stream<W>);
 
 enum Stream<W: Write> {
@@ -38,7 +38,8 @@ enum Stream<W: Write> {
 }
 
 impl<W: Write> Encoder<W> {
-    /// For exactly `bytes` of input: zstd takes memory for as much as there is, and says in its frame how much that was.
+    /// Creates an encoder for exactly `bytes` bytes of input. Zstd uses that size to limit its
+    /// memory and records it in the frame.
     pub fn new(codec: Codec, bytes: usize, out: W) -> io::Result<Encoder<W>> {
         Ok(Encoder(match codec.compression {
             Compression::None => Stream::Plain(out),
@@ -71,8 +72,8 @@ impl<W: Write> Encoder<W> {
             Stream::Snappy(encoder) => encoder.finish(),
             Stream::Lz4(encoder) => Ok(encoder.finish()?),
             Stream::Lz4High(encoder) => {
-                let (out, ended) = encoder.finish();
-                ended.map(|()| out)
+                let (out, result) = encoder.finish();
+                result.map(|()| out)
             }
             Stream::Zstd(encoder) => encoder.finish(),
         }
@@ -103,7 +104,7 @@ impl<W: Write> Write for Encoder<W> {
     }
 }
 
-/// Java's clients read independent blocks only, and write 64 KiB ones.
+/// The Java clients can read only independent blocks, and write blocks of 64 KiB.
 fn lz4<W: Write>(out: W) -> FrameEncoder<W> {
     let frame = FrameInfo::new()
         .block_mode(BlockMode::Independent)

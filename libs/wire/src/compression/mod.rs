@@ -1,8 +1,8 @@
-//! The codecs of a batch's records section, framed as Kafka's clients frame them.
+//! Compression codecs for a batch's records section, with the framing that Kafka's clients use.
 //!
-//! Decompression never yields, nor allocates, more than its caller's limit (and a codec's own fixed tables): a few kilobytes
-//! on the wire can claim to be gigabytes. [`Decoder`] yields a buffer at a time, and [`decoder_memory_bytes`] says beforehand
-//! what it will hold.
+//! A few kilobytes of input can expand to gigabytes, so decompression never returns or allocates
+//! more than the caller's limit, apart from a codec's fixed tables. [`Decoder`] streams the output
+//! one buffer at a time, and [`decoder_memory_bytes`] reports its memory use in advance.
 
 mod decoder;
 mod encoder;
@@ -25,7 +25,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// From the three low bits of a batch's attributes.
+    /// Decodes the three low bits of a batch's attributes.
     pub fn from_bits(bits: u8) -> Option<Compression> {
         Some(match bits {
             0 => Compression::None,
@@ -47,7 +47,7 @@ impl Compression {
         }
     }
 
-    /// Kafka's name for it, as in `compression.type`.
+    /// Returns the name that Kafka uses in `compression.type`.
     pub fn name(self) -> &'static str {
         match self {
             Compression::None => "none",
@@ -83,14 +83,15 @@ pub enum Error {
     },
 }
 
-/// At most `limit_bytes` of output. Uncompressed input is handed back as it is, under the same limit.
+/// Decompresses `bytes`, failing if the output exceeds `limit_bytes`. Uncompressed input is
+/// returned unchanged, subject to the same limit.
 pub fn decompress(codec: Compression, bytes: &Bytes, limit_bytes: usize) -> Result<Bytes, Error> {
     let decoder = match codec {
         Compression::None if bytes.len() <= limit_bytes => return Ok(bytes.clone()),
         Compression::Zstd => {
             return decoder::zstd_decompress(bytes, limit_bytes)
                 .map(Bytes::from)
-                .map_err(|fault| fault.of(codec, bytes.len(), limit_bytes));
+                .map_err(|fault| fault.into_error(codec, bytes.len(), limit_bytes));
         }
         _ => Decoder::new(codec, bytes, limit_bytes)?,
     };
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn every_codec_keeps_its_bits() {
+    fn codec_bits_round_trip() {
         for codec in CODECS {
             assert_eq!(Compression::from_bits(codec.bits()), Some(codec));
         }
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_exact() {
+    fn decompression_limit_is_exact() {
         let data = vec![7; 100_000];
         for codec in CODECS {
             let packed = Bytes::from(compress(codec, &data).unwrap());
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_does_not_say_its_size_grows_up_to_the_limit() {
+    fn zstd_frame_without_content_size_respects_the_limit() {
         let data = vec![7; 3 << 20];
         let mut encoder = zstd::Encoder::new(Vec::new(), 3).unwrap();
         encoder.write_all(&data).unwrap();
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gibibyte_of_zeros_is_refused_at_the_limit() {
+    fn decompression_bomb_is_rejected_at_the_limit() {
         const LIMIT: usize = 1 << 20;
         let chunk = vec![0; 1 << 20];
         let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -204,7 +205,7 @@ mod tests {
             (Compression::Snappy, snappy),
         ] {
             assert!(bomb.len() < 64 << 20, "{}: {}", codec.name(), bomb.len());
-            let streamed = stepwise(codec, &bomb, LIMIT, 1 << 10);
+            let streamed = decompress_in_steps(codec, &bomb, LIMIT, 1 << 10);
             assert!(
                 matches!(streamed, Err(Error::TooLarge { .. })),
                 "{}",
@@ -220,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_snappy_block_that_claims_a_gibibyte_allocates_nothing() {
-        // The length 2^30 as snappy writes it, then one literal byte.
+        // The length 2^30 as a snappy varint, followed by one literal byte.
         let block = Bytes::from_static(&[0x80, 0x80, 0x80, 0x80, 0x04, 0x00, 0x61]);
         assert!(matches!(
             decompress(Compression::Snappy, &block, usize::MAX),
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn an_lz4_frame_is_refused_without_its_end_and_with_more_after_it() {
+    fn lz4_frame_with_missing_end_mark_or_trailing_bytes_is_rejected() {
         let mut packed = compress(Compression::Lz4, &[7; 1000]).unwrap();
         packed.push(0);
         let more = Bytes::from(packed);
@@ -257,8 +258,8 @@ mod tests {
         assert!(decompress(Compression::Lz4, &less, 1000).is_err());
     }
 
-    /// All that a decoder gives, `step` bytes at a time.
-    fn stepwise(
+    /// Decompresses all of `bytes` with a [`Decoder`], `step` bytes at a time.
+    fn decompress_in_steps(
         codec: Compression,
         bytes: &[u8],
         limit_bytes: usize,
@@ -275,8 +276,8 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_obeyed_and_read_by_everyone() {
-        // Words in an order that does not repeat: what a match finder has to search for.
+    fn compression_levels_take_effect_and_round_trip() {
+        // Words in pseudo-random order, so that a more thorough match search compresses better.
         let mut state = 1_u32;
         let mut data = Vec::new();
         while data.len() < 200_000 {
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_decoder_takes_is_known_from_the_first_bytes() {
+    fn decoder_memory_is_derived_from_the_frame_header() {
         let zeros = vec![0; 300_000];
         let packed = |codec| compress(codec, &zeros).unwrap();
         let memory = |codec, bytes: &[u8]| decoder_memory_bytes(codec, bytes);
@@ -349,32 +350,32 @@ mod tests {
             memory(Compression::Zstd, &stream),
             (128 << 20) + (512 << 10)
         );
-        assert!(stepwise(Compression::Zstd, &stream, 300_000, 100).unwrap() == zeros);
+        assert!(decompress_in_steps(Compression::Zstd, &stream, 300_000, 100).unwrap() == zeros);
     }
 
     #[test]
-    fn a_later_frame_has_no_larger_window_than_the_first() {
+    fn later_zstd_frame_with_a_larger_window_is_rejected() {
         let frame = |level| {
             let mut stream = zstd::Encoder::new(Vec::new(), level).unwrap();
             stream.write_all(&vec![0; 100_000]).unwrap();
             stream.finish().unwrap()
         };
-        let alike = [frame(3), frame(3)].concat();
+        let same_window = [frame(3), frame(3)].concat();
         assert_eq!(
-            stepwise(Compression::Zstd, &alike, 200_000, 1000)
+            decompress_in_steps(Compression::Zstd, &same_window, 200_000, 1000)
                 .unwrap()
                 .len(),
             200_000
         );
         let larger = [frame(3), frame(22)].concat();
         assert!(matches!(
-            stepwise(Compression::Zstd, &larger, 200_000, 1000),
+            decompress_in_steps(Compression::Zstd, &larger, 200_000, 1000),
             Err(Error::Malformed { .. })
         ));
     }
 
     #[test]
-    fn nothing_compresses_to_something_and_back() {
+    fn empty_input_round_trips() {
         for codec in CODECS {
             let packed = Bytes::from(compress(codec, &[]).unwrap());
             assert_eq!(
@@ -388,13 +389,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_compressed_is_decompressed(data in prop::collection::vec(0u8..4, 0..5000)) {
+        fn compression_round_trips(data in prop::collection::vec(0u8..4, 0..5000)) {
             for codec in CODECS {
                 let packed = Bytes::from(compress(codec, &data).unwrap());
                 prop_assert_eq!(&decompress(codec, &packed, data.len()).unwrap()[..], &data[..]);
-                prop_assert_eq!(&stepwise(codec, &packed, data.len(), 7).unwrap()[..], &data[..]);
+                prop_assert_eq!(&decompress_in_steps(codec, &packed, data.len(), 7).unwrap()[..], &data[..]);
                 if !data.is_empty() {
-                    let less = stepwise(codec, &packed, data.len() - 1, 7);
+                    let less = decompress_in_steps(codec, &packed, data.len() - 1, 7);
                     let is_too_large = matches!(less, Err(Error::TooLarge { .. }));
                     prop_assert!(is_too_large, "{}", codec.name());
                 }
@@ -402,11 +403,12 @@ mod tests {
         }
 
         #[test]
-        fn a_cut_anywhere_is_noticed(data in prop::collection::vec(any::<u8>(), 1..300)) {
+        fn truncated_input_is_detected(data in prop::collection::vec(any::<u8>(), 1..300)) {
             for codec in CODECS.into_iter().skip(1) {
                 let packed = Bytes::from(compress(codec, &data).unwrap());
                 for len in 0..packed.len() {
-                    // A framed snappy stream has no end: cut between blocks it is whole, and the record count tells.
+                    // Framed snappy has no end mark, so a stream truncated between blocks is valid.
+                    // The batch's record count detects that case.
                     let cut = decompress(codec, &packed.slice(..len), data.len());
                     prop_assert!(cut.is_err() || cut.unwrap().len() < data.len(), "{} cut at {}", codec.name(), len);
                 }
@@ -414,10 +416,10 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_survived(data in prop::collection::vec(any::<u8>(), 0..300), bits in 0u8..5) {
+        fn arbitrary_bytes_never_panic(data in prop::collection::vec(any::<u8>(), 0..300), bits in 0u8..5) {
             let codec = Compression::from_bits(bits).unwrap();
             decoder_memory_bytes(codec, &data);
-            if let Ok(out) = stepwise(codec, &data, 1000, 64) {
+            if let Ok(out) = decompress_in_steps(codec, &data, 1000, 64) {
                 prop_assert!(out.len() <= 1000);
             }
             if let Ok(out) = decompress(codec, &Bytes::from(data), 1000) {

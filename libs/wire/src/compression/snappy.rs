@@ -1,24 +1,25 @@
-//! Java's clients write snappy-java's framing: a header, then blocks, each a big-endian length and raw snappy. Others write
-//! one raw block. Both are read.
+//! Snappy compression. The Java clients use snappy-java's framing: a header followed by blocks,
+//! each a big-endian length and raw snappy data. Other clients write a single raw block. The reader
+//! accepts both.
 
-use super::decoder::Fault;
+use super::decoder::CodecError;
 use std::io::{self, Write};
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
-/// Version 1, readable by version 1.
+/// The format version and the minimum compatible version, both 1.
 const VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
-const BLOCK: usize = 32 << 10;
-/// A snappy element of three bytes yields at most 64.
+const BLOCK_BYTES: usize = 32 << 10;
+/// An upper bound on the expansion ratio: a 3-byte snappy element yields at most 64 bytes.
 const MAX_RATIO: usize = 32;
 
-/// A block is decompressed whole: that is how snappy works.
+/// Decompresses one whole block at a time, because snappy cannot decompress part of a block.
 pub(super) struct Reader<'a> {
     all: &'a [u8],
     rest: &'a [u8],
     is_framed: bool,
     decoder: snap::raw::Decoder,
     block: Vec<u8>,
-    /// How much of the block was given.
+    /// The number of bytes of `block` already returned.
     at: usize,
 }
 
@@ -34,47 +35,48 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What the largest block may take; the first block that cannot be is the last that is looked at.
+    /// Returns the decompressed size of the largest block. Stops at the first invalid block.
     pub(super) fn memory_bytes(bytes: &'a [u8]) -> usize {
         let mut reader = Reader::new(bytes);
-        let mut most = 0;
+        let mut largest = 0;
         while let Ok(Some(block)) = reader.next_block() {
-            match claimed(block) {
-                Ok(bytes) => most = most.max(bytes),
+            match declared_size(block) {
+                Ok(bytes) => largest = largest.max(bytes),
                 Err(_) => break,
             }
         }
-        most
+        largest
     }
 
-    /// Fills `out` from the front as far as one block goes; `left` is what may come in all.
-    pub(super) fn read(&mut self, out: &mut [u8], left: usize) -> Result<usize, Fault> {
+    /// Copies from at most one block into the front of `out`. `remaining` is the remaining output
+    /// limit.
+    pub(super) fn read(&mut self, out: &mut [u8], remaining: usize) -> Result<usize, CodecError> {
         while self.at == self.block.len() {
             let Some(block) = self.next_block()? else {
                 return Ok(0);
             };
-            let bytes = claimed(block)?;
-            if bytes > left {
-                return Err(Fault::TooLarge);
+            let bytes = declared_size(block)?;
+            if bytes > remaining {
+                return Err(CodecError::TooLarge);
             }
             self.block.resize(bytes, 0);
             self.at = 0;
             self.decoder.decompress(block, &mut self.block)?;
         }
-        let given = out.len().min(self.block.len() - self.at);
-        out[..given].copy_from_slice(&self.block[self.at..self.at + given]);
-        self.at += given;
-        Ok(given)
+        let copied = out.len().min(self.block.len() - self.at);
+        out[..copied].copy_from_slice(&self.block[self.at..self.at + copied]);
+        self.at += copied;
+        Ok(copied)
     }
 
-    fn next_block(&mut self) -> Result<Option<&'a [u8]>, Fault> {
+    fn next_block(&mut self) -> Result<Option<&'a [u8]>, CodecError> {
         if self.rest.is_empty() {
             return Ok(None);
         }
         if !self.is_framed {
             return Ok(Some(std::mem::take(&mut self.rest)));
         }
-        // Streams that were concatenated have a header in the middle.
+        // Concatenated streams repeat the header between blocks.
         while let Some(after) = self.rest.strip_prefix(&MAGIC) {
             let after = after.get(VERSIONS.len()..);
             self.rest = after.ok_or_else(|| self.truncated())?;
@@ -93,31 +95,31 @@ impl<'a> Reader<'a> {
         Ok(Some(block))
     }
 
-    fn truncated(&self) -> Fault {
+    fn truncated(&self) -> CodecError {
         let at = self.all.len() - self.rest.len();
-        Fault::Malformed(format!("the bytes end inside the block at {at}"))
+        CodecError::Malformed(format!("the input is truncated in the block at byte {at}"))
     }
 }
 
-/// What a block says it holds, if it can.
-fn claimed(block: &[u8]) -> Result<usize, Fault> {
-    let claimed = snap::raw::decompress_len(block)?;
-    if claimed > block.len().saturating_mul(MAX_RATIO) {
-        return Err(Fault::Malformed(format!(
-            "a block of {} bytes claims to hold {claimed}",
+/// Returns the decompressed size that a block declares, or an error if that size is impossible.
+fn declared_size(block: &[u8]) -> Result<usize, CodecError> {
+    let declared = snap::raw::decompress_len(block)?;
+    if declared > block.len().saturating_mul(MAX_RATIO) {
+        return Err(CodecError::Malformed(format!(
+            "a block of {} bytes declares an impossible decompressed size of {declared} bytes",
             block.len()
         )));
     }
-    Ok(claimed)
+    Ok(declared)
 }
 
 /// Writes snappy-java's framing.
 pub(super) struct Writer<W> {
     out: W,
     encoder: snap::raw::Encoder,
-    /// Less than a block.
-    waiting: Vec<u8>,
-    has_begun: bool,
+    /// Buffered input, always less than one block.
+    pending: Vec<u8>,
+    header_written: bool,
 }
 
 impl<W: Write> Writer<W> {
@@ -125,31 +127,31 @@ impl<W: Write> Writer<W> {
         Writer {
             out,
             encoder: snap::raw::Encoder::new(),
-            waiting: Vec::with_capacity(BLOCK),
-            has_begun: false,
+            pending: Vec::with_capacity(BLOCK_BYTES),
+            header_written: false,
         }
     }
 
-    fn begin(&mut self) -> io::Result<()> {
-        if !std::mem::replace(&mut self.has_begun, true) {
+    fn write_header(&mut self) -> io::Result<()> {
+        if !std::mem::replace(&mut self.header_written, true) {
             self.out.write_all(&MAGIC)?;
             self.out.write_all(&VERSIONS)?;
         }
         Ok(())
     }
 
-    fn block(&mut self) -> io::Result<()> {
-        self.begin()?;
-        let block = self.encoder.compress_vec(&self.waiting)?;
-        self.waiting.clear();
+    fn write_block(&mut self) -> io::Result<()> {
+        self.write_header()?;
+        let block = self.encoder.compress_vec(&self.pending)?;
+        self.pending.clear();
         self.out.write_all(&(block.len() as u32).to_be_bytes())?;
         self.out.write_all(&block)
     }
 
     pub(super) fn finish(mut self) -> io::Result<W> {
-        self.begin()?;
-        if !self.waiting.is_empty() {
-            self.block()?;
+        self.write_header()?;
+        if !self.pending.is_empty() {
+            self.write_block()?;
         }
         Ok(self.out)
     }
@@ -157,10 +159,10 @@ impl<W: Write> Writer<W> {
 
 impl<W: Write> Write for Writer<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(BLOCK - self.waiting.len());
-        self.waiting.extend_from_slice(&bytes[..taken]);
-        if self.waiting.len() == BLOCK {
-            self.block()?;
+        let taken = bytes.len().min(BLOCK_BYTES - self.pending.len());
+        self.pending.extend_from_slice(&bytes[..taken]);
+        if self.pending.len() == BLOCK_BYTES {
+            self.write_block()?;
         }
         Ok(taken)
     }

@@ -1,7 +1,8 @@
-//! How our own messages are written and read: the few forms that values have, once for all of them.
+//! Encoding support for the messages that this crate generates itself.
 //!
-//! The messages are generated (`build/messages.rs`) and look like those of crate `kafka-protocol`, whose traits they
-//! implement; the crate does not export what its messages are made with.
+//! `build/messages.rs` generates messages that look like those of the `kafka-protocol` crate and
+//! implement its traits. That crate does not export its primitive encoders, so this module provides
+//! them.
 
 mod tagged;
 mod values;
@@ -9,7 +10,7 @@ mod values;
 use anyhow::{Result, bail};
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 
-/// What a generated module needs.
+/// The imports of every generated module.
 pub(crate) mod prelude {
     pub use super::tagged::{TaggedFields, read_tagged_fields};
     pub use super::{Form, Nullable, Sink, Value, absent, is_set};
@@ -24,7 +25,7 @@ pub(crate) mod prelude {
     pub use std::collections::BTreeMap;
 }
 
-/// The version of a message, and the first of its versions that is flexible (KIP-482).
+/// The version being encoded or decoded, and the message's first flexible version (KIP-482).
 #[derive(Clone, Copy)]
 pub struct Form {
     pub version: i16,
@@ -37,7 +38,7 @@ impl Form {
     }
 }
 
-/// Where a message is written to: a buffer, or a count of its bytes.
+/// The destination of an encoded message: a buffer or a byte counter.
 pub trait Sink {
     fn put(&mut self, bytes: &[u8]);
 }
@@ -51,20 +52,21 @@ impl<B: ByteBufMut> Sink for Buffer<'_, B> {
 }
 
 #[derive(Default)]
-struct Count(usize);
+struct ByteCounter(usize);
 
-impl Sink for Count {
+impl Sink for ByteCounter {
     fn put(&mut self, bytes: &[u8]) {
         self.0 += bytes.len();
     }
 }
 
+/// A type with a wire encoding.
 pub trait Value: Sized {
     fn write(&self, out: &mut impl Sink, form: Form) -> Result<()>;
     fn read<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Self>;
 }
 
-/// What has a null.
+/// A type whose wire encoding can represent null.
 pub trait Nullable: Sized {
     fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()>;
     fn read_option<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Option<Self>>;
@@ -84,10 +86,11 @@ pub fn is_set<T: PartialEq>(value: &T, default: &T) -> bool {
     value != default
 }
 
-/// Refuses to write a version that lacks a field which is set and must not be ignored.
+/// Checks a field that does not exist in the version being written and is not ignorable. Fails if
+/// the field has a non-default value.
 pub fn absent<T: PartialEq>(value: &T, default: &T, field: &str) -> Result<()> {
     if is_set(value, default) {
-        bail!("{field} is set, and this version lacks it");
+        bail!("{field} is set, but does not exist in this version");
     }
     Ok(())
 }
@@ -97,7 +100,7 @@ pub(crate) fn encode<B: ByteBufMut>(value: &impl Value, buf: &mut B, form: Form)
 }
 
 pub(crate) fn size(value: &impl Value, form: Form) -> Result<usize> {
-    let mut count = Count::default();
+    let mut count = ByteCounter::default();
     value.write(&mut count, form)?;
     Ok(count.0)
 }
@@ -109,10 +112,14 @@ pub(crate) fn supported(
     if (versions.min..=versions.max).contains(&form.version) {
         return Ok(form);
     }
-    bail!("version {} is not one of {versions}", form.version)
+    bail!(
+        "version {} is outside the supported range {versions}",
+        form.version
+    )
 }
 
-/// The crate's traits for a structure of ours. Each can be written alone, as those of the crate can.
+/// Implements the `kafka-protocol` traits for a generated struct. As in that crate, nested structs
+/// can also be encoded on their own.
 macro_rules! whole_message {
     ($name:ident) => {
         impl Encodable for $name {
@@ -135,7 +142,7 @@ macro_rules! whole_message {
     };
 }
 
-/// A structure that may be null: a byte says whether it is there.
+/// Implements `Nullable` for a struct, using a leading presence byte.
 macro_rules! nullable_structure {
     ($name:ident) => {
         impl Nullable for $name {

@@ -1,4 +1,5 @@
-//! Tagged fields: those that a structure knows, among those that it does not.
+//! Tagged fields (KIP-482). A struct's known fields are merged with the unknown fields that it
+//! preserves.
 
 use super::values::{read_varint, write_varint};
 use super::{Buffer, Form, Sink, Value};
@@ -7,14 +8,14 @@ use bytes::Bytes;
 use kafka_protocol::protocol::buf::ByteBuf;
 use std::collections::BTreeMap;
 
-/// The known tagged fields of a structure that are to be written: tag, size, bytes.
+/// The known tagged fields of a struct that is being written, as tags and encoded values.
 #[derive(Default)]
 pub struct TaggedFields {
     fields: Vec<(u32, Vec<u8>)>,
 }
 
 impl TaggedFields {
-    /// In ascending order of tags.
+    /// Adds a field. Fields are added in ascending tag order.
     pub fn add(&mut self, tag: u32, value: &impl Value, form: Form) -> Result<()> {
         let mut bytes = Vec::new();
         value.write(&mut Buffer(&mut bytes), form)?;
@@ -30,7 +31,7 @@ impl TaggedFields {
         }
         for (tag, bytes) in &self.fields {
             if all.insert(*tag, bytes).is_some() {
-                bail!("tag {tag} is among the unknown ones, and it is known");
+                bail!("tag {tag} is a known tag, but is also in the unknown tagged fields");
             }
         }
         write_varint(all.len() as u32, out);
@@ -43,7 +44,8 @@ impl TaggedFields {
     }
 }
 
-/// Reads tagged fields. `known` reads the one whose tag it knows and says whether it did.
+/// Reads tagged fields. `known` decodes a field if it recognizes the tag, and returns whether it
+/// did. Other fields are stored in `unknown`.
 pub fn read_tagged_fields<B: ByteBuf>(
     buf: &mut B,
     unknown: &mut BTreeMap<i32, Bytes>,
@@ -55,7 +57,7 @@ pub fn read_tagged_fields<B: ByteBuf>(
         let before = buf.remaining();
         if known(tag, buf)? {
             if before - buf.remaining() != size {
-                bail!("tagged field {tag} does not have the size it says");
+                bail!("tagged field {tag} does not have its declared size");
             }
         } else {
             unknown.insert(i32::try_from(tag)?, buf.try_get_bytes(size)?);

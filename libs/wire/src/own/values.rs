@@ -1,4 +1,4 @@
-//! The forms of single values: numbers, strings, bytes and arrays, compact or not.
+//! Wire encodings of numbers, strings, bytes and arrays, in compact and non-compact form.
 
 use super::{Form, Nullable, Sink, Value};
 use crate::messages::{BrokerId, GroupId, ProducerId, StrBytes, TopicName, TransactionalId, Uuid};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::protocol::buf::ByteBuf;
 
 fn not_null<T>(value: Option<T>) -> Result<T> {
-    value.ok_or_else(|| anyhow!("null where this version has none"))
+    value.ok_or_else(|| anyhow!("null is not allowed in this version"))
 }
 
 macro_rules! numbers {
@@ -67,7 +67,7 @@ pub(super) fn write_varint(mut value: u32, out: &mut impl Sink) {
     out.put(&[value as u8]);
 }
 
-/// The checker has seen that it fits 32 bits.
+/// Reads an unsigned varint. The checker has already verified that it fits in 32 bits.
 pub(super) fn read_varint<B: ByteBuf>(buf: &mut B) -> Result<u32> {
     let mut value = 0;
     for shift in [0, 7, 14, 21, 28] {
@@ -80,57 +80,66 @@ pub(super) fn read_varint<B: ByteBuf>(buf: &mut B) -> Result<u32> {
     bail!("a variable-length integer exceeds 32 bits")
 }
 
-/// How many bytes a length has when it is not compact.
+/// The width in bytes of a non-compact length prefix.
 #[derive(Clone, Copy)]
-enum Length {
+enum LengthWidth {
     Two,
     Four,
 }
 
-/// A compact length is one more than the length, and 0 is null.
+/// Writes a length prefix. The compact form stores the length plus one, and 0 means null.
 fn write_length(
     length: Option<usize>,
-    width: Length,
+    width: LengthWidth,
     out: &mut impl Sink,
     form: Form,
 ) -> Result<()> {
-    let long = || anyhow!("{} is longer than its length can say", length.unwrap_or(0));
+    let too_long = || {
+        anyhow!(
+            "length {} is too large for its length prefix",
+            length.unwrap_or(0)
+        )
+    };
     if form.is_flexible() {
-        // Kafka refuses to read longer strings, though a compact length could say more.
-        if matches!(width, Length::Two) && length > Some(i16::MAX as usize) {
-            return Err(long());
+        // Kafka rejects longer strings, even though a compact length could encode them.
+        if matches!(width, LengthWidth::Two) && length > Some(i16::MAX as usize) {
+            return Err(too_long());
         }
         let compact = length.map_or(Some(0), |length| u32::try_from(length).ok()?.checked_add(1));
-        write_varint(compact.ok_or_else(long)?, out);
+        write_varint(compact.ok_or_else(too_long)?, out);
         return Ok(());
     }
     match width {
-        Length::Two => {
-            let length = length.map_or(Ok(-1), i16::try_from).map_err(|_| long())?;
+        LengthWidth::Two => {
+            let length = length
+                .map_or(Ok(-1), i16::try_from)
+                .map_err(|_| too_long())?;
             out.put(&length.to_be_bytes());
         }
-        Length::Four => {
-            let length = length.map_or(Ok(-1), i32::try_from).map_err(|_| long())?;
+        LengthWidth::Four => {
+            let length = length
+                .map_or(Ok(-1), i32::try_from)
+                .map_err(|_| too_long())?;
             out.put(&length.to_be_bytes());
         }
     }
     Ok(())
 }
 
-fn read_length<B: ByteBuf>(buf: &mut B, width: Length, form: Form) -> Result<Option<usize>> {
+fn read_length<B: ByteBuf>(buf: &mut B, width: LengthWidth, form: Form) -> Result<Option<usize>> {
     if form.is_flexible() {
         return Ok(read_varint(buf)?
             .checked_sub(1)
             .map(|length| length as usize));
     }
     let length = match width {
-        Length::Two => i32::from(buf.try_get_i16()?),
-        Length::Four => buf.try_get_i32()?,
+        LengthWidth::Two => i32::from(buf.try_get_i16()?),
+        LengthWidth::Four => buf.try_get_i32()?,
     };
     match usize::try_from(length) {
         Ok(length) => Ok(Some(length)),
         Err(_) if length == -1 => Ok(None),
-        Err(_) => bail!("a length is {length}"),
+        Err(_) => bail!("invalid length {length}"),
     }
 }
 
@@ -154,13 +163,13 @@ nullable_value!(StrBytes Bytes GroupId TopicName TransactionalId);
 
 impl Nullable for StrBytes {
     fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()> {
-        write_length(value.map(|text| text.len()), Length::Two, out, form)?;
+        write_length(value.map(|text| text.len()), LengthWidth::Two, out, form)?;
         out.put(value.map_or(&[], |text| text.as_bytes()));
         Ok(())
     }
 
     fn read_option<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Option<Self>> {
-        let Some(length) = read_length(buf, Length::Two, form)? else {
+        let Some(length) = read_length(buf, LengthWidth::Two, form)? else {
             return Ok(None);
         };
         Ok(Some(StrBytes::from_utf8(buf.try_get_bytes(length)?)?))
@@ -169,13 +178,13 @@ impl Nullable for StrBytes {
 
 impl Nullable for Bytes {
     fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()> {
-        write_length(value.map(|bytes| bytes.len()), Length::Four, out, form)?;
+        write_length(value.map(|bytes| bytes.len()), LengthWidth::Four, out, form)?;
         out.put(value.map_or(&[], |bytes| bytes));
         Ok(())
     }
 
     fn read_option<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Option<Self>> {
-        let length = read_length(buf, Length::Four, form)?;
+        let length = read_length(buf, LengthWidth::Four, form)?;
         let bytes = length.map(|length| buf.try_get_bytes(length));
         Ok(bytes.transpose()?)
     }
@@ -229,7 +238,7 @@ impl<T: Value> Value for Vec<T> {
 
 impl<T: Value> Nullable for Vec<T> {
     fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()> {
-        write_length(value.map(Vec::len), Length::Four, out, form)?;
+        write_length(value.map(Vec::len), LengthWidth::Four, out, form)?;
         for item in value.into_iter().flatten() {
             item.write(out, form)?;
         }
@@ -237,10 +246,10 @@ impl<T: Value> Nullable for Vec<T> {
     }
 
     fn read_option<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Option<Self>> {
-        let Some(length) = read_length(buf, Length::Four, form)? else {
+        let Some(length) = read_length(buf, LengthWidth::Four, form)? else {
             return Ok(None);
         };
-        // Without the checker before it, this must not allocate by a count from outside either: an item has a byte.
+        // Bound the allocation even if the checker did not run: every item takes at least one byte.
         let mut items = Vec::with_capacity(length.min(buf.remaining()));
         for _ in 0..length {
             items.push(T::read(buf, form)?);

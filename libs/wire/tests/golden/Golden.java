@@ -1,5 +1,5 @@
-// Writes the batches of java.txt with Apache Kafka's own classes, and reads ours back. Needs kafka-clients 4.3.1 and its
-// dependencies in libs/:
+// Generates the batches in java.txt with Apache Kafka's classes, and reads back the batches that
+// Millrace builds. Needs kafka-clients 4.3.1 and its dependencies in libs/:
 //   java -cp 'libs/*' Golden.java write > java.txt
 //   java -cp 'libs/*' Golden.java read < ours.txt      (tests/golden.rs writes ours.txt into target/tmp)
 import java.nio.ByteBuffer;
@@ -61,7 +61,8 @@ public class Golden {
             new RecordHeader("", (byte[]) null), new RecordHeader("empty", new byte[0])});
     }
 
-    // Drops the last `lost` records; the tombstone gets its delete horizon.
+    // Simulates log compaction: drops the last `lost` records and sets the delete horizon for the
+    // tombstone.
     static MemoryRecords filter(MemoryRecords records, MemoryRecords.RecordFilter.BatchRetention retention, int lost) {
         ByteBuffer out = ByteBuffer.allocate(4096);
         records.filterTo(new MemoryRecords.RecordFilter(1_800_000_000_000L, 86_400_000L) {

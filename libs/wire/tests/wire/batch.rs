@@ -1,11 +1,11 @@
-//! Batches under every kind of damage, and what clients may send.
+//! Tests for decoding corrupt batches, building batches, and validating produced batch headers.
 
 #![allow(clippy::unwrap_used)]
 
 use bytes::{BufMut, Bytes, BytesMut};
-use millrace_wire::batch::{self, BatchMut, HEADER_BYTES, RecordRules, Refusal, split};
+use millrace_wire::batch::{self, BatchMut, HEADER_BYTES, ProducedBatchError, RecordRules, split};
 use millrace_wire::builder;
-use millrace_wire::record::{Fault, Records};
+use millrace_wire::record::{RecordErrorKind, Records};
 use millrace_wire::{
     Batch, BatchBuilder, BatchHeader, BatchSettings, Compression, Headers, Record,
 };
@@ -24,7 +24,7 @@ fn plain() -> Bytes {
     batch_of(BatchSettings::default(), 3)
 }
 
-/// `plain` with the bytes at `at` replaced.
+/// Returns the `plain` batch with the bytes at `at` overwritten.
 fn patched<const N: usize>(at: usize, field: [u8; N]) -> Bytes {
     let mut bytes = BytesMut::from(&plain()[..]);
     bytes[at..at + N].copy_from_slice(&field);
@@ -36,11 +36,11 @@ fn decode(bytes: Bytes) -> Result<Batch, batch::Error> {
 }
 
 #[test]
-fn old_formats_are_refused_by_name() {
+fn old_message_formats_get_a_specific_error() {
     for magic in [0, 1] {
         let old = patched(16, [magic as u8]);
         assert_eq!(decode(old.clone()), Err(batch::Error::OldMagic { magic }));
-        // Theirs may be shorter than our header.
+        // A message in an old format may be shorter than the v2 header.
         assert_eq!(
             decode(old.slice(..17)),
             Err(batch::Error::OldMagic { magic })
@@ -53,7 +53,7 @@ fn old_formats_are_refused_by_name() {
 }
 
 #[test]
-fn lengths_that_cannot_be_are_refused() {
+fn invalid_lengths_are_rejected() {
     let remaining = plain().len();
     for length in [i32::MIN, -1, 0, 48] {
         assert_eq!(
@@ -68,12 +68,15 @@ fn lengths_that_cannot_be_are_refused() {
             remaining
         })
     );
-    let stray = Bytes::from([&plain()[..], b"x"].concat());
-    assert_eq!(decode(stray), Err(batch::Error::Stray { bytes: 1 }));
+    let trailing = Bytes::from([&plain()[..], b"x"].concat());
+    assert_eq!(
+        decode(trailing),
+        Err(batch::Error::TrailingBytes { bytes: 1 })
+    );
 }
 
 #[test]
-fn offsets_and_counts_that_cannot_be_are_refused() {
+fn invalid_offsets_and_counts_are_rejected() {
     for last_offset_delta in [-1, i32::MIN] {
         let bad = decode(patched(23, last_offset_delta.to_be_bytes()));
         assert!(
@@ -93,7 +96,7 @@ fn offsets_and_counts_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn many_records_may_hide_in_few_compressed_bytes() {
+fn compressed_size_does_not_bound_the_record_count() {
     let mut builder = BatchBuilder::new(BatchSettings {
         compression: Compression::Zstd,
         ..BatchSettings::default()
@@ -108,7 +111,7 @@ fn many_records_may_hide_in_few_compressed_bytes() {
 }
 
 #[test]
-fn more_records_than_there_are_and_bytes_after_the_last_are_errors() {
+fn wrong_record_count_is_an_error() {
     let batch = decode(plain()).unwrap();
     let section = batch.payload();
     let errors = |count| {
@@ -119,11 +122,14 @@ fn more_records_than_there_are_and_bytes_after_the_last_are_errors() {
     };
     assert_eq!(errors(4).index, 3);
     assert_eq!(errors(4).position, section.len());
-    assert!(matches!(errors(2).fault, Fault::StrayAfterLast { .. }));
+    assert!(matches!(
+        errors(2).fault,
+        RecordErrorKind::BytesAfterLastRecord { .. }
+    ));
 }
 
 #[test]
-fn claims_inside_a_record_are_checked_before_they_are_believed() {
+fn lengths_inside_a_record_are_validated() {
     let fault = |body: &[u8]| {
         let mut section = vec![(body.len() * 2) as u8];
         section.extend(body);
@@ -138,32 +144,35 @@ fn claims_inside_a_record_are_checked_before_they_are_believed() {
     let key = [&[0, 0, 0], &huge[..]].concat();
     assert!(matches!(
         fault(&key),
-        Err(Fault::Truncated { field: "key", .. })
+        Err(RecordErrorKind::Truncated { field: "key", .. })
     ));
     let value = [&[0, 0, 0, 1], &huge[..]].concat();
     assert!(matches!(
         fault(&value),
-        Err(Fault::Truncated { field: "value", .. })
+        Err(RecordErrorKind::Truncated { field: "value", .. })
     ));
     let headers = [&[0, 0, 0, 1, 1], &huge[..]].concat();
-    assert!(matches!(fault(&headers), Err(Fault::TooManyHeaders { .. })));
+    assert!(matches!(
+        fault(&headers),
+        Err(RecordErrorKind::TooManyHeaders { .. })
+    ));
     assert!(matches!(
         fault(&[0, 0, 0, 1, 1, 1]),
-        Err(Fault::Negative {
+        Err(RecordErrorKind::Negative {
             field: "header count",
             ..
         })
     ));
     assert!(matches!(
         fault(&[0, 0, 0, 1, 1, 2, 1, 0]),
-        Err(Fault::Negative {
+        Err(RecordErrorKind::Negative {
             field: "header key",
             ..
         })
     ));
     assert!(matches!(
         fault(&[0, 0, 0, 1, 1, 0, 9]),
-        Err(Fault::Stray { bytes: 1 })
+        Err(RecordErrorKind::TrailingBytes { bytes: 1 })
     ));
     // Any negative length is null.
     assert!(
@@ -173,7 +182,7 @@ fn claims_inside_a_record_are_checked_before_they_are_believed() {
 }
 
 #[test]
-fn a_stream_stops_at_the_first_batch_that_is_none() {
+fn split_stops_at_the_first_invalid_batch() {
     let stream = Bytes::from([&plain()[..], &plain()[..], &plain()[..20]].concat());
     let items: Vec<_> = split(stream).collect();
     assert_eq!(items.len(), 3);
@@ -182,7 +191,7 @@ fn a_stream_stops_at_the_first_batch_that_is_none() {
 }
 
 #[test]
-fn clients_may_send_dense_batches_of_data() {
+fn produced_batch_must_be_a_data_batch_without_offset_gaps() {
     let check = |bytes| decode(bytes).unwrap().validate_produced();
     let settings = BatchSettings::default();
     assert_eq!(check(plain()), Ok(()));
@@ -190,14 +199,17 @@ fn clients_may_send_dense_batches_of_data() {
         last_offset_delta: Some(0),
         ..settings
     };
-    assert_eq!(check(batch_of(empty, 0)), Err(Refusal::NoRecords));
+    assert_eq!(
+        check(batch_of(empty, 0)),
+        Err(ProducedBatchError::NoRecords)
+    );
     let sparse = BatchSettings {
         last_offset_delta: Some(7),
         ..settings
     };
     assert_eq!(
         check(batch_of(sparse, 3)),
-        Err(Refusal::CountMismatch {
+        Err(ProducedBatchError::CountMismatch {
             records: 3,
             offsets: 8
         })
@@ -206,7 +218,10 @@ fn clients_may_send_dense_batches_of_data() {
         is_control: true,
         ..settings
     };
-    assert_eq!(check(batch_of(control, 1)), Err(Refusal::ControlBatch));
+    assert_eq!(
+        check(batch_of(control, 1)),
+        Err(ProducedBatchError::ControlBatch)
+    );
     let unsequenced = BatchSettings {
         producer_id: 5,
         producer_epoch: 0,
@@ -214,21 +229,24 @@ fn clients_may_send_dense_batches_of_data() {
     };
     assert_eq!(
         check(batch_of(unsequenced, 1)),
-        Err(Refusal::NegativeSequence {
+        Err(ProducedBatchError::NegativeSequence {
             producer_id: 5,
             base_sequence: -1
         })
     );
     assert_eq!(
         check(patched(21, [0, 5])),
-        Err(Refusal::UnknownCompression { bits: 5 })
+        Err(ProducedBatchError::UnknownCompression { bits: 5 })
     );
     let whole = patched(57, 2i32.to_be_bytes());
-    assert!(matches!(check(whole), Err(Refusal::CountMismatch { .. })));
+    assert!(matches!(
+        check(whole),
+        Err(ProducedBatchError::CountMismatch { .. })
+    ));
 }
 
 #[test]
-fn a_builder_reports_what_cannot_be_a_batch() {
+fn builder_rejects_invalid_offsets() {
     let at = |offset_delta| Record {
         offset_delta,
         ..Record::default()
@@ -268,7 +286,7 @@ fn a_builder_reports_what_cannot_be_a_batch() {
     };
     assert!(matches!(
         build(beyond, &[0]),
-        Err(builder::Error::BeyondLastOffset { .. })
+        Err(builder::Error::OffsetOverflow { .. })
     ));
     let gaps = decode(build(ends_at(9), &[1, 5]).unwrap()).unwrap();
     assert_eq!(
@@ -278,7 +296,7 @@ fn a_builder_reports_what_cannot_be_a_batch() {
 }
 
 #[test]
-fn a_base_offset_beyond_the_last_is_refused_and_nothing_changes() {
+fn overflowing_base_offset_is_rejected_without_modifying_the_batch() {
     let mut bytes = BytesMut::from(&plain()[..]);
     let (mut batch, _) = BatchMut::split_first(&mut bytes).unwrap();
     assert!(batch.set_base_offset(i64::MAX - 2).is_err());
@@ -336,7 +354,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn what_is_built_is_read_back(
+    fn built_batch_round_trips(
         settings in settings(),
         records in prop::collection::vec((any::<i64>(), record()), 1..20),
     ) {
@@ -357,7 +375,7 @@ proptest! {
         }).collect();
         prop_assert_eq!(read, expected);
         let kept = BatchSettings { last_offset_delta: Some(next - 1), ..settings };
-        prop_assert_eq!(BatchSettings::of(batch.header()).unwrap(), kept);
+        prop_assert_eq!(BatchSettings::from_header(batch.header()).unwrap(), kept);
     }
 
     #[test]
@@ -370,7 +388,7 @@ proptest! {
     }
 
     #[test]
-    fn a_batch_cut_anywhere_is_refused(settings in settings()) {
+    fn truncated_batch_is_rejected(settings in settings()) {
         let whole = batch_of(settings, 3);
         for len in 0..whole.len() {
             let is_truncated = matches!(decode(whole.slice(..len)), Err(batch::Error::Truncated { .. }));
@@ -379,7 +397,7 @@ proptest! {
     }
 
     #[test]
-    fn a_section_cut_anywhere_is_refused(records in prop::collection::vec(record(), 1..4)) {
+    fn truncated_records_section_is_rejected(records in prop::collection::vec(record(), 1..4)) {
         let mut section = BytesMut::new();
         for record in &records {
             record.encode(&mut section);
@@ -393,12 +411,12 @@ proptest! {
     }
 
     #[test]
-    fn any_flipped_bit_behind_the_crc_is_noticed(settings in settings()) {
+    fn crc_detects_any_flipped_bit(settings in settings()) {
         let whole = batch_of(settings, 2);
         for bit in 17 * 8..whole.len() * 8 {
             let mut bytes = BytesMut::from(&whole[..]);
             bytes[bit / 8] ^= 1 << (bit % 8);
-            // A header that is refused is noticed too.
+            // Rejecting the header also counts as detecting the flip.
             if let Ok(batch) = decode(bytes.freeze()) {
                 prop_assert!(batch.verify_crc().is_err(), "bit {}", bit);
             }
@@ -406,7 +424,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_behind_a_magic_are_survived(
+    fn arbitrary_bytes_with_a_valid_magic_never_panic(
         head in prop::collection::vec(any::<u8>(), HEADER_BYTES),
         section in prop::collection::vec(any::<u8>(), 0..200),
         count in 0i32..10,
@@ -430,7 +448,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_at_all_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..300), count in 0u32..50) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), count in 0u32..50) {
         let bytes = Bytes::from(bytes);
         prop_assert!(split(bytes.clone()).flatten().all(|batch| batch.bytes().len() >= HEADER_BYTES));
         for record in Records::new(bytes, count).flatten() {

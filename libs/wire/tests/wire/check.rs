@@ -1,9 +1,9 @@
-//! What the checker refuses, and that nothing gets past it.
+//! Tests that the checker rejects malformed messages before they reach a decoder.
 
 #![allow(clippy::unwrap_used)]
 
 use bytes::{BufMut, Bytes, BytesMut};
-use millrace_wire::check::{self, Problem, decoded_limit_bytes};
+use millrace_wire::check::{self, FieldError, decoded_limit_bytes};
 use millrace_wire::messages::traits::{Encodable, Request};
 use millrace_wire::messages::{
     ApiVersionsRequest, ConsumerGroupHeartbeatRequest, DescribeTopicPartitionsRequest,
@@ -12,8 +12,8 @@ use millrace_wire::messages::{
 };
 use millrace_wire::{ApiKey, Error, decode_request};
 
-/// What is wrong with a request, and with which field.
-fn refused<R: Request>(version: i16, body: &[u8]) -> (&'static str, Problem) {
+/// Decodes an invalid request and returns the offending field and its error.
+fn rejection<R: Request>(version: i16, body: &[u8]) -> (&'static str, FieldError) {
     let error = decode_request::<R>(&mut Bytes::copy_from_slice(body), version).map(drop);
     match error.unwrap_err() {
         Error::Malformed { field, problem, .. } => (field, problem),
@@ -21,7 +21,7 @@ fn refused<R: Request>(version: i16, body: &[u8]) -> (&'static str, Problem) {
     }
 }
 
-fn passes<R: Request>(version: i16, body: &[u8]) {
+fn assert_accepted<R: Request>(version: i16, body: &[u8]) {
     decode_request::<R>(&mut Bytes::copy_from_slice(body), version).unwrap();
 }
 
@@ -29,131 +29,136 @@ fn passes<R: Request>(version: i16, body: &[u8]) {
 fn five_bytes_do_not_allocate_four_gibibytes() {
     let body = [0xff, 0xff, 0xff, 0xff, 0x0f];
     let (count, remaining) = (u32::MAX as usize - 1, 0);
-    let long = |min_bytes| Problem::LongArray {
+    let long = |min_bytes| FieldError::LongArray {
         count,
         min_bytes,
         remaining,
     };
-    assert_eq!(refused::<MetadataRequest>(9, &body), ("Topics", long(2)));
-    assert_eq!(refused::<MetadataRequest>(13, &body), ("Topics", long(18)));
+    assert_eq!(rejection::<MetadataRequest>(9, &body), ("Topics", long(2)));
+    assert_eq!(
+        rejection::<MetadataRequest>(13, &body),
+        ("Topics", long(18))
+    );
 }
 
 #[test]
-fn an_array_longer_than_its_elements_could_be_is_refused() {
+fn array_length_beyond_the_remaining_bytes_is_rejected() {
     let mut body = i32::MAX.to_be_bytes().to_vec();
     body.extend([0; 100]);
-    let long = |count, min_bytes, remaining| Problem::LongArray {
+    let long = |count, min_bytes, remaining| FieldError::LongArray {
         count,
         min_bytes,
         remaining,
     };
     assert_eq!(
-        refused::<MetadataRequest>(0, &body),
+        rejection::<MetadataRequest>(0, &body),
         ("Topics", long(i32::MAX as usize, 2, 100))
     );
-    // Partition indexes have four bytes each: 2 of them are not in 7 bytes.
+    // Each partition index takes four bytes, so two do not fit in 7 bytes.
     let body = b"\x00\x01g\x00\x00\x00\x01\x00\x01t\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00";
     assert_eq!(
-        refused::<OffsetFetchRequest>(1, body),
+        rejection::<OffsetFetchRequest>(1, body),
         ("PartitionIndexes", long(2, 4, 7))
     );
 }
 
 #[test]
-fn lengths_below_zero_are_refused() {
+fn negative_lengths_are_rejected() {
     let body = b"\xff\xff\xff\xfe";
     assert_eq!(
-        refused::<MetadataRequest>(1, body),
-        ("Topics", Problem::NegativeLength(-2))
+        rejection::<MetadataRequest>(1, body),
+        ("Topics", FieldError::NegativeLength(-2))
     );
     let body = b"\x00\x00\x00\x01\x80\x00";
     assert_eq!(
-        refused::<MetadataRequest>(1, body),
-        ("Name", Problem::NegativeLength(-32768))
+        rejection::<MetadataRequest>(1, body),
+        ("Name", FieldError::NegativeLength(-32768))
     );
 }
 
 #[test]
-fn null_is_refused_where_the_version_has_none() {
-    // All topics are null from version 1 on; before, they are none.
-    passes::<MetadataRequest>(1, b"\xff\xff\xff\xff");
+fn null_is_rejected_in_non_nullable_versions() {
+    // From version 1, a null array requests all topics. Version 0 uses an empty array instead.
+    assert_accepted::<MetadataRequest>(1, b"\xff\xff\xff\xff");
     assert_eq!(
-        refused::<MetadataRequest>(0, b"\xff\xff\xff\xff"),
-        ("Topics", Problem::Null)
+        rejection::<MetadataRequest>(0, b"\xff\xff\xff\xff"),
+        ("Topics", FieldError::Null)
     );
     assert_eq!(
-        refused::<MetadataRequest>(1, b"\x00\x00\x00\x01\xff\xff"),
-        ("Name", Problem::Null)
+        rejection::<MetadataRequest>(1, b"\x00\x00\x00\x01\xff\xff"),
+        ("Name", FieldError::Null)
     );
-    // A topic without a name has an id, from version 10 on.
+    // From version 10, a topic may have an id instead of a name.
     let topic = |name: u8| [&[2][..], &[0; 16], &[name, 0, 0, 0, 0]].concat();
-    passes::<MetadataRequest>(10, &[&topic(0)[..], &[0]].concat());
+    assert_accepted::<MetadataRequest>(10, &[&topic(0)[..], &[0]].concat());
     assert_eq!(
-        refused::<MetadataRequest>(9, b"\x02\x00\x00\x00\x00\x00\x00"),
-        ("Name", Problem::Null)
+        rejection::<MetadataRequest>(9, b"\x02\x00\x00\x00\x00\x00\x00"),
+        ("Name", FieldError::Null)
     );
 }
 
 #[test]
 fn strings_are_utf8() {
-    passes::<MetadataRequest>(0, "\0\0\0\u{1}\0\u{2}ü".as_bytes());
+    assert_accepted::<MetadataRequest>(0, "\0\0\0\u{1}\0\u{2}ü".as_bytes());
     assert_eq!(
-        refused::<MetadataRequest>(0, b"\x00\x00\x00\x01\x00\x02\xc3\x28"),
-        ("Name", Problem::NotUtf8)
+        rejection::<MetadataRequest>(0, b"\x00\x00\x00\x01\x00\x02\xc3\x28"),
+        ("Name", FieldError::NotUtf8)
     );
 }
 
 #[test]
 fn a_string_ends_within_the_body() {
-    let problem = Problem::Truncated {
+    let problem = FieldError::Truncated {
         needed: 5,
         remaining: 2,
     };
     assert_eq!(
-        refused::<MetadataRequest>(0, b"\x00\x00\x00\x01\x00\x05ab"),
+        rejection::<MetadataRequest>(0, b"\x00\x00\x00\x01\x00\x05ab"),
         ("Name", problem)
     );
 }
 
 #[test]
-fn what_follows_a_request_is_passed_over() {
-    passes::<MetadataRequest>(0, b"\x00\x00\x00\x00");
-    passes::<MetadataRequest>(0, b"\x00\x00\x00\x00\x00");
-    // All topics, as librdkafka asks for them.
-    passes::<MetadataRequest>(13, b"\x00\x01\x00\x00\x00\x00\x00");
+fn trailing_bytes_after_a_request_are_ignored() {
+    assert_accepted::<MetadataRequest>(0, b"\x00\x00\x00\x00");
+    assert_accepted::<MetadataRequest>(0, b"\x00\x00\x00\x00\x00");
+    // A request for all topics as librdkafka sends it, with extra bytes.
+    assert_accepted::<MetadataRequest>(13, b"\x00\x01\x00\x00\x00\x00\x00");
 }
 
 #[test]
-fn nothing_may_follow_an_answer() {
+fn trailing_bytes_after_a_response_are_rejected() {
     let version = 0;
-    let answer = HeartbeatResponse::default();
+    let response = HeartbeatResponse::default();
     let mut body = BytesMut::new();
-    answer
+    response
         .encode(&mut body, version)
-        .expect("it can be written");
+        .expect("encode the response");
     let mut whole = body.clone().freeze();
-    millrace_wire::decode_response::<HeartbeatRequest>(&mut whole, version).expect("it is whole");
+    millrace_wire::decode_response::<HeartbeatRequest>(&mut whole, version)
+        .expect("decode the response");
     body.extend_from_slice(b"\x00");
-    let refused = millrace_wire::decode_response::<HeartbeatRequest>(&mut body.freeze(), version);
-    let Err(Error::Malformed { problem, .. }) = refused else {
-        panic!("a byte follows: {refused:?}");
+    let result = millrace_wire::decode_response::<HeartbeatRequest>(&mut body.freeze(), version);
+    let Err(Error::Malformed { problem, .. }) = result else {
+        panic!("expected a trailing-bytes error, got {result:?}");
     };
-    assert_eq!(problem, Problem::Trailing(1));
+    assert_eq!(problem, FieldError::Trailing(1));
 }
 
 #[test]
-fn a_nullable_structure_is_there_or_not() {
+fn nullable_struct_needs_a_valid_presence_marker() {
     let body = |presence: &[u8]| [&[1, 0, 0, 0, 1][..], presence, &[0]].concat();
-    passes::<DescribeTopicPartitionsRequest>(0, &body(&[0xff]));
-    passes::<DescribeTopicPartitionsRequest>(0, &body(b"\x01\x02t\x00\x00\x00\x00\x00"));
-    // The crate's decoder takes this for null and would then read the structure as tagged fields.
+    assert_accepted::<DescribeTopicPartitionsRequest>(0, &body(&[0xff]));
+    assert_accepted::<DescribeTopicPartitionsRequest>(0, &body(b"\x01\x02t\x00\x00\x00\x00\x00"));
+    // The kafka-protocol decoder would treat this as null and then misread the struct as tagged
+    // fields.
     assert_eq!(
-        refused::<DescribeTopicPartitionsRequest>(0, &body(b"\x00\x02t\x00\x00\x00\x00\x00")),
-        ("Cursor", Problem::Presence(0))
+        rejection::<DescribeTopicPartitionsRequest>(0, &body(b"\x00\x02t\x00\x00\x00\x00\x00")),
+        ("Cursor", FieldError::Presence(0))
     );
 }
 
-/// A Fetch request of version 12 without topics, and its tagged fields.
+/// Returns a version 12 Fetch request with no topics and the given tagged fields.
 fn fetch(tagged: &[u8]) -> Vec<u8> {
     [
         &[0; 16][..],
@@ -165,29 +170,29 @@ fn fetch(tagged: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn tagged_fields_have_the_size_they_say() {
-    passes::<FetchRequest>(12, &fetch(b"\x00"));
-    passes::<FetchRequest>(12, &fetch(b"\x01\x00\x03\x03id"));
-    // The crate's decoder reads the field and ignores its size.
+fn tagged_fields_must_have_their_declared_size() {
+    assert_accepted::<FetchRequest>(12, &fetch(b"\x00"));
+    assert_accepted::<FetchRequest>(12, &fetch(b"\x01\x00\x03\x03id"));
+    // The kafka-protocol decoder would read the field and ignore its declared size.
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x01\x00\x04\x03id\x00")),
-        ("ClusterId", Problem::TagSize(1))
+        rejection::<FetchRequest>(12, &fetch(b"\x01\x00\x04\x03id\x00")),
+        ("ClusterId", FieldError::TagSize(1))
     );
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x01\x00\x02\x03id")),
+        rejection::<FetchRequest>(12, &fetch(b"\x01\x00\x02\x03id")),
         (
             "ClusterId",
-            Problem::Truncated {
+            FieldError::Truncated {
                 needed: 2,
                 remaining: 1
             }
         )
     );
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x01\x63\x02a")),
+        rejection::<FetchRequest>(12, &fetch(b"\x01\x63\x02a")),
         (
             "the tagged fields",
-            Problem::Truncated {
+            FieldError::Truncated {
                 needed: 2,
                 remaining: 1
             }
@@ -196,26 +201,26 @@ fn tagged_fields_have_the_size_they_say() {
 }
 
 #[test]
-fn tagged_fields_ascend_and_are_of_the_version() {
-    let order = |tag| ("the tagged fields", Problem::TagOrder(tag));
-    passes::<FetchRequest>(12, &fetch(b"\x02\x00\x03\x03id\x63\x00"));
+fn tags_must_ascend_and_exist_in_the_version() {
+    let order = |tag| ("the tagged fields", FieldError::TagOrder(tag));
+    assert_accepted::<FetchRequest>(12, &fetch(b"\x02\x00\x03\x03id\x63\x00"));
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x02\x63\x00\x00\x03\x03id")),
+        rejection::<FetchRequest>(12, &fetch(b"\x02\x63\x00\x00\x03\x03id")),
         order(0)
     );
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x02\x63\x00\x63\x00")),
+        rejection::<FetchRequest>(12, &fetch(b"\x02\x63\x00\x63\x00")),
         order(99)
     );
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x01\x01\x00")),
-        ("ReplicaState", Problem::TagVersion(1))
+        rejection::<FetchRequest>(12, &fetch(b"\x01\x01\x00")),
+        ("ReplicaState", FieldError::TagVersion(1))
     );
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(b"\x01\x80\x80\x80\x80\x08\x00")),
-        ("the tagged fields", Problem::TagRange(1 << 31))
+        rejection::<FetchRequest>(12, &fetch(b"\x01\x80\x80\x80\x80\x08\x00")),
+        ("the tagged fields", FieldError::TagRange(1 << 31))
     );
-    passes::<FetchRequest>(12, &fetch(b"\x01\xff\xff\xff\xff\x07\x00"));
+    assert_accepted::<FetchRequest>(12, &fetch(b"\x01\xff\xff\xff\xff\x07\x00"));
 }
 
 #[test]
@@ -223,27 +228,27 @@ fn lengths_have_32_bits() {
     for fifth in [0x10, 0x1f, 0x80] {
         let body = [0x80, 0x80, 0x80, 0x80, fifth, 0];
         assert_eq!(
-            refused::<MetadataRequest>(9, &body),
-            ("Topics", Problem::LongVarint)
+            rejection::<MetadataRequest>(9, &body),
+            ("Topics", FieldError::LongVarint)
         );
     }
 }
 
 #[test]
 fn small_elements_cannot_fill_the_memory() {
-    // A million topics without a name are 2 MB, and would be 72.
+    // A million topics with empty names take 2 MB on the wire, but would take 72 MB decoded.
     let mut body = BytesMut::new();
     body.put_i32(1_000_000);
     body.put_bytes(0, 2_000_000);
     let limit = decoded_limit_bytes(body.len());
     assert!(limit < 40_000_000);
     assert_eq!(
-        refused::<MetadataRequest>(0, &body),
-        ("Topics", Problem::Memory { limit })
+        rejection::<MetadataRequest>(0, &body),
+        ("Topics", FieldError::Memory { limit })
     );
 }
 
-/// As many unknown tagged fields, three to five bytes each.
+/// Encodes `count` unknown tagged fields of three to five bytes each.
 fn unknown_tagged_fields(count: usize) -> Vec<u8> {
     let mut tagged = varint(count);
     for tag in 0x4000..0x4000 + count {
@@ -265,7 +270,7 @@ fn varint(mut value: usize) -> Vec<u8> {
 
 #[test]
 fn unknown_tagged_fields_cannot_fill_the_memory() {
-    // A hundred topics, each with five thousand: twenty bytes of memory and more for each of theirs.
+    // 100 topics with 5,000 tagged fields each would need over 20 bytes of memory per input byte.
     let tagged = unknown_tagged_fields(5_000);
     let mut body = vec![101];
     for _ in 0..100 {
@@ -275,17 +280,17 @@ fn unknown_tagged_fields_cannot_fill_the_memory() {
     body.extend([1, 0, 0, 0]);
     let limit = decoded_limit_bytes(body.len());
     assert_eq!(
-        refused::<MetadataRequest>(9, &body),
-        ("the tagged fields", Problem::Memory { limit })
+        rejection::<MetadataRequest>(9, &body),
+        ("the tagged fields", FieldError::Memory { limit })
     );
 }
 
 #[test]
-fn no_more_is_taken_than_kafka_takes() {
-    let over = |length, limit| Problem::OverLimit { length, limit };
-    passes::<FetchRequest>(12, &fetch(&unknown_tagged_fields(10_000)));
+fn kafka_length_limits_are_enforced() {
+    let over = |length, limit| FieldError::OverLimit { length, limit };
+    assert_accepted::<FetchRequest>(12, &fetch(&unknown_tagged_fields(10_000)));
     assert_eq!(
-        refused::<FetchRequest>(12, &fetch(&unknown_tagged_fields(10_001))),
+        rejection::<FetchRequest>(12, &fetch(&unknown_tagged_fields(10_001))),
         ("the tagged fields", over(10_001, 10_000))
     );
     let partitions = |count: usize| {
@@ -295,9 +300,9 @@ fn no_more_is_taken_than_kafka_takes() {
         body.put_bytes(0, 4 * count);
         body
     };
-    passes::<OffsetFetchRequest>(1, &partitions(1_000_000));
+    assert_accepted::<OffsetFetchRequest>(1, &partitions(1_000_000));
     assert_eq!(
-        refused::<OffsetFetchRequest>(1, &partitions(1_000_001)),
+        rejection::<OffsetFetchRequest>(1, &partitions(1_000_001)),
         ("PartitionIndexes", over(1_000_001, 1_000_000))
     );
     let topic = |length: usize| {
@@ -309,22 +314,22 @@ fn no_more_is_taken_than_kafka_takes() {
         ]
         .concat()
     };
-    passes::<MetadataRequest>(9, &topic(32_767));
+    assert_accepted::<MetadataRequest>(9, &topic(32_767));
     assert_eq!(
-        refused::<MetadataRequest>(9, &topic(32_768)),
+        rejection::<MetadataRequest>(9, &topic(32_768)),
         ("Name", over(32_768, 32_767))
     );
 }
 
 #[test]
-fn the_limit_on_memory_grows_with_the_body_and_ends() {
+fn memory_limit_grows_with_the_body_up_to_a_cap() {
     assert_eq!(decoded_limit_bytes(0), 4 << 20);
     assert_eq!(decoded_limit_bytes(1 << 20), 20 << 20);
     assert_eq!(decoded_limit_bytes(usize::MAX), 256 << 20);
 }
 
 #[test]
-fn records_are_not_looked_at_and_not_copied() {
+fn records_are_neither_inspected_nor_copied() {
     let mut body = BytesMut::new();
     body.put_slice(b"\xff\xff\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\x00\x01t\x00\x00\x00\x01\x00\x00\x00\x00");
     body.put_i32(1000);
@@ -340,7 +345,7 @@ fn records_are_not_looked_at_and_not_copied() {
 }
 
 #[test]
-fn the_checker_knows_the_versions_itself() {
+fn checker_rejects_unsupported_versions() {
     let api = ApiKey::Produce;
     for version in [i16::MIN, -1, 0, 2, 14, i16::MAX] {
         let error = Error::UnsupportedVersion { api, version };
@@ -353,7 +358,7 @@ fn the_checker_knows_the_versions_itself() {
 }
 
 #[test]
-fn our_own_messages_are_read_in_their_newest_version() {
+fn generated_message_is_decoded_in_its_latest_version() {
     let body = b"\x05java\x044.4\x08cluster\x00\x00\x00\x07\x00";
     let mut bytes = Bytes::from_static(body);
     match decode_request::<ApiVersionsRequest>(&mut bytes, 5) {
@@ -363,11 +368,11 @@ fn our_own_messages_are_read_in_their_newest_version() {
 }
 
 #[test]
-fn an_error_says_what_where_and_why() {
+fn error_names_the_field_position_and_reason() {
     let error =
         decode_request::<ConsumerGroupHeartbeatRequest>(&mut Bytes::from_static(b"\x09gr"), 0);
     assert_eq!(
         error.unwrap_err().to_string(),
-        "ConsumerGroupHeartbeatRequest version 0: GroupId needs 8 bytes, and 2 remain, at byte 1 of the body"
+        "ConsumerGroupHeartbeatRequest version 0: GroupId needs 8 bytes, but only 2 remain, at byte 1 of the body"
     );
 }

@@ -1,9 +1,9 @@
-//! Frames, headers and messages through the crate's own doors.
+//! Tests for frames, headers and messages through the crate's public API.
 
 #![allow(clippy::unwrap_used)]
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use millrace_wire::check::Problem;
+use millrace_wire::check::FieldError;
 use millrace_wire::frame::{LENGTH_BYTES, decode_request_header, decode_response_header};
 use millrace_wire::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use millrace_wire::messages::{
@@ -11,8 +11,8 @@ use millrace_wire::messages::{
     MetadataResponse, StrBytes, TopicName,
 };
 use millrace_wire::{
-    ApiKey, Error, Parts, decode_request, decode_response, encode_request, encode_response,
-    encode_response_around,
+    ApiKey, Error, FrameParts, decode_request, decode_response, encode_request, encode_response,
+    encode_response_zero_copy,
 };
 use std::io::IoSlice;
 
@@ -25,7 +25,8 @@ fn header(api_key: i16, api_version: i16, rest: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// Cuts the length off a frame and shows that it was right and that the frame was sized once.
+/// Strips the length prefix, asserting that it is correct and that the frame was allocated with its
+/// exact size.
 fn unframed(frame: BytesMut) -> Bytes {
     assert_eq!(frame.len(), frame.capacity(), "sized exactly");
     let mut bytes = frame.freeze();
@@ -35,7 +36,7 @@ fn unframed(frame: BytesMut) -> Bytes {
 }
 
 #[test]
-fn a_request_is_read_as_it_was_written() {
+fn request_round_trips() {
     let topic = TopicName(StrBytes::from_static_str("orders"));
     let topic = millrace_wire::messages::metadata_request::MetadataRequestTopic::default()
         .with_name(Some(topic));
@@ -56,7 +57,7 @@ fn a_request_is_read_as_it_was_written() {
 }
 
 #[test]
-fn an_answer_is_read_as_it_was_written() {
+fn response_round_trips() {
     for version in 0..=13 {
         let response = MetadataResponse::default();
         let frame = encode_response(ApiKey::Metadata, version, -3, &response).unwrap();
@@ -68,8 +69,9 @@ fn an_answer_is_read_as_it_was_written() {
     }
 }
 
-/// Records of these lengths, one for each partition of two topics.
-fn fetched(lengths: [usize; 4]) -> (FetchResponse, Vec<Bytes>) {
+/// Returns a Fetch response for two topics of two partitions each, and its records, which have the
+/// given lengths.
+fn fetch_response(lengths: [usize; 4]) -> (FetchResponse, Vec<Bytes>) {
     let records: Vec<Bytes> = (1..)
         .zip(lengths)
         .map(|(fill, length)| Bytes::from(vec![fill; length]))
@@ -90,7 +92,7 @@ fn fetched(lengths: [usize; 4]) -> (FetchResponse, Vec<Bytes>) {
 }
 
 #[test]
-fn records_that_are_sent_from_where_they_are_make_the_same_frame() {
+fn zero_copy_encoding_produces_the_same_frame() {
     for version in 4..=18 {
         for lengths in [
             [0, 1, 126, 127],
@@ -98,16 +100,16 @@ fn records_that_are_sent_from_where_they_are_make_the_same_frame() {
             [0, 0, 0, 0],
             [1, 1, 1, 2_000_000],
         ] {
-            let (whole, records) = fetched(lengths);
+            let (whole, records) = fetch_response(lengths);
             let whole = encode_response(ApiKey::Fetch, version, 5, &whole).unwrap();
-            let (mut response, _) = fetched(lengths);
+            let (mut response, _) = fetch_response(lengths);
             let topics = response.responses.iter_mut();
             for partition in topics.flat_map(|topic| &mut topic.partitions) {
                 partition.records = Some(Bytes::new());
             }
             let encode = |taken| {
                 let api = ApiKey::Fetch;
-                encode_response_around(api, version, 5, &response, taken)
+                encode_response_zero_copy(api, version, 5, &response, taken)
             };
             assert!(encode(records[..3].to_vec()).is_err());
             let mut parts = encode(records).unwrap();
@@ -120,7 +122,7 @@ fn records_that_are_sent_from_where_they_are_make_the_same_frame() {
 
 #[test]
 fn parts_are_read_as_one_buffer() {
-    let mut parts = Parts::default();
+    let mut parts = FrameParts::default();
     for part in ["abc", "", "d", "ef"] {
         parts.push(Bytes::from(part));
     }
@@ -138,7 +140,7 @@ fn parts_are_read_as_one_buffer() {
 }
 
 #[test]
-fn the_answer_to_api_versions_never_has_a_flexible_header() {
+fn api_versions_response_never_has_a_flexible_header() {
     let response = ApiVersionsResponse::default().with_error_code(35);
     for version in 0..=4 {
         let frame = encode_response(ApiKey::ApiVersions, version, 9, &response).unwrap();
@@ -147,7 +149,7 @@ fn the_answer_to_api_versions_never_has_a_flexible_header() {
 }
 
 #[test]
-fn a_header_is_read_though_its_version_is_not_known() {
+fn header_with_an_unknown_api_version_is_decoded() {
     let mut bytes = header(18, 99, b"\x00\x01x\x00body");
     let read = decode_request_header(&mut bytes).unwrap();
     assert_eq!((read.api_key, read.api_version), (18, 99));
@@ -157,30 +159,30 @@ fn a_header_is_read_though_its_version_is_not_known() {
     assert_eq!(error, Error::UnsupportedVersion { api, version: 99 });
     assert_eq!(
         error.to_string(),
-        "ApiVersions has no version 99: it has 0..=5"
+        "ApiVersions version 99 is not supported: supported versions are 0..=5"
     );
 }
 
 #[test]
-fn an_unknown_key_is_named() {
+fn unknown_api_key_is_reported() {
     let error = decode_request_header(&mut header(95, 0, b"\xff\xff")).unwrap_err();
     assert_eq!(error, Error::UnknownApiKey(95));
 }
 
 #[test]
-fn the_tagged_fields_of_a_header_are_passed_over() {
+fn header_tagged_fields_are_skipped() {
     let mut bytes = header(3, 9, b"\xff\xff\x02\x00\x01a\x63\x00rest");
     assert_eq!(decode_request_header(&mut bytes).unwrap().client_id, None);
     assert_eq!(&bytes[..], b"rest");
 }
 
 #[test]
-fn a_broken_header_is_refused_where_it_breaks() {
-    let check = |bytes: Bytes, field: &'static str, problem: Problem| {
+fn malformed_header_error_names_the_field() {
+    let check = |bytes: Bytes, field: &'static str, problem: FieldError| {
         let error = decode_request_header(&mut bytes.clone()).unwrap_err();
         assert_eq!(error, Error::Header { field, problem });
     };
-    let truncated = |needed, remaining| Problem::Truncated { needed, remaining };
+    let truncated = |needed, remaining| FieldError::Truncated { needed, remaining };
     check(Bytes::new(), "the api key", truncated(2, 0));
     check(
         Bytes::from_static(b"\x00\x03\x00"),
@@ -196,12 +198,12 @@ fn a_broken_header_is_refused_where_it_breaks() {
     check(
         header(3, 0, b"\xff\xfe"),
         "the client id",
-        Problem::NegativeLength(-2),
+        FieldError::NegativeLength(-2),
     );
     check(
         header(3, 0, b"\x00\x01\xff"),
         "the client id",
-        Problem::NotUtf8,
+        FieldError::NotUtf8,
     );
     check(
         header(3, 9, b"\xff\xff\xff\xff\xff\xff\x0f"),
@@ -211,12 +213,12 @@ fn a_broken_header_is_refused_where_it_breaks() {
     check(
         header(3, 9, b"\xff\xff\xff\xff\xff\xff\x1f"),
         "the tagged fields",
-        Problem::LongVarint,
+        FieldError::LongVarint,
     );
 }
 
 #[test]
-fn what_a_version_lacks_is_not_written() {
+fn unencodable_request_is_an_error() {
     let rack = FetchRequest::default()
         .with_max_wait_ms(1)
         .with_rack_id(StrBytes::from_static_str("a"));

@@ -1,4 +1,5 @@
-//! Apache Kafka's own bytes: `golden/java.txt` was written by its classes (`golden/Golden.java`, kafka-clients 4.3.1).
+//! Compares record batches with Apache Kafka's encoding. `golden/Golden.java` generated
+//! `golden/java.txt` with kafka-clients 4.3.1.
 
 #![allow(clippy::unwrap_used)]
 
@@ -35,7 +36,7 @@ fn settings() -> BatchSettings {
     }
 }
 
-/// What `Golden.fill` appends: timestamps and records.
+/// Returns the timestamps and records that `Golden.fill` appends.
 fn sample() -> Vec<(i64, Record)> {
     let b = Bytes::from_static;
     let headers = Headers::from_iter([
@@ -94,7 +95,8 @@ fn records_of(batch: &Batch) -> Vec<(i64, Record)> {
         .collect()
 }
 
-/// Every batch that we build here, for Java to read: `Golden.java read`.
+/// Returns every batch that these tests build. `Golden.java read` verifies that Kafka can read
+/// them.
 fn ours() -> Vec<(&'static str, Batch)> {
     let sample = sample();
     let mut ours = vec![
@@ -175,12 +177,12 @@ fn ours() -> Vec<(&'static str, Batch)> {
 }
 
 #[test]
-fn what_we_build_is_what_java_builds() {
+fn built_batches_match_java() {
     for (name, ours) in ours() {
         let java = java(name);
         match ours.header().attributes.compression().unwrap() {
             Compression::None => assert_eq!(ours, java, "{name}"),
-            // Two encoders need not choose alike: size and CRC may differ, nothing else.
+            // Compressors may produce different output, so only the size and CRC may differ.
             _ => {
                 let header = millrace_wire::BatchHeader {
                     crc: java.header().crc,
@@ -195,7 +197,7 @@ fn what_we_build_is_what_java_builds() {
 }
 
 #[test]
-fn javas_records_are_read_with_every_codec() {
+fn java_batches_decode_with_every_codec() {
     for name in ["none", "gzip", "snappy", "lz4", "zstd", "transactional"] {
         assert_eq!(records_of(&java(name)), sample(), "{name}");
     }
@@ -205,7 +207,7 @@ fn javas_records_are_read_with_every_codec() {
 }
 
 #[test]
-fn patching_in_place_gives_javas_bytes() {
+fn patching_in_place_matches_java() {
     let mut bytes = BytesMut::from(&java("none").bytes()[..]);
     let (mut batch, rest) = BatchMut::split_first(&mut bytes).unwrap();
     assert!(rest.is_empty());
@@ -219,7 +221,7 @@ fn patching_in_place_gives_javas_bytes() {
 }
 
 #[test]
-fn javas_markers_say_what_they_end() {
+fn java_transaction_markers_decode() {
     for (name, control) in [
         ("abort", ControlType::Abort),
         ("commit", ControlType::Commit),
@@ -237,7 +239,7 @@ fn javas_markers_say_what_they_end() {
 }
 
 #[test]
-fn a_stream_of_javas_batches_is_split() {
+fn concatenated_java_batches_are_split() {
     let names = ["none", "zstd", "abort", "emptied", "lz4"];
     let mut stream = BytesMut::new();
     for name in names {
@@ -248,7 +250,7 @@ fn a_stream_of_javas_batches_is_split() {
 }
 
 #[test]
-fn ours_are_written_down_for_java_to_read() {
+fn built_batches_are_exported_for_java() {
     let mut text = String::new();
     for (name, batch) in ours() {
         write!(text, "{name} ").unwrap();

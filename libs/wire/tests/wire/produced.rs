@@ -1,11 +1,11 @@
-//! What clients may send, and the same in another codec.
+//! Tests for validating and recompressing the records of produced batches.
 
 #![allow(clippy::unwrap_used)]
 
 use bytes::{BufMut, Bytes, BytesMut};
 use millrace_wire::batch::{
-    self, BatchMut, HEADER_BYTES, Produced, RecompressError, RecordFault, RecordRules,
-    RecordsRefusal, RefusedRecord, TimestampType,
+    self, BatchMut, HEADER_BYTES, InvalidRecord, ProducedRecordsError, RecompressError,
+    RecordFault, RecordRules, RecordsSummary, TimestampType,
 };
 use millrace_wire::compression::{self, Codec};
 use millrace_wire::record::Records;
@@ -36,7 +36,7 @@ fn keyed() -> RecordRules {
     }
 }
 
-/// A batch of these timestamps, whose records have keys where their index is even.
+/// Builds a batch with these timestamps. Only the records at even indexes have keys.
 fn batch_of(settings: BatchSettings, timestamps: &[i64]) -> Batch {
     let mut builder = BatchBuilder::new(settings);
     for (index, timestamp_ms) in timestamps.iter().enumerate() {
@@ -53,8 +53,8 @@ fn compressed(compression: Compression) -> BatchSettings {
     }
 }
 
-/// A batch that says `count` records, around whatever `section` is.
-fn around(section: &[u8], codec: Compression, count: u32) -> Batch {
+/// Wraps arbitrary `section` bytes in a batch whose header declares `count` records.
+fn wrap_section(section: &[u8], codec: Compression, count: u32) -> Batch {
     let mut bytes = BytesMut::zeroed(HEADER_BYTES);
     bytes.put_slice(&compression::compress(codec, section).unwrap());
     let length = (bytes.len() - 12) as i32;
@@ -66,19 +66,19 @@ fn around(section: &[u8], codec: Compression, count: u32) -> Batch {
     Batch::decode(bytes.freeze()).unwrap()
 }
 
-fn refused(batch: &Batch, rules: &RecordRules) -> Vec<RefusedRecord> {
+fn invalid_records(batch: &Batch, rules: &RecordRules) -> Vec<InvalidRecord> {
     match batch.validate_produced_records(rules) {
-        Err(RecordsRefusal::Records(records)) => records.named,
+        Err(ProducedRecordsError::Records(records)) => records.reported,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn what_records_are_is_told_in_every_codec() {
+fn validation_summarizes_records_in_every_codec() {
     for codec in CODECS {
         let batch = batch_of(compressed(codec), &[1_000, 4_000, -1, 2_000]);
         let plain = batch_of(BatchSettings::default(), &[1_000, 4_000, -1, 2_000]);
-        let expected = Produced {
+        let expected = RecordsSummary {
             max_timestamp_ms: 4_000,
             bytes: plain.payload().len(),
         };
@@ -91,44 +91,46 @@ fn what_records_are_is_told_in_every_codec() {
 }
 
 #[test]
-fn every_record_without_a_key_or_with_a_bad_timestamp_is_named() {
-    let name = |index, fault| RefusedRecord { index, fault };
+fn every_record_without_a_key_or_with_a_bad_timestamp_is_reported() {
+    let name = |index, fault| InvalidRecord { index, fault };
     for codec in CODECS {
         let batch = batch_of(compressed(codec), &[5_000, 6_000, 7_000, 0, -2]);
-        let of_time = |found| RecordFault::Timestamp {
+        let bad_timestamp = |found| RecordFault::Timestamp {
             found,
             earliest: 0,
             latest: 5_000,
         };
         assert_eq!(
-            refused(&batch, &keyed()),
+            invalid_records(&batch, &keyed()),
             [
                 name(1, RecordFault::NoKey),
-                name(2, of_time(7_000)),
+                name(2, bad_timestamp(7_000)),
                 name(3, RecordFault::NoKey),
-                name(4, of_time(-2)),
+                name(4, bad_timestamp(-2)),
             ],
             "{codec:?}"
         );
-        let ours = RecordRules {
+        let log_append_rules = RecordRules {
             timestamps: None,
             ..keyed()
         };
         assert_eq!(
-            refused(&batch, &ours),
+            invalid_records(&batch, &log_append_rules),
             [name(1, RecordFault::NoKey), name(3, RecordFault::NoKey)]
         );
     }
 }
 
 #[test]
-fn a_thousand_records_are_named_and_all_are_counted() {
+fn first_thousand_invalid_records_are_reported_and_all_are_counted() {
     let batch = batch_of(BatchSettings::default(), &[9_000; 2_500]);
     match batch.validate_produced_records(&rules()) {
-        Err(RecordsRefusal::Records(records)) => {
-            assert_eq!((records.named.len(), records.count), (1_000, 2_500));
+        Err(ProducedRecordsError::Records(records)) => {
+            assert_eq!((records.reported.len(), records.count), (1_000, 2_500));
             let text = records.to_string();
-            assert!(text.starts_with("2500 records of the batch are refused: record 0 has the"));
+            assert!(
+                text.starts_with("2500 records in the batch are invalid: record 0 has timestamp")
+            );
             assert!(text.len() < 400, "{text}");
         }
         other => panic!("{other:?}"),
@@ -136,7 +138,7 @@ fn a_thousand_records_are_named_and_all_are_counted() {
 }
 
 #[test]
-fn the_brokers_timestamp_type_is_the_brokers() {
+fn log_append_time_is_reserved_for_the_broker() {
     let settings = BatchSettings {
         log_append_time_ms: Some(3_000),
         ..BatchSettings::default()
@@ -145,17 +147,17 @@ fn the_brokers_timestamp_type_is_the_brokers() {
     let found = batch.validate_produced_records(&rules()).unwrap();
     assert_eq!(
         found.max_timestamp_ms, 3_000,
-        "it stands for every record's"
+        "the log append time applies to every record"
     );
-    let ours = RecordRules {
+    let log_append_rules = RecordRules {
         timestamps: None,
         ..rules()
     };
     assert_eq!(
-        refused(&batch, &ours)[1],
-        RefusedRecord {
+        invalid_records(&batch, &log_append_rules)[1],
+        InvalidRecord {
             index: 1,
-            fault: RecordFault::TimestampOfBroker
+            fault: RecordFault::LogAppendTimeSet
         }
     );
     let mut bytes = BytesMut::from(&batch.bytes()[..]);
@@ -169,7 +171,7 @@ fn the_brokers_timestamp_type_is_the_brokers() {
 }
 
 #[test]
-fn offsets_are_0_1_2_and_so_on() {
+fn offset_deltas_must_be_consecutive() {
     for codec in CODECS {
         let mut sparse = BatchBuilder::new(compressed(codec));
         let record = Record {
@@ -180,30 +182,31 @@ fn offsets_are_0_1_2_and_so_on() {
         let sparse = Batch::decode(sparse.build().unwrap()).unwrap();
         assert_eq!(
             sparse.validate_produced_records(&rules()),
-            Err(RecordsRefusal::SparseOffset { index: 1, found: 2 })
+            Err(ProducedRecordsError::SparseOffset { index: 1, found: 2 })
         );
     }
 }
 
 #[test]
-fn counts_that_are_not_the_records_are_refused() {
+fn wrong_record_count_is_rejected() {
     let section = batch_of(BatchSettings::default(), &[1, 2, 3]).payload();
     for codec in CODECS {
-        let check = |count| around(&section, codec, count).validate_produced_records(&rules());
+        let check =
+            |count| wrap_section(&section, codec, count).validate_produced_records(&rules());
         assert!(check(3).is_ok());
         for count in [1, 2, 4, 8] {
-            let is_unreadable = matches!(check(count), Err(RecordsRefusal::Unreadable(_)));
+            let is_unreadable = matches!(check(count), Err(ProducedRecordsError::Unreadable(_)));
             assert!(is_unreadable, "{codec:?}: {count}");
         }
     }
-    let batch = around(&section, Compression::Zstd, i32::MAX as u32);
+    let batch = wrap_section(&section, Compression::Zstd, i32::MAX as u32);
     assert!(batch.validate_produced_records(&rules()).is_err());
 }
 
 #[test]
-fn garbage_under_a_codecs_name_is_refused() {
+fn garbage_payload_is_rejected_in_every_codec() {
     for codec in CODECS {
-        let mut batch = BytesMut::from(&around(b"", Compression::None, 0).bytes()[..]);
+        let mut batch = BytesMut::from(&wrap_section(b"", Compression::None, 0).bytes()[..]);
         batch.put_slice(b"this is no codec's output, and no records either");
         let length = (batch.len() - 12) as i32;
         batch[8..12].copy_from_slice(&length.to_be_bytes());
@@ -212,14 +215,14 @@ fn garbage_under_a_codecs_name_is_refused() {
         let batch = Batch::decode(batch.freeze()).unwrap();
         let is_unreadable = matches!(
             batch.validate_produced_records(&rules()),
-            Err(RecordsRefusal::Unreadable(_))
+            Err(ProducedRecordsError::Unreadable(_))
         );
         assert!(is_unreadable, "{codec:?}");
     }
 }
 
 #[test]
-fn a_record_larger_than_any_buffer_is_passed_over() {
+fn record_larger_than_the_scan_buffer_is_validated() {
     let value = vec![7; 900_000];
     for codec in CODECS {
         let mut builder = BatchBuilder::new(compressed(codec));
@@ -231,13 +234,13 @@ fn a_record_larger_than_any_buffer_is_passed_over() {
             limit_bytes: 500_000,
             ..rules()
         };
-        let is_refused = batch.validate_produced_records(&rules).is_err();
-        assert_eq!(is_refused, codec != Compression::None, "{codec:?}");
+        let is_rejected = batch.validate_produced_records(&rules).is_err();
+        assert_eq!(is_rejected, codec != Compression::None, "{codec:?}");
     }
 }
 
 #[test]
-fn a_batch_in_another_codec_has_the_same_records() {
+fn recompression_preserves_records() {
     let settings = BatchSettings {
         producer_id: 7,
         producer_epoch: 1,
@@ -258,9 +261,12 @@ fn a_batch_in_another_codec_has_the_same_records() {
             stored.verify_crc().unwrap();
             let expected = BatchSettings {
                 compression: to,
-                ..BatchSettings::of(sent.header()).unwrap()
+                ..BatchSettings::from_header(sent.header()).unwrap()
             };
-            assert_eq!(BatchSettings::of(stored.header()).unwrap(), expected);
+            assert_eq!(
+                BatchSettings::from_header(stored.header()).unwrap(),
+                expected
+            );
             let all = |batch: &Batch| -> Vec<Record> {
                 let records = batch.records(LIMIT_BYTES).unwrap();
                 records.map(Result::unwrap).collect()
@@ -271,7 +277,7 @@ fn a_batch_in_another_codec_has_the_same_records() {
 }
 
 #[test]
-fn what_becomes_too_large_in_another_codec_is_refused() {
+fn recompression_above_the_size_limit_is_rejected() {
     let mut state = 1_u32;
     let noise: Vec<u8> = std::iter::repeat_with(|| {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -299,19 +305,19 @@ fn what_becomes_too_large_in_another_codec_is_refused() {
 }
 
 proptest! {
-    /// Whatever reads records later reads exactly what was found fit.
+    /// Validation accepts exactly the input that the record reader can decode later.
     #[test]
-    fn what_is_found_fit_is_what_can_be_read(
+    fn validator_and_reader_agree_on_arbitrary_bytes(
         section in prop::collection::vec(prop_oneof![0u8..40, any::<u8>()], 0..120),
         count in 1u32..6,
         codec in 0u8..5,
     ) {
         let codec = Compression::from_bits(codec).unwrap();
-        agree(section, codec, count)?;
+        assert_validator_matches_reader(section, codec, count)?;
     }
 
     #[test]
-    fn a_changed_byte_is_found_by_both_or_by_none(
+    fn validator_and_reader_agree_on_a_corrupted_byte(
         timestamps in prop::collection::vec(0i64..5_000, 1..5),
         at: prop::sample::Index,
         with: u8,
@@ -321,18 +327,22 @@ proptest! {
         let mut section = batch_of(BatchSettings::default(), &timestamps).payload().to_vec();
         let at = at.index(section.len());
         section[at] = with;
-        agree(section, codec, timestamps.len() as u32)?;
+        assert_validator_matches_reader(section, codec, timestamps.len() as u32)?;
     }
 }
 
-fn agree(section: Vec<u8>, codec: Compression, count: u32) -> Result<(), TestCaseError> {
-    // The header of an uncompressed batch bounds its count already.
+fn assert_validator_matches_reader(
+    section: Vec<u8>,
+    codec: Compression,
+    count: u32,
+) -> Result<(), TestCaseError> {
+    // Header validation already rejects an impossible count in an uncompressed batch.
     prop_assume!(codec != Compression::None || count as usize <= section.len() / 7);
     let rules = RecordRules {
         timestamps: Some(i64::MIN..=i64::MAX),
         ..rules()
     };
-    let batch = around(&section, codec, count);
+    let batch = wrap_section(&section, codec, count);
     let records: Result<Vec<Record>, _> = Records::new(section.into(), count).collect();
     let is_dense = records.as_ref().is_ok_and(|records| {
         let deltas = records.iter().map(|record| record.offset_delta);
@@ -347,7 +357,7 @@ fn agree(section: Vec<u8>, codec: Compression, count: u32) -> Result<(), TestCas
                 .max();
             prop_assert_eq!(latest.unwrap().max(-1), produced.max_timestamp_ms);
         }
-        Err(refusal) => prop_assert!(!is_dense, "{}", refusal),
+        Err(error) => prop_assert!(!is_dense, "{}", error),
     }
     Ok(())
 }
@@ -356,16 +366,16 @@ fn agree(section: Vec<u8>, codec: Compression, count: u32) -> Result<(), TestCas
 fn the_crc_is_checked_without_a_header() {
     let batch = batch_of(BatchSettings::default(), &[1, 2]);
     let mut bytes = batch.bytes().to_vec();
-    assert!(batch::has_right_crc(&bytes));
+    assert!(batch::has_valid_crc(&bytes));
     bytes[60] ^= 1;
-    assert!(!batch::has_right_crc(&bytes));
+    assert!(!batch::has_valid_crc(&bytes));
     for length in [0, 17, 21, 60] {
-        assert!(!batch::has_right_crc(&bytes[..length]));
+        assert!(!batch::has_valid_crc(&bytes[..length]));
     }
 }
 
 #[test]
-fn bytes_are_kept_where_nothing_changes() {
+fn setting_the_same_timestamp_leaves_the_batch_unchanged() {
     let batch = batch_of(BatchSettings::default(), &[1, 2]);
     let mut bytes = BytesMut::from(&batch.bytes()[..]);
     let (mut patched, _) = BatchMut::split_first(&mut bytes).unwrap();

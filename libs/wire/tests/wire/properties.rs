@@ -1,4 +1,5 @@
-//! The `.properties` format. The expectations are what `java.util.Properties` of JDK 17 made of the same text.
+//! Tests for the `.properties` parser. The expected values come from running JDK 17's
+//! `java.util.Properties` on the same input.
 
 use expect_test::{Expect, expect};
 use millrace_wire::properties::{Error, Properties};
@@ -10,7 +11,8 @@ fn check(text: &str, expected: Expect) {
     let shown = match Properties::parse(text) {
         Ok(properties) => properties.iter().fold(String::new(), |mut shown, entry| {
             let (line, name, value) = (entry.line, &entry.name, &entry.value);
-            writeln!(shown, "{line}: {name:?} = {value:?}").expect("a string takes any text");
+            writeln!(shown, "{line}: {name:?} = {value:?}")
+                .expect("writing to a String cannot fail");
             shown
         }),
         Err(error) => error.to_string(),
@@ -38,7 +40,7 @@ fn names_end_at_equals_colon_or_blank() {
 }
 
 #[test]
-fn comments_and_blank_lines_are_passed_over() {
+fn comments_and_blank_lines_are_skipped() {
     check(
         "# a=1\n! b=2\n\n  \t\n  # c\\\nd=4 # no comment\r\ne=5\rf=6",
         expect![[r##"
@@ -63,7 +65,7 @@ fn a_backslash_at_the_end_joins_lines() {
 }
 
 #[test]
-fn a_lone_backslash_at_the_end_is_no_entry() {
+fn trailing_lone_backslash_is_not_an_entry() {
     check(
         "a=1\n\\\n",
         expect![[r#"
@@ -73,7 +75,7 @@ fn a_lone_backslash_at_the_end_is_no_entry() {
 }
 
 #[test]
-fn escapes_are_taken_out() {
+fn escapes_are_decoded() {
     check(
         r"a\ b\=c\:d=\t\n\r\f\q\#\u0041\u00e9\ud83d\ude00",
         expect![[r##"
@@ -94,7 +96,7 @@ fn the_last_of_duplicates_wins() {
 }
 
 #[test]
-fn a_broken_escape_is_named_with_its_line() {
+fn invalid_escape_is_reported_with_its_line() {
     check(
         "a=1\nb=\\u12",
         expect![[r"line 2: \u must be followed by four hexadecimal digits, as in \u00e9"]],
@@ -118,7 +120,7 @@ fn a_lossy_reader_replaces_broken_escapes() {
 }
 
 #[test]
-fn what_is_set_wins_and_stands_last() {
+fn set_replaces_the_entry_and_moves_it_last() {
     let mut properties = Properties::parse("a=1\n\nb=2").expect("well formed");
     properties.set("a", "3");
     let listed: Vec<_> = properties
@@ -130,7 +132,7 @@ fn what_is_set_wins_and_stands_last() {
 }
 
 #[test]
-fn bytes_that_are_no_utf8_are_latin1() {
+fn invalid_utf8_is_decoded_as_latin1() {
     let properties = Properties::parse_bytes(b"a=\xe9").expect("any byte is a character");
     assert_eq!(properties.get("a"), Some("é"));
     let properties = Properties::parse_bytes("a=é".as_bytes()).expect("it is UTF-8");
@@ -138,7 +140,7 @@ fn bytes_that_are_no_utf8_are_latin1() {
 }
 
 #[test]
-fn a_file_without_end_is_refused() {
+fn oversized_file_is_rejected() {
     let text = "a".repeat((1 << 20) + 1);
     assert_eq!(
         Properties::parse(&text),
@@ -150,17 +152,17 @@ fn a_file_without_end_is_refused() {
 
 proptest! {
     #[test]
-    fn what_is_written_reads_back(pairs in prop::collection::vec((".{0,12}", ".{0,20}"), 0..8)) {
+    fn properties_round_trip(pairs in prop::collection::vec((".{0,12}", ".{0,20}"), 0..8)) {
         let properties: Properties = pairs.into_iter().collect();
         prop_assert_eq!(Properties::parse(&properties.to_text()), Ok(properties));
     }
 
     #[test]
-    fn any_text_is_read_or_refused_and_reads_back(text in r"[ab =:\\\n\r\t\x0c#!u0-9d\u{e9}]{0,60}") {
+    fn arbitrary_text_is_rejected_or_round_trips(text in r"[ab =:\\\n\r\t\x0c#!u0-9d\u{e9}]{0,60}") {
         let lossy = Properties::parse_lossy(&text);
         if let Ok(properties) = Properties::parse(&text) {
             prop_assert_eq!(&lossy, &properties);
-            let again = Properties::parse(&properties.to_text()).expect("what was written is well formed");
+            let again = Properties::parse(&properties.to_text()).expect("serialized properties are well formed");
             let pairs = |p: &Properties| -> Vec<_> {
                 p.iter().map(|e| (e.name.clone(), e.value.clone())).collect()
             };

@@ -1,18 +1,18 @@
-//! What a KafkaCluster cannot be.
+//! Validation rules for KafkaCluster.
 
-use super::{Rule, all, is_number, is_whole, list, settings};
+use super::{Rule, is_integer, is_number, list, rule_set, settings};
 use crate::api::cluster::{DEFAULT_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
 use millrace_settings::table;
 use serde_json::Value;
 
-/// Ports that the brokers keep for themselves: for each other, for metrics, and for orders.
-const PORTS: &str = "[9093, 9644, 9645]";
+/// Ports reserved for inter-broker traffic, metrics and the control API.
+const RESERVED_PORTS: &str = "[9093, 9644, 9645]";
 
-/// Settings that the operator makes, and where to say what they are for.
-const OWNED: &[(&[&str], &str)] = &[
+/// Settings that the operator manages, each group with a message that says what to do instead.
+const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
     (
         &["node.id", "broker.id", "process.roles"],
-        "the operator numbers the brokers; leave it out",
+        "the operator assigns broker IDs and roles; remove this setting",
     ),
     (
         &[
@@ -23,13 +23,13 @@ const OWNED: &[(&[&str], &str)] = &[
             "security.inter.broker.protocol",
             "controller.listener.names",
         ],
-        "listeners are written in spec.listeners",
+        "configure listeners in spec.listeners instead",
     ),
     (
         &["log.dirs", "log.dir", "metadata.log.dir"],
-        "volumes are written in spec.storage",
+        "configure volumes in spec.storage instead",
     ),
-    (&["broker.rack"], "racks are written in spec.rack"),
+    (&["broker.rack"], "configure racks in spec.rack instead"),
     (
         &[
             "controller.quorum.voters",
@@ -38,39 +38,43 @@ const OWNED: &[(&[&str], &str)] = &[
             "millrace.metrics.listener",
             "millrace.control.listener",
         ],
-        "the operator makes brokers find each other; leave it out",
+        "the operator configures the brokers' internal connections; remove this setting",
     ),
 ];
 
-/// Of the whole object.
+/// Returns the rules for the whole object.
 pub fn object() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.metadata.name.size() <= 36 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-        "metadata.name must be at most 36 small letters, digits and dashes, and begin with a letter: Services and pods are named after it",
+        "metadata.name must consist of at most 36 lowercase letters, digits and dashes, and start with a letter, because Services and pods are named after it",
     )])
 }
 
 pub fn spec() -> Value {
-    let brokers = |of: &str| format!("(has({of}.replicas) ? {of}.replicas : {DEFAULT_REPLICAS})");
-    let size =
-        |of: &str| format!("quantity(has({of}.storage) ? {of}.storage.size : '{DEFAULT_SIZE}')");
-    let class = |of: &str| {
+    let brokers =
+        |root: &str| format!("(has({root}.replicas) ? {root}.replicas : {DEFAULT_REPLICAS})");
+    let size = |root: &str| {
+        format!("quantity(has({root}.storage) ? {root}.storage.size : '{DEFAULT_SIZE}')")
+    };
+    let class = |root: &str| {
         format!(
-            "(has({of}.storage) && has({of}.storage.storageClass) ? {of}.storage.storageClass : '')"
+            "(has({root}.storage) && has({root}.storage.storageClass) ? {root}.storage.storageClass : '')"
         )
     };
     let pool_class = "(has(p.storage.storageClass) ? p.storage.storageClass : '')";
-    let (now, before) = ("self", "oldSelf");
-    let (has_none, had_none) = ("!has(self.pools)", "!has(oldSelf.pools)");
-    // Not `!!has(...)`, which the CEL that runs in the operator takes for `!has(...)`.
+    let (new, old) = ("self", "oldSelf");
+    let (has_no_pools, had_no_pools) = ("!has(self.pools)", "!has(oldSelf.pools)");
+    // Not `!!has(...)`, which the operator's CEL implementation evaluates as `!has(...)`.
     let had_pools = "has(oldSelf.pools)";
-    // Where both or none say something about volumes, `storage` compares it.
-    let one_says = format!("{has_none} && {had_none} && has(self.storage) != has(oldSelf.storage)");
+    // If both versions set `storage`, the rules on that field compare them. If neither does,
+    // nothing has changed.
+    let storage_added_or_removed =
+        format!("{has_no_pools} && {had_no_pools} && has(self.storage) != has(oldSelf.storage)");
     let total = format!(
         "(has(self.pools) ? self.pools.map(p, p.replicas).sum() : {})",
-        brokers(now)
+        brokers(new)
     );
-    let replicated = list([
+    let replica_settings = list([
         "default.replication.factor",
         "min.insync.replicas",
         "offsets.topic.replication.factor",
@@ -79,94 +83,95 @@ pub fn spec() -> Value {
     ]);
     let factor = "self.config['default.replication.factor']";
     let in_sync = "self.config['min.insync.replicas']";
-    all([
+    rule_set([
         Rule::forbidden(
             "!has(self.pools) || !has(self.replicas)",
-            "with pools each says how many brokers it has: write spec.pools[].replicas, and leave spec.replicas out",
+            "cannot be set together with spec.pools; set spec.pools[].replicas instead",
         )
         .at(".replicas"),
         Rule::forbidden(
             "!has(self.pools) || !has(self.storage)",
-            "with pools each has its own volumes: write spec.pools[].storage, and leave spec.storage out",
+            "cannot be set together with spec.pools; set spec.pools[].storage instead",
         )
         .at(".storage"),
         Rule::forbidden(
-            format!("!({has_none} && {had_none}) || {} >= {}", brokers(now), brokers(before)),
-            "brokers cannot be taken away yet, for they may hold the only replicas of partitions; write as many as before, or more",
+            format!("!({has_no_pools} && {had_no_pools}) || {} >= {}", brokers(new), brokers(old)),
+            "scaling down is not supported yet, because a broker may hold the only replica of a partition; keep or increase the number of brokers",
         )
         .at(".replicas"),
         Rule::forbidden(
             format!(
-                "!({one_says}) || {}.compareTo({}) >= 0",
-                size(now),
-                size(before)
+                "!({storage_added_or_removed}) || {}.compareTo({}) >= 0",
+                size(new),
+                size(old)
             ),
-            "volumes can grow, never shrink; write the size that they had, or more",
+            "volumes cannot shrink; keep or increase the size",
         )
         .at(".storage"),
         Rule::forbidden(
-            format!("!({one_says}) || {} == {}", class(now), class(before)),
-            "storageClass never changes, for volumes stay where they are; write the one that was there, or make a pool with another one",
+            format!("!({storage_added_or_removed}) || {} == {}", class(new), class(old)),
+            "storageClass cannot be changed for existing volumes; restore the previous value, or add a pool with the new class",
         )
         .at(".storage"),
-        // The pool without a name can get one, and others beside it.
+        // A cluster without pools can switch to pools if it lists its implicit pool by name.
         Rule::forbidden(
             format!(
-                "{has_none} || {had_pools} || self.pools.exists(p, p.name == '{DEFAULT_POOL}' && p.replicas >= {} && quantity(p.storage.size).compareTo({}) >= 0 && {pool_class} == {})",
-                brokers(before),
-                size(before),
-                class(before)
+                "{has_no_pools} || {had_pools} || self.pools.exists(p, p.name == '{DEFAULT_POOL}' && p.replicas >= {} && quantity(p.storage.size).compareTo({}) >= 0 && {pool_class} == {})",
+                brokers(old),
+                size(old),
+                class(old)
             ),
-            format!("the brokers that are there are the pool `{DEFAULT_POOL}`: name it among the pools, with as many brokers and the volumes that it has"),
+            format!("the existing brokers form the pool `{DEFAULT_POOL}`; include it in spec.pools with its current replicas and storage"),
         )
         .at(".pools"),
         Rule::forbidden(
-            format!("{had_none} || has(self.pools) && oldSelf.pools.all(o, self.pools.exists(p, p.name == o.name))"),
-            "a pool cannot be taken away yet, for its brokers may hold the only replicas of partitions; put it back",
+            format!("{had_no_pools} || has(self.pools) && oldSelf.pools.all(o, self.pools.exists(p, p.name == o.name))"),
+            "removing a pool is not supported yet, because its brokers may hold the only replica of a partition; restore the pool",
         )
         .at(".pools"),
         Rule::invalid(
             format!(
-                "!has(self.config) || {replicated}.all(n, !(n in self.config) || !{} || int(self.config[n]) <= {total})",
-                is_whole("self.config[n]")
+                "!has(self.config) || {replica_settings}.all(n, !(n in self.config) || !{} || int(self.config[n]) <= {total})",
+                is_integer("self.config[n]")
             ),
-            "there cannot be more replicas than brokers; write as many as there are, or fewer",
+            "must not exceed the number of brokers",
         )
         .at(".config")
-        .naming(&format!(
-            "{replicated}.filter(n, n in self.config && {} && int(self.config[n]) > {total})",
-            is_whole("self.config[n]")
+        .listing(&format!(
+            "{replica_settings}.filter(n, n in self.config && {} && int(self.config[n]) > {total})",
+            is_integer("self.config[n]")
         )),
         Rule::invalid(
             format!(
                 "!has(self.config) || !('default.replication.factor' in self.config) || !('min.insync.replicas' in self.config) || !{} || !{} || int({in_sync}) <= int({factor})",
-                is_whole(factor),
-                is_whole(in_sync)
+                is_integer(factor),
+                is_integer(in_sync)
             ),
-            "min.insync.replicas must be at most default.replication.factor, or topics take no records",
+            "min.insync.replicas must be at most default.replication.factor, or topics will reject writes",
         )
         .at(".config"),
     ])
 }
 
 pub fn pool() -> Value {
-    all([Rule::forbidden(
+    rule_set([Rule::forbidden(
         "self.replicas >= oldSelf.replicas",
-        "brokers cannot be taken away yet, for they may hold the only replicas of partitions; write as many as before, or more",
+        "scaling down is not supported yet, because a broker may hold the only replica of a partition; keep or increase the number of brokers",
     )
     .at(".replicas")])
 }
 
 pub fn pool_name() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^[a-z][a-z0-9]*$')",
-        "must be small letters and digits, and begin with a letter, such as `large`",
+        "must consist of lowercase letters and digits and start with a letter, such as `large`",
     )])
 }
 
-/// Of a volume. Those of the spec itself are compared there, because nothing said is a size, too.
+/// Returns the rules for a `storage` field. Adding or removing `spec.storage` is checked in `spec`,
+/// because an omitted field implies the default size.
 pub fn storage() -> Value {
-    all([
+    rule_set([
         Rule::invalid(
             "isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi')) >= 0",
             "must be a size of at least 100Mi, such as 100Gi",
@@ -174,38 +179,38 @@ pub fn storage() -> Value {
         .at(".size"),
         Rule::forbidden(
             "!isQuantity(self.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0",
-            "volumes can grow, never shrink; write the size that they had, or more",
+            "volumes cannot shrink; keep or increase the size",
         )
         .at(".size"),
         Rule::forbidden(
             "has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)",
-            "never changes, for volumes stay where they are; write the one that was there, or make a pool with another one",
+            "cannot be changed for existing volumes; restore the previous value, or add a pool with the new class",
         )
         .at(".storageClass"),
     ])
 }
 
 pub fn listeners() -> Value {
-    all([
+    rule_set([
         Rule::invalid(
             "self.all(l, self.exists_one(o, o.port == l.port))",
-            "each listener needs a port of its own",
+            "each listener must have a unique port",
         ),
         Rule::invalid(
-            format!("!self.exists(l, l.port in {PORTS})"),
-            "ports 9093, 9644 and 9645 are the brokers' own; take another one, such as 9092 or 9094",
+            format!("!self.exists(l, l.port in {RESERVED_PORTS})"),
+            "ports 9093, 9644 and 9645 are reserved; use another port, such as 9092 or 9094",
         ),
         Rule::invalid(
             "!self.exists(l, l.name in ['admin', 'controller', 'peers'])",
-            "the names admin, controller and peers are the brokers' own; take another one, such as `plain`",
+            "the names admin, controller and peers are reserved; use another name, such as `plain`",
         ),
     ])
 }
 
 pub fn listener_name() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^[a-z][a-z0-9]*$')",
-        "must be small letters and digits, and begin with a letter, such as `plain`",
+        "must consist of lowercase letters and digits and start with a letter, such as `plain`",
     )])
 }
 
@@ -215,15 +220,15 @@ pub fn resources() -> Value {
         let is_number = is_number(value);
         format!("({is_number} ? quantity('0').add({value}) : quantity({value}))")
     };
-    let are_quantities = |of: &str| {
-        let is_quantity = is_quantity(&format!("self.{of}[n]"));
-        format!("!has(self.{of}) || self.{of}.all(n, {is_quantity})")
+    let are_quantities = |root: &str| {
+        let is_quantity = is_quantity(&format!("self.{root}[n]"));
+        format!("!has(self.{root}) || self.{root}.all(n, {is_quantity})")
     };
-    let wrong = r#"must be quantities, such as cpu: "2" and memory: 4Gi"#;
+    let message = r#"must be quantities, such as cpu: "2" and memory: 4Gi"#;
     let (request, limit) = ("self.requests[n]", "self.limits[n]");
-    all([
-        Rule::invalid(are_quantities("requests"), wrong).at(".requests"),
-        Rule::invalid(are_quantities("limits"), wrong).at(".limits"),
+    rule_set([
+        Rule::invalid(are_quantities("requests"), message).at(".requests"),
+        Rule::invalid(are_quantities("limits"), message).at(".limits"),
         Rule::invalid(
             format!(
                 "!has(self.requests) || !has(self.limits) || self.requests.all(n, !(n in self.limits) || !{} || !{} || {}.compareTo({}) <= 0)",
@@ -232,63 +237,69 @@ pub fn resources() -> Value {
                 quantity(request),
                 quantity(limit)
             ),
-            "must be at most the limits, or no pod can start",
+            "must not exceed the limits, or the pods cannot start",
         )
         .at(".requests"),
     ])
 }
 
 pub fn topology_key() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^([a-z0-9.-]+/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')",
-        "must be a label of nodes, such as topology.kubernetes.io/zone",
+        "must be a node label key, such as topology.kubernetes.io/zone",
     )])
 }
 
 pub fn image() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^[^ ]+$')",
-        "must be the name of an image, such as registry.example/millrace/broker:0.1.0; leave it out for the operator's own",
+        "must be an image name, such as registry.example/millrace/broker:0.1.0; omit it to use the operator's default",
     )])
 }
 
 pub fn allowed_namespace() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')",
         r#"must be the name of a namespace, or "*" for all"#,
     )])
 }
 
 pub fn config() -> Value {
-    let rows = || table::broker_settings().filter(|row| !is_owned(row.name));
-    // Many write a topic's name for what all topics are to have.
-    let of_topics = table::TOPIC.iter().filter_map(|row| {
-        let behind = row.synonyms.first()?.name;
-        (table::broker_setting(row.name).is_none()).then_some((row.name, behind))
+    let rows = || table::broker_settings().filter(|row| !is_operator_managed(row.name));
+    // A common mistake is to use a topic setting's name for the cluster-wide default.
+    let topic_aliases = table::TOPIC.iter().filter_map(|row| {
+        let broker_name = row.synonyms.first()?.name;
+        (table::broker_setting(row.name).is_none()).then_some((row.name, broker_name))
     });
-    let of_topics: Vec<_> = of_topics.collect();
-    let for_topics = of_topics.iter().map(|(name, behind)| {
-        settings::instead(
+    let topic_aliases: Vec<_> = topic_aliases.collect();
+    let alias_rules = topic_aliases.iter().map(|(name, broker_name)| {
+        settings::forbid(
             [*name],
-            &format!("is a setting of single topics; for all of them write {behind}"),
+            &format!(
+                "is a topic-level setting; use {broker_name} to set the default for all topics"
+            ),
         )
     });
-    let is_known = table::broker_settings().map(|row| row.name);
-    let mut known: Vec<&str> = is_known
-        .chain(of_topics.iter().map(|(name, _)| *name))
+    let setting_names = table::broker_settings().map(|row| row.name);
+    let mut known: Vec<&str> = setting_names
+        .chain(topic_aliases.iter().map(|(name, _)| *name))
         .collect();
     known.sort_unstable();
-    let owned = OWNED
+    let managed_rules = OPERATOR_MANAGED
         .iter()
-        .map(|(names, what)| settings::instead(names.iter().copied(), what));
-    all([settings::known(&known, "brokers")]
-        .into_iter()
-        .chain(owned)
-        .chain(for_topics)
-        .chain(settings::refused(rows()))
-        .chain(settings::values(rows())))
+        .map(|(names, hint)| settings::forbid(names.iter().copied(), hint));
+    rule_set(
+        [settings::only_known(&known, "brokers")]
+            .into_iter()
+            .chain(managed_rules)
+            .chain(alias_rules)
+            .chain(settings::unsupported(rows()))
+            .chain(settings::value_rules(rows())),
+    )
 }
 
-fn is_owned(name: &str) -> bool {
-    OWNED.iter().any(|(names, _)| names.contains(&name))
+fn is_operator_managed(name: &str) -> bool {
+    OPERATOR_MANAGED
+        .iter()
+        .any(|(names, _)| names.contains(&name))
 }

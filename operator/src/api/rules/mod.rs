@@ -1,8 +1,10 @@
-//! What is refused, and what the user is told: rules in CEL, which are in the schemas, so that `kubectl apply` already says so.
+//! Validation rules, written in CEL and embedded in the schemas so that `kubectl apply` rejects
+//! invalid objects immediately.
 //!
-//! They are the only place for it. `check.rs` runs the same rules here, for objects that were stored under older schemas.
+//! All validation is defined here. `validation.rs` evaluates the same rules inside the operator,
+//! for objects that were stored under an older schema.
 //!
-//! **Invariant:** each message names what is wrong, and what would be right.
+//! **Invariant:** each message says what is wrong and what would be right.
 
 pub mod cluster;
 mod settings;
@@ -20,12 +22,13 @@ pub struct Rule {
 
 enum Message {
     Text(String),
-    /// It names what the expression found, in CEL; where this fails, the text is shown.
-    Found(String, String),
+    /// A CEL message expression that lists the offending values, and the fallback text that is
+    /// shown if it fails to evaluate.
+    Expression(String, String),
 }
 
 impl Rule {
-    /// A value that is not as it has to be.
+    /// Creates a rule that rejects an invalid value.
     fn invalid(expression: impl Into<String>, message: impl Into<String>) -> Rule {
         Rule {
             expression: expression.into(),
@@ -35,7 +38,7 @@ impl Rule {
         }
     }
 
-    /// Something that cannot be said here, or not any more.
+    /// Creates a rule that rejects a field or a change that is not allowed.
     fn forbidden(expression: impl Into<String>, message: impl Into<String>) -> Rule {
         Rule {
             reason: "FieldValueForbidden",
@@ -43,59 +46,62 @@ impl Rule {
         }
     }
 
-    /// The field that it is about, below the one that has the rule.
+    /// Sets the field that the error refers to, relative to the field that has the rule.
     fn at(mut self, field_path: &'static str) -> Rule {
         self.field_path = Some(field_path);
         self
     }
 
-    /// Puts what `found` lists before the message. The API server must know beforehand how long a message gets, and of a list it does only for `format`.
-    fn naming(mut self, found: &str) -> Rule {
+    /// Prefixes the message with the list to which the CEL expression `found` evaluates. The API
+    /// server must be able to bound a message's length in advance, which for a list it can do only
+    /// with `format`.
+    fn listing(mut self, found: &str) -> Rule {
         if let Message::Text(text) = self.message {
             let template = quoted(&format!("%s: {}", text.replace('%', "%%")));
-            self.message = Message::Found(format!("{template}.format([{found}])"), text);
+            self.message = Message::Expression(format!("{template}.format([{found}])"), text);
         }
         self
     }
 
-    fn json(self) -> Value {
-        let mut all = json!({ "rule": self.expression, "reason": self.reason });
+    fn into_json(self) -> Value {
+        let mut entry = json!({ "rule": self.expression, "reason": self.reason });
         match self.message {
-            Message::Text(text) => all["message"] = text.into(),
-            Message::Found(expression, text) => {
-                all["messageExpression"] = expression.into();
-                all["message"] = text.into();
+            Message::Text(text) => entry["message"] = text.into(),
+            Message::Expression(expression, text) => {
+                entry["messageExpression"] = expression.into();
+                entry["message"] = text.into();
             }
         }
         if let Some(path) = self.field_path {
-            all["fieldPath"] = path.into();
+            entry["fieldPath"] = path.into();
         }
-        all
+        entry
     }
 }
 
-fn all(rules: impl IntoIterator<Item = Rule>) -> Value {
-    rules.into_iter().map(Rule::json).collect()
+fn rule_set(rules: impl IntoIterator<Item = Rule>) -> Value {
+    rules.into_iter().map(Rule::into_json).collect()
 }
 
-/// A list of strings in CEL.
+/// Formats a CEL list of strings.
 fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let quoted: Vec<String> = names.into_iter().map(quoted).collect();
     format!("[{}]", quoted.join(","))
 }
 
-/// A string in CEL.
+/// Formats a CEL string literal.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
-/// Whether something that is a number or a string is a number. CEL has a word for types; the one that runs in the operator has not.
+/// Returns a CEL test for whether an int-or-string value is a number. Avoids `type()`, which the
+/// operator's CEL implementation does not support.
 fn is_number(value: &str) -> String {
     format!("{value} != string({value})")
 }
 
-/// Whether a setting's value is a whole number, written as one or as a string.
-fn is_whole(value: &str) -> String {
+/// Returns a CEL test for whether a setting's value is an integer, written as a number or a string.
+fn is_integer(value: &str) -> String {
     let is_number = is_number(value);
     format!("({is_number} || {value}.matches('^(-?[0-9]{{1,18}}|9223372036854775807)$'))")
 }

@@ -1,21 +1,22 @@
-//! What a KafkaTopic cannot be.
+//! Validation rules for KafkaTopic.
 
-use super::{Rule, all, is_whole, settings};
+use super::{Rule, is_integer, rule_set, settings};
 use millrace_settings::table;
 use serde_json::Value;
 
-/// Of the whole object.
+/// Returns the rules for the whole object.
 pub fn object() -> Value {
-    let name =
-        |of: &str| format!("(has({of}.spec.topicName) ? {of}.spec.topicName : {of}.metadata.name)");
-    all([
+    let name = |root: &str| {
+        format!("(has({root}.spec.topicName) ? {root}.spec.topicName : {root}.metadata.name)")
+    };
+    rule_set([
         Rule::invalid(
             "has(self.spec.topicName) || self.metadata.name.size() <= 249",
-            "a topic's name has at most 249 characters: write a shorter metadata.name, or spec.topicName",
+            "a topic name must be at most 249 characters; shorten metadata.name or set spec.topicName",
         ),
         Rule::forbidden(
             format!("{} == {}", name("self"), name("oldSelf")),
-            "a topic keeps its name; make another KafkaTopic for another topic",
+            "a topic cannot be renamed; create another KafkaTopic instead",
         )
         .at(".spec.topicName"),
     ])
@@ -27,20 +28,20 @@ pub fn spec() -> Value {
         "self.config['min.compaction.lag.ms']",
         "self.config['max.compaction.lag.ms']",
     );
-    all([
+    rule_set([
         Rule::invalid(
             format!(
                 "!has(self.replicas) || !has(self.config) || !('min.insync.replicas' in self.config) || !{} || int({in_sync}) <= self.replicas",
-                is_whole(in_sync)
+                is_integer(in_sync)
             ),
-            "min.insync.replicas must be at most spec.replicas, or the topic takes no records",
+            "min.insync.replicas must be at most spec.replicas, or the topic will reject writes",
         )
         .at(".config"),
         Rule::invalid(
             format!(
                 "!has(self.config) || !('min.compaction.lag.ms' in self.config) || !('max.compaction.lag.ms' in self.config) || !{} || !{} || int({min}) <= int({max})",
-                is_whole(min),
-                is_whole(max)
+                is_integer(min),
+                is_integer(max)
             ),
             "min.compaction.lag.ms must be at most max.compaction.lag.ms",
         )
@@ -49,63 +50,65 @@ pub fn spec() -> Value {
 }
 
 pub fn name() -> Value {
-    all([
+    rule_set([
         Rule::invalid(
             "self.matches('^[a-zA-Z0-9._-]+$') && !(self in ['.', '..'])",
-            "must be letters, digits, dots, dashes and underscores",
+            "must consist of letters, digits, dots, dashes and underscores",
         ),
         Rule::forbidden(
             "!(self in ['__cluster_metadata', '__consumer_offsets', '__share_group_state', '__transaction_state'])",
-            "is Kafka's own, and its brokers look after it",
+            "is an internal topic that the brokers manage; use another name",
         ),
     ])
 }
 
 pub fn cluster_ref() -> Value {
-    all([Rule::forbidden(
+    rule_set([Rule::forbidden(
         "self == oldSelf",
-        "a topic stays in its cluster; make another KafkaTopic for another one",
+        "a topic cannot move to another cluster; create another KafkaTopic instead",
     )])
 }
 
 pub fn cluster_name() -> Value {
-    all([Rule::invalid(
+    rule_set([Rule::invalid(
         "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-        "must be the name of a KafkaCluster alone; its namespace, if it is another one, is written in clusterRef.namespace",
+        "must be the name of a KafkaCluster without a namespace; set the namespace in clusterRef.namespace",
     )])
 }
 
 pub fn partitions() -> Value {
-    all([Rule::forbidden(
+    rule_set([Rule::forbidden(
         "self >= oldSelf",
-        "a topic cannot have fewer partitions: their records would be lost; write as many as before, or more",
+        "partitions cannot be removed, because their records would be lost; keep or increase the number",
     )])
 }
 
 pub fn config() -> Value {
-    // Many write the brokers' name for what one topic is to have.
-    let of_brokers = table::TOPIC.iter().flat_map(|row| {
+    // A common mistake is to use the broker-level name for a topic setting.
+    let broker_aliases = table::TOPIC.iter().flat_map(|row| {
         let names = row.synonyms.iter().map(|synonym| synonym.name);
         let names = names.filter(|name| table::topic_setting(name).is_none());
         names.map(|name| (name, row.name))
     });
-    let mut of_brokers: Vec<_> = of_brokers.collect();
-    of_brokers.sort_unstable();
-    of_brokers.dedup_by_key(|(name, _)| *name);
-    let for_brokers = of_brokers.iter().map(|(name, own)| {
-        settings::instead(
+    let mut broker_aliases: Vec<_> = broker_aliases.collect();
+    broker_aliases.sort_unstable();
+    broker_aliases.dedup_by_key(|(name, _)| *name);
+    let alias_rules = broker_aliases.iter().map(|(name, topic_setting)| {
+        settings::forbid(
             [*name],
-            &format!("is a setting of brokers; for this topic write {own}"),
+            &format!("is a broker-level setting; use {topic_setting} for a topic"),
         )
     });
-    let is_known = table::TOPIC.iter().map(|row| row.name);
-    let mut known: Vec<&str> = is_known
-        .chain(of_brokers.iter().map(|(name, _)| *name))
+    let setting_names = table::TOPIC.iter().map(|row| row.name);
+    let mut known: Vec<&str> = setting_names
+        .chain(broker_aliases.iter().map(|(name, _)| *name))
         .collect();
     known.sort_unstable();
-    all([settings::known(&known, "topics")]
-        .into_iter()
-        .chain(for_brokers)
-        .chain(settings::refused(table::TOPIC))
-        .chain(settings::values(table::TOPIC)))
+    rule_set(
+        [settings::only_known(&known, "topics")]
+            .into_iter()
+            .chain(alias_rules)
+            .chain(settings::unsupported(table::TOPIC))
+            .chain(settings::value_rules(table::TOPIC)),
+    )
 }

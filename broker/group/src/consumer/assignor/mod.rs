@@ -1,36 +1,37 @@
-//! Which member of a consumer group is to read which partition.
+//! Server-side assignors, which compute a consumer group's target assignment.
 
-mod demand;
 mod range;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod uniform;
 
 use super::Partitions;
 use crate::Name;
-use crate::catalog::Catalog;
+use crate::catalog::TopicCatalog;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// What `group.consumer.assignors` and a member's `group.remote.assignor` name.
+/// An assignor, as named in `group.consumer.assignors` and a member's `group.remote.assignor`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Assignor {
-    /// Everybody gets as much as everybody else, and keeps what it has.
+    /// Balances the partition count across members while moving as few partitions as possible.
     Uniform,
-    /// Of each topic, everybody gets a run of neighbours: topics with the same number of partitions go together.
+    /// Gives each member a contiguous range of each topic. Topics with the same partition count and
+    /// subscribers are co-partitioned.
     Range,
 }
 
-/// A member, as far as it matters here.
+/// An assignor's view of a member.
 #[derive(Clone, Debug)]
 pub struct Subscriber<'a> {
     pub id: &'a Name,
     pub instance_id: Option<&'a Name>,
     pub rack: Option<&'a Name>,
-    /// What it wants to read; topics that do not exist are passed over.
+    /// The subscribed topics. Topics that do not exist are ignored.
     pub topics: BTreeSet<Uuid>,
-    /// What it was to read before.
-    pub had: &'a Partitions,
+    /// The member's previous target assignment.
+    pub previous: &'a Partitions,
 }
 
 impl Assignor {
@@ -43,13 +44,17 @@ impl Assignor {
         }
     }
 
-    pub fn named(name: &str) -> Option<Assignor> {
-        Assignor::ALL.into_iter().find(|one| one.name() == name)
+    pub fn from_name(name: &str) -> Option<Assignor> {
+        Assignor::ALL
+            .into_iter()
+            .find(|assignor| assignor.name() == name)
     }
 
-    /// What each member is to read, in the order of the members. Every partition of a topic that somebody wants goes to exactly one
-    /// of those who want it. The same arguments give the same answer, in whatever order the members come.
-    pub fn assign(self, members: &[Subscriber<'_>], catalog: &Catalog) -> Vec<Partitions> {
+    /// Returns each member's assignment, in the order of `members`.
+    ///
+    /// Every partition of a subscribed topic goes to exactly one of its subscribers. The result is
+    /// deterministic and does not depend on the order of the members.
+    pub fn assign(self, members: &[Subscriber<'_>], catalog: &TopicCatalog) -> Vec<Partitions> {
         match self {
             Assignor::Uniform => uniform::assign(members, catalog),
             Assignor::Range => range::assign(members, catalog),

@@ -1,4 +1,4 @@
-//! Logs to clean, and what is read from them.
+//! Helpers that build, clean and read test logs.
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 const LIMIT_BYTES: usize = 1 << 20;
 const NOW_MS: i64 = 1_000_000;
 const RETENTION_MS: i64 = 500;
-const POLICY: Policy = Policy {
+const POLICY: CleanerPolicy = CleanerPolicy {
     now_ms: NOW_MS,
     delete_retention_ms: RETENTION_MS,
     round_end: None,
@@ -21,7 +21,7 @@ const POLICY: Policy = Policy {
 
 type Row<'a> = (Option<&'a str>, Option<&'a str>);
 
-/// `(key, value)`; `""` is null.
+/// Converts `(key, value)` pairs, where `""` means null.
 fn rows<'a>(rows: &[(&'a str, &'a str)]) -> Vec<Row<'a>> {
     let null = |text: &'a str| Some(text).filter(|text| !text.is_empty());
     rows.iter().map(|&(k, v)| (null(k), null(v))).collect()
@@ -39,7 +39,7 @@ fn batch_with(settings: BatchSettings, pairs: &[(&str, &str)]) -> Batch {
     Batch::decode(builder.build().unwrap()).unwrap()
 }
 
-fn at(base_offset: i64) -> BatchSettings {
+fn at_offset(base_offset: i64) -> BatchSettings {
     BatchSettings {
         base_offset,
         leader_epoch: 3,
@@ -47,24 +47,24 @@ fn at(base_offset: i64) -> BatchSettings {
     }
 }
 
-fn by(producer_id: i64, base_offset: i64) -> BatchSettings {
+fn idempotent(producer_id: i64, base_offset: i64) -> BatchSettings {
     BatchSettings {
         producer_id,
         producer_epoch: 2,
         base_sequence: 50,
-        ..at(base_offset)
+        ..at_offset(base_offset)
     }
 }
 
 fn transactional(producer_id: i64, base_offset: i64) -> BatchSettings {
     BatchSettings {
         is_transactional: true,
-        ..by(producer_id, base_offset)
+        ..idempotent(producer_id, base_offset)
     }
 }
 
 fn plain(base_offset: i64, pairs: &[(&str, &str)]) -> Batch {
-    batch_with(at(base_offset), pairs)
+    batch_with(at_offset(base_offset), pairs)
 }
 
 fn marker(producer_id: i64, offset: i64, control: ControlType) -> Batch {
@@ -81,12 +81,12 @@ fn marker(producer_id: i64, offset: i64, control: ControlType) -> Batch {
     Batch::decode(builder.build().unwrap()).unwrap()
 }
 
-/// A log and what its partition knows of it.
+/// A log with its aborted transactions and producer state.
 #[derive(Clone, Debug, Default)]
 struct Log {
     batches: Vec<Batch>,
     aborted: AbortedRanges,
-    last_of_producers: HashMap<i64, LastOfProducer>,
+    last_producer_batches: HashMap<i64, LastProducerBatch>,
 }
 
 impl Log {
@@ -100,7 +100,7 @@ impl Log {
     fn map(&self, memory_bytes: usize, from: i64) -> OffsetMap {
         let last = self.batches.last();
         let next_offset = last.map_or(from, |batch| batch.header().next_offset());
-        let settings = MapSettings {
+        let settings = OffsetMapSettings {
             memory_bytes,
             max_keys: (next_offset - from).unsigned_abs(),
             hash_key: [1, 2],
@@ -111,24 +111,24 @@ impl Log {
         OffsetMap::build(settings, &self.aborted, batches).unwrap()
     }
 
-    fn pass(&self, map: &OffsetMap, policy: Policy) -> Vec<Cleaned> {
-        let mut cleaner = Cleaner::new(map, policy, &self.aborted, &self.last_of_producers);
+    fn pass(&self, map: &OffsetMap, policy: CleanerPolicy) -> Vec<CleanedBatch> {
+        let mut cleaner = Cleaner::new(map, policy, &self.aborted, &self.last_producer_batches);
         self.batches
             .iter()
             .map(|batch| cleaner.clean(batch).unwrap())
             .collect()
     }
 
-    fn clean(&self) -> Vec<Cleaned> {
+    fn clean(&self) -> Vec<CleanedBatch> {
         self.pass(&self.map(1 << 20, 0), POLICY)
     }
 
-    /// The log after a pass.
-    fn cleaned(&self, map: &OffsetMap, policy: Policy) -> Log {
+    /// Returns the log after one cleaner pass.
+    fn cleaned(&self, map: &OffsetMap, policy: CleanerPolicy) -> Log {
         let bytes = self
             .pass(map, policy)
             .into_iter()
-            .flat_map(Cleaned::into_bytes);
+            .flat_map(CleanedBatch::into_bytes);
         Log {
             batches: bytes.map(read).collect(),
             ..self.clone()
@@ -136,15 +136,15 @@ impl Log {
     }
 
     fn cleaned_at(&self, now_ms: i64) -> Log {
-        self.cleaned(&self.map(1 << 20, 0), Policy { now_ms, ..POLICY })
+        self.cleaned(&self.map(1 << 20, 0), CleanerPolicy { now_ms, ..POLICY })
     }
 
-    /// What a consumer of committed data keeps when it reads all: the last value of each key.
+    /// Returns the last value of each key, as seen by a read_committed consumer of the whole log.
     fn table(&self) -> BTreeMap<Bytes, Bytes> {
         let mut table = BTreeMap::new();
         for batch in &self.batches {
             let header = batch.header();
-            if header.attributes.is_control() || self.aborted.contain(header) {
+            if header.attributes.is_control() || self.aborted.contains(header) {
                 continue;
             }
             for record in batch.records(LIMIT_BYTES).unwrap().map(Result::unwrap) {
@@ -176,20 +176,20 @@ fn read(bytes: Bytes) -> Batch {
     batch
 }
 
-fn rewritten(cleaned: &Cleaned) -> Batch {
+fn rewritten(cleaned: &CleanedBatch) -> Batch {
     match cleaned {
-        Cleaned::Rewritten(bytes) => read(bytes.clone()),
+        CleanedBatch::Rewritten(bytes) => read(bytes.clone()),
         other => panic!("expected a rewritten batch, got {other:?}"),
     }
 }
 
-fn emptied(cleaned: &Cleaned) -> Batch {
+fn emptied(cleaned: &CleanedBatch) -> Batch {
     match cleaned {
-        Cleaned::Emptied(bytes) => read(bytes.clone()),
+        CleanedBatch::Emptied(bytes) => read(bytes.clone()),
         other => panic!("expected an emptied batch, got {other:?}"),
     }
 }
 
-fn keep(batch: &Batch) -> Cleaned {
-    Cleaned::Keep(batch.bytes().clone())
+fn keep(batch: &Batch) -> CleanedBatch {
+    CleanedBatch::Keep(batch.bytes().clone())
 }

@@ -1,37 +1,37 @@
-//! What holds for any log.
+//! Property tests of the cleaner on random logs.
 
 use super::*;
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
-enum Step {
-    /// Of producer 0..3, or of none.
+enum LogOp {
+    /// A data batch from a producer in 0..3, or without a producer id.
     Data(Option<i64>, Vec<(u8, Option<u8>)>, u8, i64),
     End(i64, bool),
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = LogOp> {
     let pairs = prop::collection::vec((0u8..12, prop::option::weighted(0.7, any::<u8>())), 1..6);
     prop_oneof![
-        4 => (prop::option::of(0i64..3), pairs, 0u8..5, 0i64..3).prop_map(|(p, pairs, codec, gap)| Step::Data(p, pairs, codec, gap)),
-        1 => (0i64..3, any::<bool>()).prop_map(|(producer, commits)| Step::End(producer, commits)),
+        4 => (prop::option::of(0i64..3), pairs, 0u8..5, 0i64..3).prop_map(|(p, pairs, codec, gap)| LogOp::Data(p, pairs, codec, gap)),
+        1 => (0i64..3, any::<bool>()).prop_map(|(producer, commits)| LogOp::End(producer, commits)),
     ]
 }
 
-/// A log in which every transaction has ended. Key 11 is no key.
-fn log_of(steps: Vec<Step>) -> Log {
+/// Builds a log in which every transaction has ended. Key 11 stands for a null key.
+fn log_of(steps: Vec<LogOp>) -> Log {
     let mut log = Log::default();
     let mut open: BTreeMap<i64, i64> = BTreeMap::new();
     let mut ranges = Vec::new();
     let mut next = 0;
-    let ends = (0..3).map(|producer| Step::End(producer, producer != 1));
+    let ends = (0..3).map(|producer| LogOp::End(producer, producer != 1));
     for step in steps.into_iter().chain(ends) {
         match step {
-            Step::Data(producer, pairs, codec, gap) => {
+            LogOp::Data(producer, pairs, codec, gap) => {
                 next += gap;
                 let settings = match producer {
                     Some(producer) => transactional(producer, next),
-                    None => at(next),
+                    None => at_offset(next),
                 };
                 let mut builder = BatchBuilder::new(BatchSettings {
                     compression: Compression::from_bits(codec).unwrap(),
@@ -50,13 +50,13 @@ fn log_of(steps: Vec<Step>) -> Log {
                 if let Some(producer) = producer {
                     open.entry(producer).or_insert(next);
                     let last_offset = batch.header().last_offset();
-                    log.last_of_producers
-                        .insert(producer, LastOfProducer::Data { last_offset });
+                    log.last_producer_batches
+                        .insert(producer, LastProducerBatch::Data { last_offset });
                 }
                 next = batch.header().next_offset();
                 log.batches.push(batch);
             }
-            Step::End(producer_id, commits) => {
+            LogOp::End(producer_id, commits) => {
                 let Some(first_offset) = open.remove(&producer_id) else {
                     continue;
                 };
@@ -78,14 +78,14 @@ fn log_of(steps: Vec<Step>) -> Log {
         }
     }
     log.aborted = ranges.into_iter().collect();
-    // One of them has expired.
-    log.last_of_producers.remove(&2);
+    // Producer 2 has expired.
+    log.last_producer_batches.remove(&2);
     log
 }
 
 proptest! {
     #[test]
-    fn readers_of_the_clean_log_see_what_readers_of_the_whole_one_did(
+    fn compaction_preserves_the_last_value_of_each_key(
         steps in prop::collection::vec(step(), 1..30),
         memory_bytes in 0usize..1000,
         rounds in prop::collection::vec(0i64..800, 1..6),
@@ -97,7 +97,7 @@ proptest! {
         for wait_ms in rounds {
             now_ms += wait_ms;
             let map = log.map(memory_bytes, from);
-            let policy = Policy { now_ms, ..POLICY };
+            let policy = CleanerPolicy { now_ms, ..POLICY };
             log = log.cleaned(&map, policy);
             from = map.end();
             prop_assert_eq!(log.table(), original.table());
@@ -105,18 +105,18 @@ proptest! {
             let bounds: Vec<i64> = log.batches.iter().flat_map(|b| [b.header().base_offset, b.header().next_offset()]).collect();
             prop_assert!(bounds.is_sorted());
         }
-        // What is left of each producer tells its last sequence.
-        for (producer, last) in &original.last_of_producers {
-            let is_there = log.batches.iter().any(|batch| {
+        // Each active producer's last batch survives and preserves its last sequence.
+        for (producer, last) in &original.last_producer_batches {
+            let survives = log.batches.iter().any(|batch| {
                 batch.header().producer_id == *producer
-                    && *last == LastOfProducer::Data { last_offset: batch.header().last_offset() }
+                    && *last == LastProducerBatch::Data { last_offset: batch.header().last_offset() }
             });
-            prop_assert!(is_there, "producer {}", producer);
+            prop_assert!(survives, "producer {}", producer);
         }
     }
 
     #[test]
-    fn a_pass_with_the_same_map_changes_nothing_more(
+    fn repeated_pass_with_the_same_map_is_idempotent(
         steps in prop::collection::vec(step(), 1..30),
         memory_bytes in 0usize..1000,
     ) {
@@ -124,7 +124,8 @@ proptest! {
         let map = log.map(memory_bytes, 0);
         let once = log.cleaned(&map, POLICY);
         let twice = once.cleaned(&map, POLICY);
-        // A marker's horizon starts in the pass after its data is gone; records are settled at once.
+        // Data records are final after one pass. A marker's horizon is set in the pass after its
+        // data is gone.
         prop_assert_eq!(once.offsets(), twice.offsets());
         prop_assert_eq!(&twice.batches, &twice.cleaned(&map, POLICY).batches);
         if log.batches.iter().all(|batch| !batch.header().attributes.is_control()) {

@@ -1,4 +1,4 @@
-//! One rule a test.
+//! One test for each rule of the cleaner.
 
 use super::*;
 
@@ -22,19 +22,19 @@ fn the_map_holds_the_last_offset_of_each_key() {
 }
 
 #[test]
-fn a_full_map_says_how_far_it_got() {
+fn full_map_reports_its_end_offset() {
     let keys: Vec<String> = (0..20).map(|i| format!("k{i}")).collect();
     let pairs: Vec<(&str, &str)> = keys.iter().map(|key| (&key[..], "v")).collect();
     let log = Log::of(vec![plain(100, &pairs), plain(120, &pairs)]);
     let map = log.map(0, 0);
-    // 16 slots, of which 12 may be taken.
+    // The map has 16 slots, of which 12 may be used.
     assert_eq!((map.end(), map.is_full(), map.keys()), (112, true, 12));
     assert_eq!(map.last_offset(b"k11"), Some(111));
     assert_eq!(map.last_offset(b"k12"), None);
 }
 
 #[test]
-fn a_map_has_room_for_all_the_keys_there_can_be_and_takes_no_more_than_that() {
+fn map_is_sized_for_the_maximum_key_count() {
     for records in [1, 3, 4, 5, 100, 1000] {
         let keys: Vec<String> = (0..records).map(|i| format!("k{i}")).collect();
         let pairs: Vec<(&str, &str)> = keys.iter().map(|key| (&key[..], "v")).collect();
@@ -69,7 +69,7 @@ fn the_map_ignores_aborted_data_and_markers() {
 }
 
 #[test]
-fn superseded_records_go_and_offsets_stay() {
+fn superseded_records_are_removed_and_offsets_preserved() {
     let log = Log::of(vec![
         plain(10, &[("a", "1"), ("b", "1"), ("c", "1")]),
         plain(20, &[("a", "2")]),
@@ -96,9 +96,9 @@ fn superseded_records_go_and_offsets_stay() {
 }
 
 #[test]
-fn a_batch_that_lost_everything_is_dropped() {
+fn fully_superseded_batch_is_dropped() {
     let log = Log::of(vec![plain(0, &[("a", "1")]), plain(1, &[("a", "2")])]);
-    assert_eq!(log.clean(), [Cleaned::Dropped, keep(&log.batches[1])]);
+    assert_eq!(log.clean(), [CleanedBatch::Dropped, keep(&log.batches[1])]);
 }
 
 #[test]
@@ -109,13 +109,13 @@ fn records_without_a_key_are_removed_where_the_map_covers_them() {
     ]);
     let cleaned = log.clean();
     assert_eq!(rewritten(&cleaned[0]).header().record_count, 1);
-    assert_eq!(cleaned[1], Cleaned::Dropped);
+    assert_eq!(cleaned[1], CleanedBatch::Dropped);
     let before = Log::of(log.batches[..1].to_vec()).map(1 << 16, 0);
     assert_eq!(log.pass(&before, POLICY)[1], keep(&log.batches[1]));
 }
 
 #[test]
-fn what_lies_beyond_the_map_stays() {
+fn records_beyond_the_map_are_kept() {
     let log = Log::of(vec![
         plain(0, &[("a", "1")]),
         plain(1, &[("a", "2")]),
@@ -124,7 +124,10 @@ fn what_lies_beyond_the_map_stays() {
     let map = Log::of(log.batches[..2].to_vec()).map(1 << 16, 0);
     let cleaned = log.pass(&map, POLICY);
     let kept = [keep(&log.batches[1]), keep(&log.batches[2])];
-    assert_eq!((&cleaned[0], &cleaned[1..]), (&Cleaned::Dropped, &kept[..]));
+    assert_eq!(
+        (&cleaned[0], &cleaned[1..]),
+        (&CleanedBatch::Dropped, &kept[..])
+    );
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn the_codec_and_the_producer_survive_a_rewrite() {
         let compression = Compression::from_bits(bits).unwrap();
         let settings = BatchSettings {
             compression,
-            ..by(9, 0)
+            ..idempotent(9, 0)
         };
         let log = Log::of(vec![
             batch_with(settings, &[("a", "1"), ("b", "1"), ("a", "2"), ("b", "2")]),
@@ -144,16 +147,19 @@ fn the_codec_and_the_producer_survive_a_rewrite() {
             last_offset_delta: Some(3),
             ..settings
         };
-        assert_eq!(BatchSettings::of(batch.header()).unwrap(), expected);
+        assert_eq!(
+            BatchSettings::from_header(batch.header()).unwrap(),
+            expected
+        );
         assert_eq!(batch.header().last_sequence(), Some(53));
     }
 }
 
 #[test]
-fn a_log_append_time_stands_for_every_record_after_a_rewrite_too() {
+fn log_append_time_survives_a_rewrite() {
     let settings = BatchSettings {
         log_append_time_ms: Some(777),
-        ..at(0)
+        ..at_offset(0)
     };
     let log = Log::of(vec![
         batch_with(settings, &[("a", "1"), ("b", ""), ("c", "1")]),
@@ -171,7 +177,7 @@ fn a_log_append_time_stands_for_every_record_after_a_rewrite_too() {
 }
 
 #[test]
-fn a_tombstone_goes_when_its_delete_horizon_has_passed() {
+fn tombstone_is_removed_after_its_delete_horizon() {
     let log = Log::of(vec![
         plain(0, &[("a", "1")]),
         plain(1, &[("a", ""), ("b", "1")]),
@@ -206,8 +212,7 @@ fn a_tombstone_goes_when_its_delete_horizon_has_passed() {
 }
 
 #[test]
-fn aborted_data_goes_at_once_and_its_marker_when_the_abort_is_forgotten_and_its_horizon_has_passed()
-{
+fn abort_marker_outlives_its_data_its_index_entry_and_its_horizon() {
     let mut log = Log::of(vec![
         plain(0, &[("a", "1")]),
         batch_with(transactional(7, 1), &[("a", "2"), ("b", "2")]),
@@ -223,7 +228,7 @@ fn aborted_data_goes_at_once_and_its_marker_when_the_abort_is_forgotten_and_its_
     let kept = |i: usize| keep(&log.batches[i]);
     assert_eq!(
         log.clean(),
-        [kept(0), Cleaned::Dropped, kept(2), kept(3), kept(4)]
+        [kept(0), CleanedBatch::Dropped, kept(2), kept(3), kept(4)]
     );
 
     let mut second = log.cleaned_at(NOW_MS).cleaned_at(NOW_MS);
@@ -233,7 +238,8 @@ fn aborted_data_goes_at_once_and_its_marker_when_the_abort_is_forgotten_and_its_
         Some(NOW_MS + RETENTION_MS)
     );
     assert!(!second.batches[3].header().attributes.has_delete_horizon());
-    // A consumer that is told of the abort would otherwise leave out the committed record at 4, too.
+    // The marker must stay. Otherwise a consumer that is told about the abort would also skip the
+    // committed record at offset 4.
     assert_eq!(
         second.cleaned_at(NOW_MS + RETENTION_MS).offsets(),
         [0, 3, 4, 5]
@@ -258,7 +264,7 @@ fn only_the_batches_inside_an_aborted_range_are_aborted() {
         last_offset,
     };
     let aborted = AbortedRanges::from_iter([range(20, 25), range(10, 15)]);
-    let is_aborted = |settings| aborted.contain(batch_with(settings, &[("a", "1")]).header());
+    let is_aborted = |settings| aborted.contains(batch_with(settings, &[("a", "1")]).header());
     for (offset, expected) in [
         (9, false),
         (10, true),
@@ -270,8 +276,8 @@ fn only_the_batches_inside_an_aborted_range_are_aborted() {
         assert_eq!(is_aborted(transactional(7, offset)), expected, "{offset}");
     }
     assert!(!is_aborted(transactional(8, 12)));
-    assert!(!is_aborted(by(7, 12)));
-    assert!(!aborted.contain(marker(7, 15, ControlType::Abort).header()));
+    assert!(!is_aborted(idempotent(7, 12)));
+    assert!(!aborted.contains(marker(7, 15, ControlType::Abort).header()));
 }
 
 #[test]
@@ -302,18 +308,18 @@ fn control_records_of_an_unknown_type_stay() {
 }
 
 #[test]
-fn the_last_batch_of_a_known_producer_stays_for_its_sequence() {
+fn last_batch_of_an_active_producer_is_kept() {
     let settings = BatchSettings {
         compression: Compression::Zstd,
-        ..by(9, 0)
+        ..idempotent(9, 0)
     };
     let mut log = Log::of(vec![
         batch_with(settings, &[("a", "1"), ("b", "")]),
-        batch_with(by(8, 2), &[("a", "2")]),
+        batch_with(idempotent(8, 2), &[("a", "2")]),
         plain(3, &[("a", "3"), ("b", "2")]),
     ]);
-    log.last_of_producers
-        .insert(9, LastOfProducer::Data { last_offset: 1 });
+    log.last_producer_batches
+        .insert(9, LastProducerBatch::Data { last_offset: 1 });
     let cleaned = log.clean();
     let batch = emptied(&cleaned[0]);
     let header = batch.header();
@@ -339,42 +345,42 @@ fn the_last_batch_of_a_known_producer_stays_for_its_sequence() {
     );
     assert_eq!(header.attributes.compression(), Ok(Compression::None));
     assert_eq!(batch.records(LIMIT_BYTES).unwrap().count(), 0);
-    assert_eq!(cleaned[1], Cleaned::Dropped);
+    assert_eq!(cleaned[1], CleanedBatch::Dropped);
 
-    // An empty batch passes as it is, until the producer has gone on or is forgotten.
+    // The empty batch is kept unchanged until the producer writes again or expires.
     let mut again = log.cleaned_at(NOW_MS);
     assert_eq!(again.clean()[0], keep(&again.batches[0]));
-    again.last_of_producers.clear();
-    assert_eq!(again.clean()[0], Cleaned::Dropped);
+    again.last_producer_batches.clear();
+    assert_eq!(again.clean()[0], CleanedBatch::Dropped);
 }
 
 #[test]
-fn the_last_marker_of_a_producer_without_data_stays_for_its_epoch() {
+fn last_marker_of_a_producer_without_data_is_kept() {
     let mut log = Log::of(vec![marker(9, 0, ControlType::Commit)]);
-    log.last_of_producers
-        .insert(9, LastOfProducer::Marker { producer_epoch: 2 });
+    log.last_producer_batches
+        .insert(9, LastProducerBatch::Marker { producer_epoch: 2 });
     let last = log.cleaned_at(NOW_MS).cleaned_at(NOW_MS * 10);
     assert_eq!(last.batches.len(), 1);
     let header = last.batches[0].header();
     assert_eq!((header.record_count, header.producer_epoch), (0, 2));
     assert!(header.attributes.is_control() && header.attributes.is_transactional());
     assert_eq!(last.cleaned_at(NOW_MS * 20).batches, last.batches);
-    let mut forgotten = last.clone();
-    forgotten
-        .last_of_producers
-        .insert(9, LastOfProducer::Marker { producer_epoch: 3 });
-    assert!(forgotten.cleaned_at(NOW_MS * 20).batches.is_empty());
+    let mut newer_epoch = last.clone();
+    newer_epoch
+        .last_producer_batches
+        .insert(9, LastProducerBatch::Marker { producer_epoch: 3 });
+    assert!(newer_epoch.cleaned_at(NOW_MS * 20).batches.is_empty());
 }
 
 #[test]
-fn the_last_batch_of_a_round_stays_for_the_end_of_the_log() {
+fn last_batch_of_a_round_is_kept_to_preserve_the_log_end() {
     let log = Log::of(vec![plain(0, &[("", "x")]), plain(1, &[("", "y")])]);
-    let policy = Policy {
+    let policy = CleanerPolicy {
         round_end: Some(2),
         ..POLICY
     };
     let cleaned = log.pass(&log.map(1 << 16, 0), policy);
-    assert_eq!(cleaned[0], Cleaned::Dropped);
+    assert_eq!(cleaned[0], CleanedBatch::Dropped);
     assert_eq!(emptied(&cleaned[1]).header().next_offset(), 2);
 }
 
@@ -385,10 +391,10 @@ fn a_record_outside_its_batch_is_an_error() {
     let batch = Batch::decode(bytes.into()).unwrap();
     let log = Log::of(vec![plain(0, &[("a", "1")])]);
     let map = log.map(1 << 16, 0);
-    let mut cleaner = Cleaner::new(&map, POLICY, &log.aborted, &log.last_of_producers);
+    let mut cleaner = Cleaner::new(&map, POLICY, &log.aborted, &log.last_producer_batches);
     assert_eq!(
         cleaner.clean(&batch),
-        Err(Error::OffsetOutside {
+        Err(Error::OffsetOutsideBatch {
             base_offset: 0,
             offset_delta: 1,
             last_offset_delta: 0

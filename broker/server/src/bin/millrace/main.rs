@@ -1,4 +1,5 @@
-//! The program `millrace`. `MILLRACE_LOG` chooses what it logs, as in `MILLRACE_LOG=millrace_broker=debug`.
+//! The `millrace` binary. `MILLRACE_LOG` sets the log filter, for example
+//! `MILLRACE_LOG=millrace=debug`.
 
 mod backup;
 mod dump_log;
@@ -14,12 +15,16 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-/// Entries are allocated by one thread and freed by another, which glibc's allocator is slow at.
+/// Entries are allocated by one thread and freed by another, which is slow with glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[derive(Parser)]
-#[command(name = "millrace", version, about = "Apache Kafka's broker, in Rust")]
+#[command(
+    name = "millrace",
+    version,
+    about = "A Kafka-compatible broker, written in Rust"
+)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -27,23 +32,23 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Shows what is in a broker's files, as kafka-dump-log does; changes nothing
-    DumpLog(dump_log::Options),
-    /// Backs up the cluster's metadata, and begins a cluster from a backup
-    Metadata(backup::Options),
-    /// Makes what is left of a cluster decide alone when a majority of its brokers is lost for ever; no broker runs meanwhile
-    Recover(recover::Options),
-    /// Runs a broker until SIGTERM or Ctrl-C
+    /// Print the contents of a broker's data files without modifying them, like kafka-dump-log
+    DumpLog(dump_log::DumpLogOptions),
+    /// Back up the cluster metadata, or bootstrap a cluster from a backup
+    Metadata(backup::MetadataOptions),
+    /// Recover a cluster from its surviving brokers after a majority is permanently lost; all
+    /// brokers must be stopped
+    Recover(recover::RecoverOptions),
+    /// Run a broker until SIGTERM or Ctrl-C
     Server(serve::Options),
 }
 
 fn main() -> ExitCode {
     let command = Arguments::parse().command;
-    // A broker tells what it does; the demonstration prints its own story.
+    // The broker logs at info level. The other commands print their own output and only log
+    // warnings.
     let level = match &command {
-        Command::DumpLog(_) | Command::Metadata(_) | Command::Recover(_) => {
-            LevelFilter::WARN
-        }
+        Command::DumpLog(_) | Command::Metadata(_) | Command::Recover(_) => LevelFilter::WARN,
         Command::Server(_) => LevelFilter::INFO,
     };
     let filter = EnvFilter::builder()
@@ -59,7 +64,7 @@ fn main() -> ExitCode {
     let (layer, filter) = LogFilter::new(filter);
     let log = tracing_subscriber::registry().with(layer);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    // People read a terminal, programs what is written elsewhere.
+    // Log readable text to a terminal, and JSON everywhere else.
     match std::io::stderr().is_terminal() {
         true => log.with(lines).init(),
         false => log.with(lines.json().flatten_event(true)).init(),

@@ -1,12 +1,13 @@
-//! The broker as monitoring and operators see it: metrics, probes and orders, through real sockets.
+//! Tests of the broker's HTTP admin endpoints (metrics, health probes and runtime control), over
+//! real sockets.
 
-mod rig;
+mod harness;
 
 use expect_test::expect;
-use millrace_server::admin::{Admin, Ports};
+use harness::{Client, captured_log, config, get, put, series, start, wait_until};
 use millrace_common::metrics::{Metrics, table};
+use millrace_server::admin::{Admin, AdminPorts};
 use millrace_server::server::Server;
-use rig::{Client, config, get, logged, put, series, start, wait_until};
 use std::fmt::Write as _;
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-/// A page without its numbers: name, kind and labels of each metric, and how many series it has.
+/// Summarizes a metrics page as the name, type and labels of each metric. Also checks that every
+/// sample has the declared labels.
 fn outline(page: &str) -> String {
     let mut outline = String::new();
     for line in page.lines() {
@@ -25,9 +27,12 @@ fn outline(page: &str) -> String {
         let metric = table::ALL.iter().find(|metric| metric.name == name);
         let metric = metric.unwrap_or_else(|| panic!("{name} is not in the table"));
         let labels = metric.labels.join(", ");
-        writeln!(outline, "{declared} [{labels}]").expect("a string takes any text");
-        let own: Vec<&str> = page.lines().filter(|line| is_of(line, name)).collect();
-        for line in own {
+        writeln!(outline, "{declared} [{labels}]").expect("write to String");
+        let samples: Vec<&str> = page
+            .lines()
+            .filter(|line| is_sample_of(line, name))
+            .collect();
+        for line in samples {
             for label in metric.labels {
                 assert!(
                     line.contains(&format!("{label}=\"")),
@@ -39,15 +44,15 @@ fn outline(page: &str) -> String {
     outline
 }
 
-/// Whether a line is a sample of the metric, with or without a suffix.
-fn is_of(line: &str, name: &str) -> bool {
+/// Returns whether a line is a sample of the metric, with or without a suffix.
+fn is_sample_of(line: &str, name: &str) -> bool {
     let sample = line.split(['{', ' ']).next().unwrap_or_default();
     let suffix = sample.strip_prefix(name);
     suffix.is_some_and(|suffix| ["", "_total", "_bucket", "_sum", "_count"].contains(&suffix))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_names_types_and_labels_of_metrics_are_promised() {
+async fn metric_names_types_and_labels_are_stable() {
     let (server, _directory) = start(&[]).await;
     let mut client = Client::connect(&server).await;
     client.create_topic("t").await;
@@ -66,7 +71,7 @@ async fn the_names_types_and_labels_of_metrics_are_promised() {
         millrace_response_bytes counter [api]
         millrace_connections gauge []
         millrace_connections_accepted counter [listener]
-        millrace_connections_refused counter [listener]
+        millrace_connections_rejected counter [listener]
         millrace_connections_aborted counter [listener]
         millrace_connections_delayed counter [listener]
         millrace_connections_muted gauge []
@@ -92,23 +97,23 @@ async fn the_names_types_and_labels_of_metrics_are_promised() {
         millrace_client_values_dropped counter []
         millrace_directory_online gauge [directory]
         millrace_directory_free_bytes gauge [directory]
-        millrace_directory_has_room gauge [directory]
+        millrace_directory_has_free_space gauge [directory]
         millrace_log_size_bytes gauge [directory]
-        millrace_family_size_bytes gauge [directory]
+        millrace_column_family_size_bytes gauge [directory]
         millrace_trash_size_bytes gauge [directory]
         millrace_log_written_bytes counter [directory]
         millrace_log_sync_duration_seconds histogram [directory]
         millrace_log_stall_duration_seconds histogram [directory]
         millrace_sealed_bytes counter [directory]
         millrace_sealed_runs counter [directory]
-        millrace_family_written_bytes counter [directory]
+        millrace_column_family_written_bytes counter [directory]
         millrace_expired_bytes counter [directory]
         millrace_replica_moves gauge [directory]
         millrace_replica_moved_bytes counter []
         millrace_catch_ups gauge []
         millrace_catch_up_sent_bytes counter []
         millrace_catch_up_received_bytes counter []
-        millrace_replicas_reseeded counter []
+        millrace_replicas_rebuilt counter []
         millrace_raft_queued_events gauge [directory]
         millrace_brokers gauge [state]
         millrace_under_replicated_partitions gauge []
@@ -143,12 +148,12 @@ async fn the_names_types_and_labels_of_metrics_are_promised() {
         .lines()
         .filter(|line| line.starts_with("# TYPE "))
         .count();
-    assert_eq!(declared, table::ALL.len(), "each once");
+    assert_eq!(declared, table::ALL.len(), "each metric is declared once");
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn counters_move_when_records_do() {
+async fn produce_and_fetch_update_counters() {
     let (server, _directory) = start(&[]).await;
     let mut client = Client::connect(&server).await;
     client.create_topic("t").await;
@@ -157,62 +162,67 @@ async fn counters_move_when_records_do() {
     let produced = client.produce("t", 3).await;
     client.produce("t", 2).await;
     let fetched = client.fetch("t", Duration::ZERO).await;
-    let refused = client.produce_to("t", 7, 1).await;
-    assert_eq!(refused, 3, "UNKNOWN_TOPIC_OR_PARTITION");
+    let rejected = client.produce_to("t", 7, 1).await;
+    assert_eq!(rejected, 3, "UNKNOWN_TOPIC_OR_PARTITION");
     let after = get(metrics, "/metrics").await.1;
-    let moved =
+    let delta =
         |name: &str| series(&after, name).unwrap_or(0.0) - series(&before, name).unwrap_or(0.0);
-    assert_eq!(moved(r#"millrace_requests_total{api="Produce"}"#), 3.0);
-    assert_eq!(moved(r#"millrace_requests_total{api="Fetch"}"#), 1.0);
-    assert_eq!(moved(r#"millrace_requests_total{api="ListOffsets"}"#), 0.0);
+    assert_eq!(delta(r#"millrace_requests_total{api="Produce"}"#), 3.0);
+    assert_eq!(delta(r#"millrace_requests_total{api="Fetch"}"#), 1.0);
+    assert_eq!(delta(r#"millrace_requests_total{api="ListOffsets"}"#), 0.0);
     assert_eq!(
-        moved(r#"millrace_request_duration_seconds_count{api="Produce"}"#),
+        delta(r#"millrace_request_duration_seconds_count{api="Produce"}"#),
         3.0
     );
     let error =
         r#"millrace_request_errors_total{api="Produce",error="UNKNOWN_TOPIC_OR_PARTITION"}"#;
-    assert_eq!(moved(error), 1.0);
+    assert_eq!(delta(error), 1.0);
     assert_eq!(
-        moved(r#"millrace_topic_produced_batches_total{topic="t"}"#),
+        delta(r#"millrace_topic_produced_batches_total{topic="t"}"#),
         2.0
     );
     assert_eq!(
-        moved(r#"millrace_topic_produced_records_total{topic="t"}"#),
+        delta(r#"millrace_topic_produced_records_total{topic="t"}"#),
         5.0
     );
-    assert!(moved(r#"millrace_topic_produced_bytes_total{topic="t"}"#) > produced as f64);
+    assert!(delta(r#"millrace_topic_produced_bytes_total{topic="t"}"#) > produced as f64);
     assert_eq!(
-        moved(r#"millrace_topic_fetched_bytes_total{topic="t"}"#),
+        delta(r#"millrace_topic_fetched_bytes_total{topic="t"}"#),
         fetched as f64
     );
-    assert!(fetched > produced, "both batches came");
-    let directory = server.broker.started_with.log_dirs[0].display().to_string();
-    let of_directory = |name: &str| moved(&format!("{name}{{directory=\"{directory}\"}}"));
-    assert!(of_directory("millrace_log_written_bytes_total") > fetched as f64);
-    assert!(of_directory("millrace_log_sync_duration_seconds_count") >= 1.0);
-    let now = |name: &str| series(&after, name);
-    assert_eq!(now("millrace_ready"), Some(1.0));
-    assert_eq!(now("millrace_connections"), Some(1.0));
+    assert!(fetched > produced, "both batches were fetched");
+    let directory = server.broker.static_config.log_dirs[0]
+        .display()
+        .to_string();
+    let directory_delta = |name: &str| delta(&format!("{name}{{directory=\"{directory}\"}}"));
+    assert!(directory_delta("millrace_log_written_bytes_total") > fetched as f64);
+    assert!(directory_delta("millrace_log_sync_duration_seconds_count") >= 1.0);
+    let current = |name: &str| series(&after, name);
+    assert_eq!(current("millrace_ready"), Some(1.0));
+    assert_eq!(current("millrace_connections"), Some(1.0));
     assert_eq!(
-        now(r#"millrace_connections_accepted_total{listener="PLAINTEXT"}"#),
+        current(r#"millrace_connections_accepted_total{listener="PLAINTEXT"}"#),
         Some(1.0)
     );
-    assert_eq!(now("millrace_topics"), Some(1.0));
-    assert_eq!(now(r#"millrace_partitions{state="leader"}"#), Some(1.0));
-    assert_eq!(now(r#"millrace_partitions{state="offline"}"#), Some(0.0));
+    assert_eq!(current("millrace_topics"), Some(1.0));
+    assert_eq!(current(r#"millrace_partitions{state="leader"}"#), Some(1.0));
     assert_eq!(
-        now(&format!(
+        current(r#"millrace_partitions{state="offline"}"#),
+        Some(0.0)
+    );
+    assert_eq!(
+        current(&format!(
             "millrace_directory_online{{directory=\"{directory}\"}}"
         )),
         Some(1.0)
     );
-    assert_eq!(now("millrace_requests_in_flight"), Some(0.0));
+    assert_eq!(current("millrace_requests_in_flight"), Some(0.0));
     drop(client);
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_beyond_the_bound_share_a_label() {
+async fn topics_beyond_limit_share_one_label() {
     let (server, _directory) = start(&["millrace.metrics.max.topics=1"]).await;
     let mut client = Client::connect(&server).await;
     for topic in ["first", "second", "third"] {
@@ -237,20 +247,22 @@ async fn topics_beyond_the_bound_share_a_label() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_starts_is_alive_and_not_ready() {
-    let directory = tempfile::tempdir().expect("a directory can be made");
+async fn starting_broker_is_live_but_not_ready() {
+    let directory = tempfile::tempdir().expect("create temporary directory");
     let config = config(&directory, &[]);
     let admin = Arc::new(Admin::new(Arc::new(Metrics::new(1))));
-    let ports = Ports::bind(&config).await.expect("port 0 is free");
+    let ports = AdminPorts::bind(&config)
+        .await
+        .expect("bind ephemeral ports");
     let served = ports.serve(&admin, None);
-    admin.starting("opening the directories");
-    let at = served.metrics_address;
-    assert_eq!(get(at, "/healthz").await, (200, "ok\n".to_owned()));
+    admin.set_starting("opening the directories");
+    let address = served.metrics_address;
+    assert_eq!(get(address, "/healthz").await, (200, "ok\n".to_owned()));
     let not_ready = (503, "starting: opening the directories\n".to_owned());
-    assert_eq!(get(at, "/readyz").await, not_ready);
-    let page = get(at, "/metrics").await.1;
+    assert_eq!(get(address, "/readyz").await, not_ready);
+    let page = get(address, "/metrics").await.1;
     assert_eq!(series(&page, "millrace_ready"), Some(0.0));
-    let (status, version) = get(at, "/version").await;
+    let (status, version) = get(address, "/version").await;
     assert_eq!(status, 200);
     assert_eq!(
         version,
@@ -259,106 +271,113 @@ async fn a_broker_that_starts_is_alive_and_not_ready() {
             env!("CARGO_PKG_VERSION")
         )
     );
-    assert_eq!(get(at, "/metrics/").await.0, 404);
-    assert_eq!(put(at, "/metrics", "").await.0, 405);
+    assert_eq!(get(address, "/metrics/").await.0, 404);
+    assert_eq!(put(address, "/metrics", "").await.0, 405);
     served.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readiness_ends_before_the_clients_are_sent_away() {
+async fn readiness_fails_before_clients_are_disconnected() {
     let (server, _directory) = start(&[]).await;
-    let at = server.admin.metrics_address;
-    assert_eq!(get(at, "/readyz").await, (200, "serving\n".to_owned()));
+    let address = server.admin.metrics_address;
+    assert_eq!(get(address, "/readyz").await, (200, "serving\n".to_owned()));
     let mut client = TcpStream::connect(server.addresses[0].1)
         .await
-        .expect("it is open");
-    // Half a request is waited for, for a while. It is large enough to need memory that is counted.
+        .expect("connect to broker");
+    // Shutdown waits a while for a partly received request. This one is large enough to show up in
+    // the request memory metric.
     let half = [&[0, 1, 0, 0][..], &[7; 16 << 10]].concat();
-    client.write_all(&half).await.expect("it is read");
-    wait_until("the request to begin", async || {
-        let page = get(at, "/metrics").await.1;
+    client
+        .write_all(&half)
+        .await
+        .expect("write partial request");
+    wait_until("the request to reserve memory", async || {
+        let page = get(address, "/metrics").await.1;
         series(&page, "millrace_request_memory_bytes").is_some_and(|bytes| bytes > 0.0)
     })
     .await;
     let stop = tokio::spawn(server.stop());
-    wait_until("readiness to end", async || {
-        get(at, "/readyz").await == (503, "stopping\n".to_owned())
+    wait_until("the readiness probe to fail", async || {
+        get(address, "/readyz").await == (503, "stopping\n".to_owned())
     })
     .await;
     let still_open = client.try_read(&mut [0; 1]);
-    assert!(still_open.is_err(), "the client was sent away first");
+    assert!(
+        still_open.is_err(),
+        "the client was disconnected before readiness failed"
+    );
     assert!(!stop.is_finished());
-    stop.await.expect("the end does not panic");
-    let gone = TcpStream::connect(at.expect("it had a port")).await;
-    assert!(gone.is_err(), "the port is still open");
+    stop.await.expect("shutdown does not panic");
+    let connection = TcpStream::connect(address.expect("the metrics port is enabled")).await;
+    assert!(connection.is_err(), "the port is still open");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_is_alone_says_what_its_restart_takes() {
+async fn single_broker_reports_restart_impact() {
     let (server, _directory) = start(&[]).await;
     let mut client = Client::connect(&server).await;
     client.create_topic("t").await;
-    let (at, id) = (server.admin.metrics_address, server.broker.id());
+    let (address, id) = (server.admin.metrics_address, server.broker.id());
     let path = format!("/restart-impact?brokers={id}");
-    let (status, said) = get(at, &path).await;
-    assert_eq!(status, 200, "{said}");
-    let why = "0 of 1 replicas would be left, and 1 are needed";
-    let named = |topic: &str| {
-        format!(r#"{{"broker":{id},"topic":"{topic}","partition":0,"reason":"{why}"}}"#)
+    let (status, body) = get(address, &path).await;
+    assert_eq!(status, 200, "{body}");
+    let message = "0 of 1 replicas would be left, and 1 are needed";
+    let partition_json = |topic: &str| {
+        format!(r#"{{"broker":{id},"topic":"{topic}","partition":0,"reason":"{message}"}}"#)
     };
     let expected = [
         format!(r#"{{"safe":true,"together":[{id}],"blockedBy":[],"blockedByCount":0,"#),
         format!(
             r#""unavailable":[{},{}],"#,
-            named("t"),
-            named("__cluster_metadata")
+            partition_json("t"),
+            partition_json("__cluster_metadata")
         ),
         format!(r#""unavailableCount":2,"down":[],"metadataLeader":{id}}}"#),
     ];
-    assert_eq!(said, expected.concat() + "\n");
-    let (status, why) = get(at, "/restart-impact").await;
+    assert_eq!(body, expected.concat() + "\n");
+    let (status, message) = get(address, "/restart-impact").await;
     assert_eq!(status, 400);
     assert_eq!(
-        why,
+        message,
         "\"\" is no broker's id: ask for /restart-impact?brokers=1,2\n"
     );
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_level_is_told_changed_and_obeyed() {
+async fn log_level_can_be_read_and_changed() {
     let (server, _directory) = start(&[]).await;
     let control = server.admin.control_address;
     assert_eq!(get(control, "/log-level").await, (200, "info\n".to_owned()));
-    tracing::debug!("said too early");
+    tracing::debug!("debug line before the change");
     assert_eq!(put(control, "/log-level", "info,admin=debug").await.0, 200);
-    tracing::debug!("said in time");
-    let (status, now) = get(control, "/log-level").await;
-    assert!(status == 200 && now.contains("admin=debug"), "{now}");
-    let (status, why) = put(control, "/log-level", "inof").await;
+    tracing::debug!("debug line while enabled");
+    let (status, filter) = get(control, "/log-level").await;
+    assert!(status == 200 && filter.contains("admin=debug"), "{filter}");
+    let (status, message) = put(control, "/log-level", "inof").await;
     assert_eq!(status, 400);
     assert!(
-        why.starts_with("\"inof\" is no level; there are error, warn"),
-        "{why}"
+        message.starts_with("\"inof\" is no level; there are error, warn"),
+        "{message}"
     );
     assert_eq!(put(control, "/log-level", "").await.0, 400);
     assert_eq!(put(control, "/log-level", &"x".repeat(5000)).await.0, 413);
     assert_eq!(
         get(control, "/log-level").await.1,
-        now,
-        "a refused filter changes nothing"
+        filter,
+        "a rejected filter changes nothing"
     );
     let mut client = Client::connect(&server).await;
-    let net = "millrace_broker::net";
+    let net = "millrace_api::net";
     assert_eq!(client.set_level(net, Some("TRACE")).await, 0);
     let both = get(control, "/log-level").await.1;
     assert!(
-        both.contains("millrace_broker::net=trace") && both.contains("admin=debug"),
+        both.contains("millrace_api::net=trace") && both.contains("admin=debug"),
         "{both}"
     );
     assert_eq!(client.set_level(net, None).await, 0);
-    assert_eq!(get(control, "/log-level").await.1, now);
-    let refused = [
+    assert_eq!(get(control, "/log-level").await.1, filter);
+    let rejected = [
         client.set_level(net, Some("debug")).await,
         client
             .set_level("kafka.server.KafkaApis", Some("DEBUG"))
@@ -366,56 +385,60 @@ async fn the_log_level_is_told_changed_and_obeyed() {
         client.set_level("root", None).await,
     ];
     assert_eq!(
-        refused,
+        rejected,
         [40, 40, 42],
-        "a level, a logger, and none for the rest"
+        "invalid level, unknown logger, and unsetting the root level"
     );
     assert_eq!(
         put(control, "/log-level", "info\n").await,
         (200, "info\n".to_owned())
     );
-    tracing::debug!("said too late");
-    let log = logged();
+    tracing::debug!("debug line after the reset");
+    let log = captured_log();
     assert!(
-        log.contains("said in time") && log.contains("log level changed"),
+        log.contains("debug line while enabled") && log.contains("log level changed"),
         "{log}"
     );
     assert!(
-        !log.contains("said too early") && !log.contains("said too late"),
+        !log.contains("debug line before the change")
+            && !log.contains("debug line after the reset"),
         "{log}"
     );
     assert_eq!(
         get(control, "/metrics").await.0,
         404,
-        "it is on the other port"
+        "metrics are not served on the control port"
     );
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_that_is_taken_is_named_and_nothing_starts() {
-    let taken = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
-    let address = taken.local_addr().expect("it is bound");
+async fn port_in_use_fails_startup_and_is_named() {
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind ephemeral port");
+    let address = taken.local_addr().expect("get local address");
     for name in ["millrace.metrics.listener", "millrace.control.listener"] {
-        let directory = tempfile::tempdir().expect("a directory can be made");
+        let directory = tempfile::tempdir().expect("create temporary directory");
         let setting = format!("{name}={address}");
-        let why = match Server::start(config(&directory, &[&setting])).await {
+        let message = match Server::start(config(&directory, &[&setting])).await {
             Ok(_) => panic!("the broker started"),
             Err(error) => error.to_string(),
         };
         assert!(
-            why.starts_with(&setting) && why.contains("choose another port"),
-            "{why}"
+            message.starts_with(&setting) && message.contains("choose another port"),
+            "{message}"
         );
-        let made = std::fs::read_dir(directory.path())
-            .expect("it is there")
+        let entry_count = std::fs::read_dir(directory.path())
+            .expect("read directory")
             .count();
-        assert_eq!(made, 0, "a directory was opened");
+        assert_eq!(
+            entry_count, 0,
+            "the log directory was opened despite the failure"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_ports_can_be_off() {
+async fn both_ports_can_be_disabled() {
     let off = ["millrace.metrics.listener=", "millrace.control.listener="];
     let (server, _directory) = start(&off).await;
     assert_eq!(
@@ -426,23 +449,23 @@ async fn both_ports_can_be_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_request_is_told_of_and_a_long_poll_is_not() {
+async fn slow_request_is_logged_and_long_poll_wait_is_excluded() {
     let (server, _directory) = start(&["millrace.slow.request.ms=1"]).await;
     let mut client = Client::connect(&server).await;
     client.create_topic("t").await;
     let is_slow = |line: &str| line.contains("slow request") && line.contains("client-of-the-test");
     wait_until("a slow produce", async || {
         client.produce("t", 2_000).await;
-        logged()
+        captured_log()
             .lines()
             .any(|line| is_slow(line) && line.contains("Produce"))
     })
     .await;
-    let log = logged();
+    let log = captured_log();
     let line = log
         .lines()
         .find(|line| is_slow(line))
-        .expect("it was just there");
+        .expect("the slow request is logged");
     for field in [
         "WARN",
         "api=",
@@ -463,7 +486,7 @@ async fn a_slow_request_is_told_of_and_a_long_poll_is_not() {
     let name = r#"millrace_request_duration_seconds_sum{api="Fetch"}"#;
     assert!(
         series(&page, name).is_some_and(|seconds| seconds < 1.0),
-        "its wait was counted"
+        "the long-poll wait was counted as request time"
     );
     server.stop().await;
 }

@@ -1,7 +1,8 @@
-//! What a broker that does not lead says to who asks it, what a leader says that lacks replicas, and who leads when everybody is back.
+//! Leadership as clients see it: leader hints from other brokers, errors when too few replicas are
+//! in sync, and the return of the preferred leader.
 
-use super::nearby::leader_of;
-use super::{PATIENCE, Rig, TOPIC, make, topic};
+use super::follower_fetch::leader_of;
+use super::{Harness, TIMEOUT, TOPIC, create_topic, new_topic};
 use bytes::Bytes;
 use millrace_client::Client;
 use millrace_client::Topic;
@@ -19,21 +20,21 @@ use millrace_wire::messages::{
 use millrace_wire::{BatchBuilder, BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
 
-/// The first versions of an answer that name who leads instead (KIP-951).
-const PRODUCE: i16 = 10;
-const FETCH: i16 = 16;
-const METADATA: i16 = 12;
-const COORDINATORS: i16 = 4;
+/// The first Produce and Fetch versions whose responses name the current leader (KIP-951).
+const PRODUCE_VERSION: i16 = 10;
+const FETCH_VERSION: i16 = 16;
+const METADATA_VERSION: i16 = 12;
+const FIND_COORDINATOR_VERSION: i16 = 4;
 
-/// Who asks while somebody is being elected waits for that so long.
-const ELECTION: Duration = Duration::from_millis(500);
+/// How long a request waits for an election that is in progress.
+const ELECTION_WAIT: Duration = Duration::from_millis(500);
 
-/// One record for partition 0, sent to whoever is named.
+/// Sends one record for partition 0 directly to the given broker.
 async fn produce(client: &Client, broker: i32, acks: i16) -> ProduceResponse {
     let mut batch = BatchBuilder::new(BatchSettings::default());
     batch.push(1_700_000_000_000, None, Some(b"one"));
     let mut partition = PartitionProduceData::default();
-    partition.records = Some(batch.build().expect("a batch"));
+    partition.records = Some(batch.build().expect("build batch"));
     let mut topic = TopicProduceData::default();
     topic.name = TopicName(StrBytes::from_static_str(TOPIC));
     topic.partition_data = vec![partition];
@@ -41,119 +42,125 @@ async fn produce(client: &Client, broker: i32, acks: i16) -> ProduceResponse {
     request.acks = acks;
     request.timeout_ms = 1_000;
     request.topic_data = vec![topic];
-    let connection = client.broker(broker).await.expect("it is there");
-    let answer = connection.send_version(PRODUCE, &request).await;
-    answer.expect("an answer")
+    let connection = client.broker(broker).await.expect("connect to broker");
+    let response = connection.send_version(PRODUCE_VERSION, &request).await;
+    response.expect("Produce response")
 }
 
-fn only(response: &ProduceResponse) -> (&PartitionProduceResponse, ErrorCode) {
+fn only_partition(response: &ProduceResponse) -> (&PartitionProduceResponse, ErrorCode) {
     let partition = &response.responses[0].partition_responses[0];
     (partition, ErrorCode::from(partition.error_code))
 }
 
-async fn described(client: &Client) -> Topic {
+async fn describe_topic(client: &Client) -> Topic {
     let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-    described.expect("an answer").remove(0)
+    described.expect("describe topic").remove(0)
 }
 
-/// Returns when broker 0 leads, or another one.
-async fn until_first_leads(client: &Client, is_so: bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while (leader_of(client).await == 0) != is_so {
-        assert!(Instant::now() < deadline, "waited for {is_so}");
+/// Waits until broker 0 is the leader or, if `should_lead` is false, until another broker is.
+async fn wait_for_preferred_leader(client: &Client, should_lead: bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while (leader_of(client).await == 0) != should_lead {
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for (leader is broker 0) == {should_lead}"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// Returns when a record is answered so.
-async fn until_answered(client: &Client, acks: i16, expected: ErrorCode) {
-    let deadline = Instant::now() + PATIENCE;
+/// Produces to broker 0 until it responds with the expected error code.
+async fn wait_for_produce_result(client: &Client, acks: i16, expected: ErrorCode) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let response = produce(client, 0, acks).await;
-        let (partition, error) = only(&response);
+        let (partition, error) = only_partition(&response);
         if error == expected {
             return;
         }
         assert!(
             Instant::now() < deadline,
-            "waited for {expected} with acks={acks}: {partition:?}"
+            "timed out waiting for {expected} with acks={acks}: {partition:?}"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_are_told_who_leads_and_when_replicas_are_lacking_and_the_first_replica_leads_again()
- {
-    let mut rig = Rig::new(false);
-    for settings in &mut rig.settings {
+async fn leader_hints_min_isr_errors_and_preferred_leader_election() {
+    let mut harness = Harness::new(false);
+    for settings in &mut harness.settings {
         *settings += "leader.imbalance.check.interval.seconds=1\n";
     }
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
     let topic = NewTopic {
         configs: vec![("min.insync.replicas".to_owned(), Some("3".to_owned()))],
-        ..topic(TOPIC, vec![vec![0, 1, 2]])
+        ..new_topic(TOPIC, vec![vec![0, 1, 2]])
     };
-    make(&client, topic).await;
-    until_first_leads(&client, true).await;
-    until_answered(&client, -1, ErrorCode::None).await;
+    create_topic(&client, topic).await;
+    wait_for_preferred_leader(&client, true).await;
+    wait_for_produce_result(&client, -1, ErrorCode::None).await;
 
-    // Whoever asks another one learns where to go, without asking for metadata.
-    let topic = described(&client).await;
-    let leads = (0, topic.partitions[0].leader_epoch);
-    let refused = produce(&client, 1, -1).await;
-    let (partition, error) = only(&refused);
+    // A follower's error response names the leader, so the client needs no Metadata request.
+    let topic = describe_topic(&client).await;
+    let expected_leader = (0, topic.partitions[0].leader_epoch);
+    let rejected = produce(&client, 1, -1).await;
+    let (partition, error) = only_partition(&rejected);
     assert_eq!(error, ErrorCode::NotLeaderOrFollower);
-    let named = &partition.current_leader;
-    assert_eq!((named.leader_id.0, named.leader_epoch), leads);
-    let node = refused
+    let hint = &partition.current_leader;
+    assert_eq!((hint.leader_id.0, hint.leader_epoch), expected_leader);
+    let node = rejected
         .node_endpoints
         .iter()
         .find(|node| node.node_id.0 == 0);
     let node = node.map(|node| (node.host.as_str(), node.port));
-    assert_eq!(node, Some(("127.0.0.1", i32::from(rig.clients[0]))));
+    assert_eq!(
+        node,
+        Some(("127.0.0.1", i32::from(harness.client_ports[0])))
+    );
 
-    // Two of three are too few where three are wanted, for those who want to know.
+    // With two of the three required replicas in sync, acks=all fails but acks=1 succeeds.
     drop(brokers[1].take());
-    until_answered(&client, -1, ErrorCode::NotEnoughReplicas).await;
-    until_answered(&client, 1, ErrorCode::None).await;
-    brokers[1] = Some(tokio::task::block_in_place(|| rig.start(1)));
-    until_answered(&client, -1, ErrorCode::None).await;
+    wait_for_produce_result(&client, -1, ErrorCode::NotEnoughReplicas).await;
+    wait_for_produce_result(&client, 1, ErrorCode::None).await;
+    brokers[1] = Some(tokio::task::block_in_place(|| harness.start(1)));
+    wait_for_produce_result(&client, -1, ErrorCode::None).await;
 
-    // The first replica leads whenever it can.
-    let broker = brokers[0].take().expect("it runs");
+    // Leadership returns to the preferred replica when it is available again.
+    let broker = brokers[0].take().expect("the broker is running");
     let status = tokio::task::block_in_place(|| broker.terminate());
-    assert!(status.success(), "it ends in order: {status}");
-    until_first_leads(&client, false).await;
-    brokers[0] = Some(tokio::task::block_in_place(|| rig.start(0)));
-    until_first_leads(&client, true).await;
-    until_answered(&client, -1, ErrorCode::None).await;
+    assert!(status.success(), "the broker shuts down cleanly: {status}");
+    wait_for_preferred_leader(&client, false).await;
+    brokers[0] = Some(tokio::task::block_in_place(|| harness.start(0)));
+    wait_for_preferred_leader(&client, true).await;
+    wait_for_produce_result(&client, -1, ErrorCode::None).await;
 
-    // A consumer is told, too, when it has not heard of that; otherwise a follower serves it.
-    let topic = described(&client).await;
-    let leads = (0, topic.partitions[0].leader_epoch);
-    let mut wanted = FetchPartition::default();
-    wanted.partition_max_bytes = 1 << 20;
-    wanted.current_leader_epoch = leads.1 - 1;
-    let mut from = FetchTopic::default();
-    from.topic_id = topic.id;
-    from.partitions = vec![wanted];
+    // A fetch with a stale leader epoch also gets the leader hint. With the current epoch, the
+    // follower would serve it.
+    let topic = describe_topic(&client).await;
+    let expected_leader = (0, topic.partitions[0].leader_epoch);
+    let mut fetch_partition = FetchPartition::default();
+    fetch_partition.partition_max_bytes = 1 << 20;
+    fetch_partition.current_leader_epoch = expected_leader.1 - 1;
+    let mut fetch_topic = FetchTopic::default();
+    fetch_topic.topic_id = topic.id;
+    fetch_topic.partitions = vec![fetch_partition];
     let mut request = FetchRequest::default();
     request.replica_id = BrokerId(-1);
     request.max_bytes = 1 << 20;
     request.session_epoch = -1;
-    request.topics = vec![from];
-    let follower = client.broker(2).await.expect("it is there");
-    let answer = follower.send_version(FETCH, &request).await;
-    let refused = answer.expect("an answer");
-    let partition = &refused.responses[0].partitions[0];
+    request.topics = vec![fetch_topic];
+    let follower = client.broker(2).await.expect("connect to broker");
+    let response = follower.send_version(FETCH_VERSION, &request).await;
+    let rejected = response.expect("Fetch response");
+    let partition = &rejected.responses[0].partitions[0];
     let error = ErrorCode::from(partition.error_code);
     assert_eq!(error, ErrorCode::FencedLeaderEpoch);
-    let named = &partition.current_leader;
-    assert_eq!((named.leader_id.0, named.leader_epoch), leads);
+    let hint = &partition.current_leader;
+    assert_eq!((hint.leader_id.0, hint.leader_epoch), expected_leader);
     assert!(
-        refused
+        rejected
             .node_endpoints
             .iter()
             .any(|node| node.node_id.0 == 0)
@@ -161,61 +168,80 @@ async fn clients_are_told_who_leads_and_when_replicas_are_lacking_and_the_first_
     assert_eq!(partition.records.as_ref().map_or(0, Bytes::len), 0);
 }
 
-/// Which broker coordinates each of these groups, as broker 1 says.
-async fn coordinators(asked: &Connection, groups: &[StrBytes]) -> Vec<i32> {
+/// Returns each group's coordinator, according to the connected broker.
+async fn coordinators(connection: &Connection, groups: &[StrBytes]) -> Vec<i32> {
     let mut request = FindCoordinatorRequest::default();
     request.coordinator_keys = groups.to_vec();
-    let answer = asked.send_version(COORDINATORS, &request).await;
-    let found = answer.expect("an answer").coordinators.into_iter();
-    found.map(|one| one.node_id.0).collect()
+    let response = connection
+        .send_version(FIND_COORDINATOR_VERSION, &request)
+        .await;
+    let found = response
+        .expect("FindCoordinator response")
+        .coordinators
+        .into_iter();
+    found.map(|coordinator| coordinator.node_id.0).collect()
 }
 
-/// The same when every one of them has a coordinator.
-async fn until_coordinated(asked: &Connection, groups: &[StrBytes]) -> Vec<i32> {
-    let deadline = Instant::now() + PATIENCE;
+/// Waits until every group has a coordinator, and returns the coordinators.
+async fn wait_for_coordinators(connection: &Connection, groups: &[StrBytes]) -> Vec<i32> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let found = coordinators(asked, groups).await;
+        let found = coordinators(connection, groups).await;
         if !found.contains(&-1) {
             return found;
         }
-        assert!(Instant::now() < deadline, "not all have one: {found:?}");
+        assert!(
+            Instant::now() < deadline,
+            "some groups have no coordinator: {found:?}"
+        );
     }
 }
 
-/// What a broker tells of partition 0.
-async fn partition(asked: &Connection) -> MetadataResponsePartition {
-    let mut named = MetadataRequestTopic::default();
-    named.name = Some(TopicName(StrBytes::from_static_str(TOPIC)));
+/// Returns the metadata of partition 0, according to the connected broker.
+async fn partition_metadata(connection: &Connection) -> MetadataResponsePartition {
+    let mut requested = MetadataRequestTopic::default();
+    requested.name = Some(TopicName(StrBytes::from_static_str(TOPIC)));
     let mut request = MetadataRequest::default();
-    request.topics = Some(vec![named]);
-    let told = asked.send_version(METADATA, &request).await;
-    told.expect("an answer").topics[0].partitions.remove(0)
+    request.topics = Some(vec![requested]);
+    let metadata = connection.send_version(METADATA_VERSION, &request).await;
+    metadata.expect("Metadata response").topics[0]
+        .partitions
+        .remove(0)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_asks_in_the_moment_in_which_a_broker_is_lost_is_told_of_its_heirs() {
-    let rig = Rig::new(false);
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
-    make(&client, topic(TOPIC, vec![vec![0, 1, 2]])).await;
-    until_first_leads(&client, true).await;
-    let asked = client.broker(1).await.expect("it is there");
+async fn requests_during_failover_return_new_leaders() {
+    let harness = Harness::new(false);
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
+    create_topic(&client, new_topic(TOPIC, vec![vec![0, 1, 2]])).await;
+    wait_for_preferred_leader(&client, true).await;
+    let connection = client.broker(1).await.expect("connect to broker");
     let groups: Vec<StrBytes> = (0..30)
         .map(|n| StrBytes::from_string(format!("group-{n}")))
         .collect();
-    let before = until_coordinated(&asked, &groups).await;
-    let lost = groups.iter().zip(&before).filter(|(_, of)| **of == 0);
-    let lost: Vec<StrBytes> = lost.map(|(group, _)| group.clone()).collect();
-    assert!(!lost.is_empty(), "broker 0 coordinates some: {before:?}");
+    let before = wait_for_coordinators(&connection, &groups).await;
+    let orphaned = groups
+        .iter()
+        .zip(&before)
+        .filter(|(_, coordinator)| **coordinator == 0);
+    let orphaned: Vec<StrBytes> = orphaned.map(|(group, _)| group.clone()).collect();
+    assert!(
+        !orphaned.is_empty(),
+        "broker 0 coordinates at least one group: {before:?}"
+    );
 
     drop(brokers[0].take());
-    // This is there before the broker can have noticed.
-    let since = Instant::now();
-    let told = partition(&asked).await;
+    // This request arrives before broker 1 can have detected the failure.
+    let killed_at = Instant::now();
+    let metadata = partition_metadata(&connection).await;
     assert!(
-        told.leader_id.0 >= 0 || since.elapsed() >= ELECTION,
-        "told at once that nobody leads: {told:?}"
+        metadata.leader_id.0 >= 0 || killed_at.elapsed() >= ELECTION_WAIT,
+        "the broker reported no leader without waiting for the election: {metadata:?}"
     );
-    let heirs = until_coordinated(&asked, &lost).await;
-    assert!(!heirs.contains(&0), "sent to who is gone: {heirs:?}");
+    let new_coordinators = wait_for_coordinators(&connection, &orphaned).await;
+    assert!(
+        !new_coordinators.contains(&0),
+        "the dead broker is still reported as coordinator: {new_coordinators:?}"
+    );
 }

@@ -1,21 +1,22 @@
-//! Three brokers as processes of their own, which are killed and ended one after the other under an idempotent producer: nothing
-//! acknowledged is lost, nothing is there twice, and order is kept. `MILLRACE_TEST_FULL=1` makes it 60 rounds.
+//! Tests with three broker processes. The main test kills or shuts down one broker at a time while
+//! an idempotent producer is running, and checks that no acknowledged record is lost, duplicated or
+//! reordered. `MILLRACE_TEST_FULL=1` runs 60 rounds.
 
-mod encrypted;
+mod follower_fetch;
 mod leaders;
-mod nearby;
+mod tls;
 use crate::support::ports;
 mod restarts;
 use crate::support::server;
-mod watched;
+mod metrics;
 
 use bytes::Bytes;
 use millrace_client::address::Address;
 use millrace_client::admin::NewTopic;
-use millrace_client::consumer::{Consumer, ConsumerConfig, Start};
+use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
-use millrace_wire::meta_properties::{MetaProperties, draw_replica};
+use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_wire::uuid;
 use ports::free_port;
 use rand::rngs::StdRng;
@@ -34,58 +35,59 @@ const TOPIC: &str = "kept";
 const PARTITIONS: i32 = 3;
 const BROKERS: usize = 3;
 
-/// What takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// Maximum time to wait for a condition before the test fails.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What was acknowledged: by partition and offset, the number of the record.
+/// The number in each acknowledged record, keyed by partition and offset.
 type Acknowledged = Arc<Mutex<BTreeMap<(i32, i64), u64>>>;
 
-struct Rig {
+struct Harness {
     dirs: Vec<TempDir>,
     settings: Vec<String>,
-    clients: Vec<u16>,
+    client_ports: Vec<u16>,
 }
 
-impl Rig {
-    /// Formatted for one cluster each where `apart`.
-    fn new(apart: bool) -> Rig {
+impl Harness {
+    /// Formats the brokers' directories. With `separate_clusters`, each broker gets a different
+    /// cluster ID.
+    fn new(separate_clusters: bool) -> Harness {
         let ports: Vec<u16> = (0..2 * BROKERS).map(|_| free_port()).collect();
         let port = |at: usize| ports[at];
-        let clients: Vec<u16> = (0..BROKERS).map(port).collect();
+        let client_ports: Vec<u16> = (0..BROKERS).map(port).collect();
         let voters = (0..BROKERS).map(|n| format!("{n}@127.0.0.1:{}", port(BROKERS + n)));
         let voters = voters.collect::<Vec<_>>().join(",");
         let dirs: Vec<TempDir> = (0..BROKERS)
-            .map(|_| tempfile::tempdir().expect("a folder"))
+            .map(|_| tempfile::tempdir().expect("create temporary directory"))
             .collect();
         let secret = dirs[0].path().join("peer.secret");
-        std::fs::write(&secret, "no more than a test's secret").expect("written");
+        std::fs::write(&secret, "no more than a test's secret").expect("write peer secret");
         let settings = (0..BROKERS).map(|n| {
             format!(
                 "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
                  listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}\n\
                  controller.quorum.voters={voters}\nmin.insync.replicas=2\nmillrace.peer.secret.files={}\n",
-                clients[n],
+                client_ports[n],
                 port(BROKERS + n),
                 secret.display()
             )
         });
-        let rig = Rig {
+        let harness = Harness {
             settings: settings.collect(),
             dirs,
-            clients: clients.clone(),
+            client_ports: client_ports.clone(),
         };
         let shared = uuid::to_text(uuid::random());
         for n in 0..BROKERS {
-            rig.format(
+            harness.format(
                 n,
-                if apart {
+                if separate_clusters {
                     uuid::to_text(uuid::random())
                 } else {
                     shared.clone()
                 },
             );
         }
-        rig
+        harness
     }
 
     fn format(&self, n: usize, cluster_id: String) {
@@ -93,20 +95,20 @@ impl Rig {
             cluster_id,
             node_id: n as i32,
             directory_id: uuid::to_text(uuid::random()),
-            metadata_replica: Some(draw_replica()),
+            metadata_replica: Some(random_replica_id()),
             initial_controllers: None,
         };
         meta.write(&self.dirs[n].path().join("data"))
-            .expect("formatted");
+            .expect("format directory");
     }
 
-    /// Its disk is a new one.
-    fn clear(&self, n: usize) {
+    /// Replaces the broker's data directory with a freshly formatted one.
+    fn replace_disk(&self, n: usize) {
         let data = self.dirs[n].path().join("data");
         let meta = MetaProperties::read(&data)
-            .expect("it can be read")
-            .expect("it is there");
-        std::fs::remove_dir_all(&data).expect("it is removed");
+            .expect("read meta.properties")
+            .expect("directory is formatted");
+        std::fs::remove_dir_all(&data).expect("remove data directory");
         self.format(n, meta.cluster_id);
     }
 
@@ -121,13 +123,13 @@ impl Rig {
                 .collect();
             let started = starting
                 .into_iter()
-                .map(|one| Some(one.join().expect("it starts")));
+                .map(|thread| Some(thread.join().expect("start broker")));
             started.collect()
         })
     }
 
     fn client(&self) -> Client {
-        let addresses = self.clients.iter();
+        let addresses = self.client_ports.iter();
         let addresses = addresses.map(|port| Address::new("127.0.0.1".to_owned(), *port));
         let mut config = ClientConfig::new(addresses.collect());
         config.retry_backoff = Duration::from_millis(5);
@@ -136,8 +138,8 @@ impl Rig {
     }
 }
 
-/// One with its replicas on these brokers.
-fn topic(name: &str, assignment: Vec<Vec<i32>>) -> NewTopic {
+/// Describes a topic with an explicit replica assignment.
+fn new_topic(name: &str, assignment: Vec<Vec<i32>>) -> NewTopic {
     NewTopic {
         name: name.to_owned(),
         partitions: None,
@@ -147,35 +149,43 @@ fn topic(name: &str, assignment: Vec<Vec<i32>>) -> NewTopic {
     }
 }
 
-async fn make(client: &Client, topic: NewTopic) {
-    let made = client.create_topics(&[topic], false).await;
-    made.expect("an answer").remove(0).expect("a topic");
+async fn create_topic(client: &Client, topic: NewTopic) {
+    let results = client.create_topics(&[topic], false).await;
+    results
+        .expect("CreateTopics response")
+        .remove(0)
+        .expect("create topic");
 }
 
-/// Sends numbers, one after another, to the partitions in turn, until told to stop; returns how many. Each must be acknowledged.
+/// Produces consecutive numbers round-robin across the partitions until `stop` is set, and returns
+/// the count. Every record must be acknowledged.
 async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBool>) -> u64 {
     let config = ProducerConfig {
         linger: Duration::from_millis(1),
         ..ProducerConfig::default()
     };
-    let producer = Producer::new(client, config).expect("a producer");
+    let producer = Producer::new(client, config).expect("create producer");
     let mut deliveries = tokio::task::JoinSet::new();
     let mut number = 0_u64;
     while !stop.load(Ordering::Relaxed) {
         let partition = (number % PARTITIONS as u64) as i32;
         let mut record = ProducerRecord::new(TOPIC, Bytes::from(number.to_string()));
         record.partition = Some(partition);
-        let delivery = producer.send(record).await.expect("it is taken");
+        let delivery = producer
+            .send(record)
+            .await
+            .expect("producer accepts the record");
         let acknowledged = acknowledged.clone();
         deliveries.spawn(async move {
-            let at = delivery.wait().await;
-            let at = at.unwrap_or_else(|error| panic!("record {number} is given up: {error}"));
-            let mut acknowledged = acknowledged.lock().expect("nobody panicked");
-            acknowledged.insert((at.partition.partition, at.offset), number);
+            let metadata = delivery.wait().await;
+            let metadata = metadata
+                .unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
+            let mut acknowledged = acknowledged.lock().expect("lock is not poisoned");
+            acknowledged.insert((metadata.partition.partition, metadata.offset), number);
         });
         number += 1;
         while let Some(done) = deliveries.try_join_next() {
-            done.expect("it was delivered");
+            done.expect("record is delivered");
         }
         if number.is_multiple_of(10) {
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -183,19 +193,19 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
     }
     producer.close().await;
     while let Some(done) = deliveries.join_next().await {
-        done.expect("it was delivered");
+        done.expect("record is delivered");
     }
     number
 }
 
-/// Returns when every replica of every partition is in sync.
-async fn all_in_sync(client: &Client) {
-    // What was known of the replicas that are lost is corrected within half a second.
+/// Waits until every replica of every partition is in sync.
+async fn wait_all_in_sync(client: &Client) {
+    // The ISR may still list lost replicas for up to half a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-        let lacking = match described {
+        let under_replicated = match described {
             Ok(topics) => {
                 let partitions = topics.iter().flat_map(|topic| &topic.partitions);
                 partitions
@@ -204,28 +214,28 @@ async fn all_in_sync(client: &Client) {
             }
             Err(_) => usize::MAX,
         };
-        if lacking == 0 {
+        if under_replicated == 0 {
             return;
         }
         assert!(
             Instant::now() < deadline,
-            "{lacking} partitions are not in sync"
+            "{under_replicated} partitions are not in sync"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// All numbers, by partition, as a consumer reads them.
+/// Consumes `count` records and returns their numbers by partition.
 async fn read_all(client: &Client, count: u64) -> Vec<Vec<u64>> {
     let mut consumer = Consumer::new(client.clone(), ConsumerConfig::default());
-    let from = (0..PARTITIONS).map(|at| (TopicPartition::new(TOPIC, at), Start::Offset(0)));
+    let from = (0..PARTITIONS).map(|at| (TopicPartition::new(TOPIC, at), StartPosition::Offset(0)));
     consumer.assign(from.collect::<Vec<_>>());
     let mut found = vec![Vec::new(); PARTITIONS as usize];
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while (found.iter().map(Vec::len).sum::<usize>() as u64) < count {
         assert!(
             Instant::now() < deadline,
-            "waited {PATIENCE:?} to read {count} records, and found {:?}",
+            "timed out after {TIMEOUT:?} waiting for {count} records, found {:?}",
             found.iter().map(Vec::len).collect::<Vec<_>>()
         );
         for record in consumer
@@ -233,22 +243,22 @@ async fn read_all(client: &Client, count: u64) -> Vec<Vec<u64>> {
             .await
             .unwrap_or_default()
         {
-            let at: &mut Vec<u64> = &mut found[record.partition as usize];
-            assert_eq!(record.offset, at.len() as i64, "offsets are dense");
-            let value = record.value.expect("a value");
+            let numbers: &mut Vec<u64> = &mut found[record.partition as usize];
+            assert_eq!(record.offset, numbers.len() as i64, "offsets have no gaps");
+            let value = record.value.expect("record has a value");
             let number = std::str::from_utf8(&value)
                 .ok()
                 .and_then(|text| text.parse().ok());
-            at.push(number.expect("a number"));
+            numbers.push(number.expect("value is a number"));
         }
     }
     found
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_once_and_in_order_whichever_broker_ends() {
+async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order() {
     let seed = match std::env::var("MILLRACE_SEED") {
-        Ok(seed) => seed.parse().expect("a number"),
+        Ok(seed) => seed.parse().expect("MILLRACE_SEED is a number"),
         Err(_) => rand::random(),
     };
     let rounds = match std::env::var("MILLRACE_TEST_FULL") {
@@ -257,9 +267,9 @@ async fn what_was_acknowledged_is_there_once_and_in_order_whichever_broker_ends(
     };
     println!("{rounds} rounds of seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    let rig = Rig::new(false);
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
+    let harness = Harness::new(false);
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
     let topic = NewTopic {
         name: TOPIC.to_owned(),
         partitions: Some(PARTITIONS),
@@ -267,151 +277,162 @@ async fn what_was_acknowledged_is_there_once_and_in_order_whichever_broker_ends(
         assignment: Vec::new(),
         configs: Vec::new(),
     };
-    make(&client, topic).await;
+    create_topic(&client, topic).await;
 
     let acknowledged = Acknowledged::default();
     let stop = Arc::new(AtomicBool::new(false));
     let producing = tokio::spawn(produce(client.clone(), acknowledged.clone(), stop.clone()));
     for round in 0..rounds {
         let victim = random.random_range(0..BROKERS);
-        let more = async |what: &str| {
-            let before = acknowledged.lock().expect("nobody panicked").len();
-            let deadline = Instant::now() + PATIENCE;
-            while acknowledged.lock().expect("nobody panicked").len() < before + 50 {
+        let wait_for_progress = async |phase: &str| {
+            let before = acknowledged.lock().expect("lock is not poisoned").len();
+            let deadline = Instant::now() + TIMEOUT;
+            while acknowledged.lock().expect("lock is not poisoned").len() < before + 50 {
                 assert!(
                     Instant::now() < deadline,
-                    "round {round}: no progress {what} broker {victim}"
+                    "round {round}: no progress {phase} broker {victim}"
                 );
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        more("before the end of").await;
-        let broker = brokers[victim].take().expect("it runs");
-        // The last round's is always one that loses its disk.
+        wait_for_progress("before stopping").await;
+        let broker = brokers[victim].take().expect("the broker is running");
+        // In the last round, the broker always loses its disk.
         let loses_disk = round + 1 == rounds || random.random_bool(0.2);
         match random.random_bool(0.3) {
             true => {
                 let status = tokio::task::block_in_place(|| broker.terminate());
-                assert!(status.success(), "broker {victim} ends in order: {status}");
+                assert!(
+                    status.success(),
+                    "broker {victim} shuts down cleanly: {status}"
+                );
             }
             false => drop(broker),
         }
-        // Two of three are enough.
-        more("without").await;
+        // Two of three brokers are enough to make progress.
+        wait_for_progress("without").await;
         if loses_disk {
-            rig.clear(victim);
+            harness.replace_disk(victim);
         }
-        brokers[victim] = Some(tokio::task::block_in_place(|| rig.start(victim)));
-        more("after the return of").await;
+        brokers[victim] = Some(tokio::task::block_in_place(|| harness.start(victim)));
+        wait_for_progress("after restarting").await;
         if loses_disk {
-            // Another one's loss would leave one that has it all.
-            all_in_sync(&client).await;
+            // Wait for the rebuild, because another failure now would leave only one complete
+            // replica.
+            wait_all_in_sync(&client).await;
         }
     }
     stop.store(true, Ordering::Relaxed);
-    let sent = producing.await.expect("the producer ends well");
+    let sent = producing.await.expect("the producer finishes");
     let found = read_all(&client, sent).await;
     for (at, numbers) in found.iter().enumerate() {
         let expected = (0..sent).filter(|number| number % PARTITIONS as u64 == at as u64);
         let expected: Vec<u64> = expected.collect();
         assert_eq!(
             *numbers, expected,
-            "partition {at}: nothing lost, twice or moved"
+            "partition {at}: no records are lost, duplicated or reordered"
         );
     }
-    for ((partition, offset), number) in acknowledged.lock().expect("nobody panicked").iter() {
-        let there = found[*partition as usize].get(*offset as usize);
-        assert_eq!(there, Some(number), "acknowledged at {partition}, {offset}");
+    for ((partition, offset), number) in acknowledged.lock().expect("lock is not poisoned").iter() {
+        let actual = found[*partition as usize].get(*offset as usize);
+        assert_eq!(
+            actual,
+            Some(number),
+            "acknowledged at partition {partition}, offset {offset}"
+        );
     }
     println!("{sent} records");
 }
 
-/// Asks for new replicas of every partition, and returns when they have taken the places of the old ones.
+/// Reassigns every partition and waits for the reassignments to complete.
 async fn reassign(client: &Client, replicas: [&[i32]; PARTITIONS as usize]) {
-    let at = |index: usize| TopicPartition::new(TOPIC, index as i32);
+    let topic_partition = |index: usize| TopicPartition::new(TOPIC, index as i32);
     let targets = replicas.iter().enumerate();
     let targets: BTreeMap<_, _> = targets
-        .map(|(index, replicas)| (at(index), Some(replicas.to_vec())))
+        .map(|(index, replicas)| (topic_partition(index), Some(replicas.to_vec())))
         .collect();
-    let asked = client
+    let results = client
         .alter_reassignments(&targets, true)
         .await
-        .expect("an answer");
-    for (partition, result) in asked {
+        .expect("AlterPartitionReassignments response");
+    for (partition, result) in results {
         result.unwrap_or_else(|error| panic!("{partition}: {error}"));
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let under_way = client.list_reassignments().await;
-        if under_way.as_ref().is_ok_and(BTreeMap::is_empty) {
+        let in_progress = client.list_reassignments().await;
+        if in_progress.as_ref().is_ok_and(BTreeMap::is_empty) {
             break;
         }
-        assert!(Instant::now() < deadline, "still under way: {under_way:?}");
+        assert!(
+            Instant::now() < deadline,
+            "reassignments are still in progress: {in_progress:?}"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let described = client
         .describe_topics(&[TOPIC.to_owned()], 100)
         .await
-        .expect("an answer");
-    for (partition, wanted) in described[0].partitions.iter().zip(replicas) {
-        assert_eq!(partition.replicas, wanted);
+        .expect("describe topic");
+    for (partition, expected) in described[0].partitions.iter().zip(replicas) {
+        assert_eq!(partition.replicas, expected);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_go_to_other_brokers_while_they_are_written_to() {
-    let rig = Rig::new(false);
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
-    make(&client, topic(TOPIC, vec![vec![0], vec![1], vec![2]])).await;
+async fn replicas_are_reassigned_while_producing() {
+    let harness = Harness::new(false);
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
+    create_topic(&client, new_topic(TOPIC, vec![vec![0], vec![1], vec![2]])).await;
     let acknowledged = Acknowledged::default();
     let stop = Arc::new(AtomicBool::new(false));
     let producing = tokio::spawn(produce(client.clone(), acknowledged.clone(), stop.clone()));
     reassign(&client, [&[1], &[2], &[0]]).await;
     reassign(&client, [&[1, 2, 0], &[0, 1, 2], &[2, 0, 1]]).await;
-    all_in_sync(&client).await;
-    // What one broker had alone three have now.
+    wait_all_in_sync(&client).await;
+    // Each partition now has three replicas, so it survives the loss of one broker.
     drop(brokers[1].take());
     tokio::time::sleep(Duration::from_millis(500)).await;
     stop.store(true, Ordering::Relaxed);
-    let sent = producing.await.expect("the producer ends well");
+    let sent = producing.await.expect("the producer finishes");
     let found = read_all(&client, sent).await;
     for (at, numbers) in found.iter().enumerate() {
         let expected = (0..sent).filter(|number| number % PARTITIONS as u64 == at as u64);
         let expected: Vec<u64> = expected.collect();
         assert_eq!(
             *numbers, expected,
-            "partition {at}: nothing lost, twice or moved"
+            "partition {at}: no records are lost, duplicated or reordered"
         );
     }
     println!("{sent} records");
 }
 
 #[test]
-fn brokers_formatted_apart_make_no_cluster() {
-    let rig = Rig::new(true);
+fn brokers_with_different_cluster_ids_do_not_form_cluster() {
+    let harness = Harness::new(true);
     let brokers: Vec<ServerProcess> = (0..BROKERS)
-        .map(|n| ServerProcess::spawn(rig.dirs[n].path(), &rig.settings[n]))
+        .map(|n| ServerProcess::spawn(harness.dirs[n].path(), &harness.settings[n]))
         .collect();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !brokers
         .iter()
         .all(|broker| broker.log().contains("is one of cluster"))
     {
         assert!(
             Instant::now() < deadline,
-            "nobody says what is wrong: {}",
+            "the cluster ID mismatch was not logged: {}",
             brokers[0].log()
         );
         std::thread::sleep(Duration::from_millis(20));
     }
-    // Long enough for any of them to begin alone, if it would.
+    // Wait long enough that a broker could have wrongly bootstrapped on its own.
     std::thread::sleep(Duration::from_secs(2));
     for (n, broker) in brokers.iter().enumerate() {
         let log = broker.log();
         assert!(
             !log.contains("\"message\":\"serving\""),
-            "broker {n} serves: {log}"
+            "broker {n} is serving: {log}"
         );
     }
 }

@@ -1,8 +1,9 @@
-//! Brokers that restart when `/restart-impact` says that they may.
+//! Rolling restarts guided by `/restart-impact`.
 
-use super::watched::get;
+use super::metrics::get;
 use super::{
-    Acknowledged, BROKERS, PARTITIONS, PATIENCE, Rig, TOPIC, make, produce, read_all, topic,
+    Acknowledged, BROKERS, Harness, PARTITIONS, TIMEOUT, TOPIC, create_topic, new_topic, produce,
+    read_all,
 };
 use millrace_client::admin::NewTopic;
 use serde_json::{Value, json};
@@ -10,124 +11,135 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// What a broker says of the restart of some.
+/// Asks the broker at `port` for the impact of restarting the given brokers.
 async fn impact(port: u16, brokers: &str) -> Value {
-    let answer = get(port, &format!("/restart-impact?brokers={brokers}")).await;
-    let answer = answer.expect("the port is open");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head, and a body");
-    assert!(head.starts_with("HTTP/1.1 200"), "{answer}");
-    serde_json::from_str(body).expect("JSON")
+    let response = get(port, &format!("/restart-impact?brokers={brokers}")).await;
+    let response = response.expect("the port is open");
+    let (head, body) = response
+        .split_once("\r\n\r\n")
+        .expect("response has headers and a body");
+    assert!(head.starts_with("HTTP/1.1 200"), "{response}");
+    serde_json::from_str(body).expect("body is JSON")
 }
 
-async fn until_safe(port: u16, brokers: &str) -> Value {
-    let deadline = Instant::now() + PATIENCE;
+async fn wait_until_safe(port: u16, brokers: &str) -> Value {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let impact = impact(port, brokers).await;
         if impact["safe"] == true {
             return impact;
         }
-        assert!(Instant::now() < deadline, "{brokers} never may: {impact}");
+        assert!(
+            Instant::now() < deadline,
+            "restarting {brokers} never became safe: {impact}"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// The topics of a list, each once, as far as they concern this broker.
-fn topics(named: &Value, broker: i32) -> Vec<&str> {
-    let named = named.as_array().expect("a list").iter();
-    let of_broker = named.filter(|one| one["broker"] == broker);
-    let mut topics: Vec<&str> = of_broker.filter_map(|one| one["topic"].as_str()).collect();
+/// Returns the sorted, distinct topics of the entries that refer to `broker`.
+fn topics(entries: &Value, broker: i32) -> Vec<&str> {
+    let entries = entries.as_array().expect("JSON array").iter();
+    let for_broker = entries.filter(|entry| entry["broker"] == broker);
+    let mut topics: Vec<&str> = for_broker
+        .filter_map(|entry| entry["topic"].as_str())
+        .collect();
     topics.sort_unstable();
     topics.dedup();
     topics
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_replicas_go_on_while_either_of_their_brokers_is_stopped() {
-    let mut rig = Rig::new(false);
-    let ports = rig.watch();
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
+async fn two_replica_partition_stays_available_while_either_broker_is_stopped() {
+    let mut harness = Harness::new(false);
+    let ports = harness.enable_metrics();
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
     let pairs = vec![vec![0, 1], vec![1, 0], vec![0, 1]];
-    let one_suffices = ("min.insync.replicas".to_owned(), Some("1".to_owned()));
+    let min_isr_1 = ("min.insync.replicas".to_owned(), Some("1".to_owned()));
     let pairs = NewTopic {
-        configs: vec![one_suffices],
-        ..topic(TOPIC, pairs)
+        configs: vec![min_isr_1],
+        ..new_topic(TOPIC, pairs)
     };
-    make(&client, pairs).await;
+    create_topic(&client, pairs).await;
     let mut sent = 0;
     for n in [1, 0] {
-        until_safe(ports[2], &n.to_string()).await;
-        let broker = brokers[n].take().expect("it runs");
+        wait_until_safe(ports[2], &n.to_string()).await;
+        let broker = brokers[n].take().expect("the broker is running");
         let status = tokio::task::block_in_place(|| broker.terminate());
-        assert!(status.success(), "broker {n} ends in order: {status}");
+        assert!(status.success(), "broker {n} shuts down cleanly: {status}");
         let stop = Arc::new(AtomicBool::new(false));
         let producing = produce(client.clone(), Acknowledged::default(), stop.clone());
         let producing = tokio::spawn(producing);
         tokio::time::sleep(Duration::from_secs(2)).await;
         stop.store(true, Ordering::Relaxed);
         sent += producing.await.expect("each record is acknowledged");
-        brokers[n] = Some(tokio::task::block_in_place(|| rig.start(n)));
+        brokers[n] = Some(tokio::task::block_in_place(|| harness.start(n)));
     }
     read_all(&client, sent).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn brokers_restart_one_after_the_other_without_an_outage() {
-    let mut rig = Rig::new(false);
-    let ports = rig.watch();
-    let mut brokers = tokio::task::block_in_place(|| rig.start_all());
-    let client = rig.client();
+async fn rolling_restart_causes_no_outage() {
+    let mut harness = Harness::new(false);
+    let ports = harness.enable_metrics();
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
     let everywhere = vec![vec![0, 1, 2], vec![1, 2, 0], vec![2, 0, 1]];
-    let topics_made = [
-        topic(TOPIC, everywhere),
-        topic("pair", vec![vec![0, 1]]),
-        topic("single", vec![vec![2]]),
+    let new_topics = [
+        new_topic(TOPIC, everywhere),
+        new_topic("pair", vec![vec![0, 1]]),
+        new_topic("single", vec![vec![2]]),
     ];
-    for made in client
-        .create_topics(&topics_made, false)
+    for created in client
+        .create_topics(&new_topics, false)
         .await
-        .expect("an answer")
+        .expect("CreateTopics response")
     {
-        made.expect("a topic");
+        created.expect("create topic");
     }
 
-    // One at a time, whatever has no replica to spare.
-    let one = until_safe(ports[0], "0").await;
-    assert_eq!((&one["together"], &one["down"]), (&json!([0]), &json!([])));
-    // With acks=all, since it is to be on two of its two.
-    assert_eq!(topics(&one["unavailable"], 0), ["pair"]);
-    let two = impact(ports[2], "0,2").await;
+    // Restarting one broker is safe, even though partitions without a spare replica become
+    // unavailable.
+    let single = wait_until_safe(ports[0], "0").await;
     assert_eq!(
-        (&two["safe"], &two["together"]),
+        (&single["together"], &single["down"]),
+        (&json!([0]), &json!([]))
+    );
+    // "pair" is unavailable for acks=all, because it needs both of its replicas.
+    assert_eq!(topics(&single["unavailable"], 0), ["pair"]);
+    let both = impact(ports[2], "0,2").await;
+    assert_eq!(
+        (&both["safe"], &both["together"]),
         (&json!(false), &json!([0]))
     );
-    assert_eq!(topics(&two["blockedBy"], 2), ["__cluster_metadata", TOPIC]);
-    assert_eq!(two["blockedByCount"], PARTITIONS + 1);
-    assert_eq!(topics(&two["unavailable"], 2), ["single"]);
+    assert_eq!(topics(&both["blockedBy"], 2), ["__cluster_metadata", TOPIC]);
+    assert_eq!(both["blockedByCount"], PARTITIONS + 1);
+    assert_eq!(topics(&both["unavailable"], 2), ["single"]);
 
-    // Nobody has to notice first that one is gone.
+    // The report accounts for a dead broker immediately, without waiting for failure detection.
     drop(brokers[1].take());
-    let without = impact(ports[0], "2").await;
+    let with_one_down = impact(ports[0], "2").await;
     assert_eq!(
-        (&without["safe"], &without["down"]),
+        (&with_one_down["safe"], &with_one_down["down"]),
         (&json!(false), &json!([1]))
     );
-    brokers[1] = Some(tokio::task::block_in_place(|| rig.start(1)));
+    brokers[1] = Some(tokio::task::block_in_place(|| harness.start(1)));
 
     let acknowledged = Acknowledged::default();
     let stop = Arc::new(AtomicBool::new(false));
     let producing = tokio::spawn(produce(client.clone(), acknowledged, stop.clone()));
-    let last = until_safe(ports[0], "2").await["metadataLeader"].as_u64();
-    let last = last.expect("somebody leads the metadata") as usize;
+    let controller = wait_until_safe(ports[0], "2").await["metadataLeader"].as_u64();
+    let last = controller.expect("there is an active controller") as usize;
     for n in (1..=BROKERS).map(|step| (last + step) % BROKERS) {
-        until_safe(ports[(n + 1) % BROKERS], &n.to_string()).await;
-        let broker = brokers[n].take().expect("it runs");
+        wait_until_safe(ports[(n + 1) % BROKERS], &n.to_string()).await;
+        let broker = brokers[n].take().expect("the broker is running");
         let status = tokio::task::block_in_place(|| broker.terminate());
-        assert!(status.success(), "broker {n} ends in order: {status}");
-        let log = std::fs::read_to_string(rig.dirs[n].path().join("server.log"));
-        let log = log.expect("it has a log");
+        assert!(status.success(), "broker {n} shuts down cleanly: {status}");
+        let log = std::fs::read_to_string(harness.dirs[n].path().join("server.log"));
+        let log = log.expect("read log file");
         assert!(!log.contains("ends while it still leads"), "{log}");
-        brokers[n] = Some(tokio::task::block_in_place(|| rig.start(n)));
+        brokers[n] = Some(tokio::task::block_in_place(|| harness.start(n)));
     }
     stop.store(true, Ordering::Relaxed);
     let sent = producing.await.expect("each record is acknowledged");

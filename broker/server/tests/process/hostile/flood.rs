@@ -1,4 +1,4 @@
-//! More connections than anybody needs, each up to something.
+//! Floods the broker with connections that misbehave in various ways.
 
 use super::client::Client;
 use super::input::request;
@@ -12,57 +12,58 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Of another client. On a busy machine a round takes long; what is not served at all takes for ever.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+/// Timeout for a well-behaved client's round trip. It is generous because a busy machine is slow,
+/// while a starved client would never finish.
+pub const ROUND_TRIP_TIMEOUT: Duration = Duration::from_secs(90);
 
 const CONNECTIONS: usize = 10_000;
 
-/// What the broker and this test open besides.
-const OTHER_FILES: u64 = 500;
+/// File descriptors that the broker and this test need for other purposes.
+const RESERVED_FDS: u64 = 500;
 
-/// Connections that are being opened at a time: the broker's queue of new ones is short, as Kafka's is.
-const OPENING: usize = 40;
+/// The broker's accept backlog is short, like Kafka's, so only this many connections are opened at
+/// a time.
+const MAX_CONCURRENT_CONNECTS: usize = 40;
 
 const TOPIC: &str = "flood";
 const RECORD_BYTES: usize = 900_000;
 const RECORDS: usize = 8;
 
-/// Raises what this process and the broker that it starts may open; less than 10,000 where that is not allowed.
-pub fn connections_allowed() -> usize {
+/// Raises the open file limit of this process and of the broker it starts. Returns how many
+/// connections to open, which is less than 10,000 if the hard limit is too low.
+pub fn raise_connection_limit() -> usize {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
         maximum: limit.maximum,
     };
-    setrlimit(Resource::Nofile, raised).expect("a process may raise it to the hard limit");
+    setrlimit(Resource::Nofile, raised).expect("raise RLIMIT_NOFILE to the hard limit");
     let files = limit
         .maximum
         .unwrap_or(u64::MAX)
-        .saturating_sub(OTHER_FILES);
+        .saturating_sub(RESERVED_FDS);
     let connections = usize::try_from(files)
         .unwrap_or(usize::MAX)
         .min(CONNECTIONS);
     if connections < CONNECTIONS {
-        println!(
-            "the limit of open files allows {connections} connections only, not {CONNECTIONS}"
-        );
+        println!("the open file limit allows only {connections} of {CONNECTIONS} connections");
     }
     connections
 }
 
-/// What is there to be fetched.
-pub async fn fill(client: &mut Client) {
-    client.topic(TOPIC).await;
+/// Produces the records that the flood's fetches request.
+pub async fn produce_backlog(client: &mut Client) {
+    client.create_topic(TOPIC).await;
     client.append(TOPIC, RECORD_BYTES, RECORDS).await;
 }
 
-/// Opens them all, and returns them open.
+/// Opens the connections and returns them, still open.
 pub async fn open(address: SocketAddr, connections: usize) -> Vec<TcpStream> {
     let mut opening = FuturesUnordered::new();
     let mut open = Vec::with_capacity(connections);
     for number in 0..connections {
-        opening.push(one(address, number));
-        if opening.len() == OPENING {
+        opening.push(open_one(address, number));
+        if opening.len() == MAX_CONCURRENT_CONNECTS {
             open.extend(opening.next().await.flatten());
         }
     }
@@ -72,16 +73,18 @@ pub async fn open(address: SocketAddr, connections: usize) -> Vec<TcpStream> {
     open
 }
 
-async fn one(address: SocketAddr, number: usize) -> Option<TcpStream> {
+async fn open_one(address: SocketAddr, number: usize) -> Option<TcpStream> {
     let socket = TcpSocket::new_v4().ok()?;
-    // What is sent to it and not read must not fill this machine's memory instead of the broker's.
+    // Keep the receive buffer small, so that unread responses pile up in the broker instead of in
+    // the kernel.
     socket.set_recv_buffer_size(16 * 1024).ok()?;
     let stream = socket.connect(address).await.ok()?;
-    send(&stream, &mischief(number)).await;
+    send(&stream, &payload(number)).await;
     Some(stream)
 }
 
-/// As much as is taken at once, and as can be in a moment: nobody waits for the broker here.
+/// Writes as much as the socket accepts within a short time, without waiting for the broker to
+/// read.
 async fn send(stream: &TcpStream, mut bytes: &[u8]) {
     while !bytes.is_empty() {
         let ready = tokio::time::timeout(Duration::from_millis(100), stream.writable()).await;
@@ -96,24 +99,25 @@ async fn send(stream: &TcpStream, mut bytes: &[u8]) {
     }
 }
 
-/// What the connection of this number sends; nothing is ever read.
-fn mischief(number: usize) -> Bytes {
-    let announce = |length: i32, sent: usize| {
+/// Returns the bytes that connection `number` sends. No connection ever reads.
+fn payload(number: usize) -> Bytes {
+    let partial_frame = |length: i32, sent: usize| {
         let mut bytes = length.to_be_bytes().to_vec();
         bytes.resize(4 + sent, 0);
         Bytes::from(bytes)
     };
     match number % 20 {
-        // Nothing at all.
+        // Idle connections.
         0..5 => Bytes::new(),
-        // A length and no more, half a small frame, and the beginnings of greater ones.
-        5..7 => announce(1 << 20, 0),
-        7..9 => announce(100, 50),
-        9..11 => announce(1 << 20, 1_000),
-        11..13 => announce(50_000, 5_000),
-        13 => announce(1 << 20, 10_000),
-        14 if number % 200 == 14 => announce(100 << 20, 100_000),
-        // Requests whose answers are not read; of some more than the system keeps for them.
+        // Only a length prefix, half of a small frame, or the start of a larger frame.
+        5..7 => partial_frame(1 << 20, 0),
+        7..9 => partial_frame(100, 50),
+        9..11 => partial_frame(1 << 20, 1_000),
+        11..13 => partial_frame(50_000, 5_000),
+        13 => partial_frame(1 << 20, 10_000),
+        14 if number % 200 == 14 => partial_frame(100 << 20, 100_000),
+        // Requests whose responses are never read. Some connections get more responses than fit in
+        // the socket buffers.
         19 if number % 200 == 19 => api_versions(5_000),
         19 if number % 200 == 39 => fetches(20),
         _ => api_versions(20),
@@ -135,6 +139,6 @@ fn fetches(count: usize) -> Bytes {
     request.max_bytes = 8 << 20;
     request.session_epoch = -1;
     request.topics = vec![topic];
-    let frame = encode_request(1, None, 11, &request).expect("it can be written");
+    let frame = encode_request(1, None, 11, &request).expect("encode request");
     frame.repeat(count).into()
 }

@@ -1,4 +1,4 @@
-//! What no client should send, and what becomes of its connection.
+//! Malformed inputs, and the expected outcome for the connection that sends each one.
 
 use bytes::{Bytes, BytesMut};
 use millrace_client::wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -10,141 +10,144 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// How long a broker may take to answer or to close.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Maximum time for the broker to respond or close the connection.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long nothing must happen before we believe that nothing will.
-const SILENCE: Duration = Duration::from_millis(300);
+/// How long the broker must stay silent before the test concludes that it is waiting for more
+/// input.
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
-    /// By the broker, without an answer, and with a line in its log.
+pub enum Outcome {
+    /// The broker closed the connection without a response and logged a warning.
     Closed,
-    Answered,
-    /// More may come: there is nothing to answer yet.
-    Kept,
+    Responded,
+    /// The frame is incomplete, so the broker keeps waiting for the rest.
+    KeptOpen,
 }
 
-pub struct Bad {
+pub struct BadInput {
     pub name: &'static str,
     pub bytes: fn() -> Bytes,
-    pub ending: Ending,
+    pub expected: Outcome,
 }
 
-pub const BAD: &[Bad] = &[
-    Bad {
-        name: "five bytes as a count of topics in Metadata",
+pub const BAD_INPUTS: &[BadInput] = &[
+    BadInput {
+        name: "five-byte varint topic count in Metadata",
         bytes: || request(ApiKey::Metadata, 12, &[0xff, 0xff, 0xff, 0xff, 0x0f]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "i32::MAX topics in an old Metadata",
         bytes: || request(ApiKey::Metadata, 1, &i32::MAX.to_be_bytes()),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "i32::MAX topics in an old Fetch",
         bytes: || {
             let mut body = vec![0; 17];
             body.extend(i32::MAX.to_be_bytes());
             request(ApiKey::Fetch, 4, &body)
         },
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "i32::MAX topics in CreateTopics",
         bytes: || request(ApiKey::CreateTopics, 2, &i32::MAX.to_be_bytes()),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "a text of a negative length",
+    BadInput {
+        name: "negative string length",
         bytes: || request(ApiKey::Metadata, 1, &[0, 0, 0, 1, 0x80, 0]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "a count below none",
+    BadInput {
+        name: "negative array length",
         bytes: || request(ApiKey::Metadata, 1, &i32::MIN.to_be_bytes()),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "a client id longer than the request",
         bytes: || frame(&[0, 3, 0, 1, 0, 0, 0, 1, 0x7f, 0xff, b'a']),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "an api that nobody has",
+    BadInput {
+        name: "unknown API key",
         bytes: || frame(&[0x7f, 0xff, 0, 0, 0, 0, 0, 1, 0xff, 0xff]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "a frame of nothing",
+    BadInput {
+        name: "empty frame",
         bytes: || frame(&[]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "a frame of 2 GB",
         bytes: || Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff, 0, 3]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "a frame of a negative length",
+    BadInput {
+        name: "negative frame length",
         bytes: || Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 0, 3]),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "the beginning of TLS",
+    BadInput {
+        name: "start of a TLS handshake",
         bytes: || Bytes::from_static(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
-        name: "a request of HTTP",
+    BadInput {
+        name: "HTTP request",
         bytes: || Bytes::from_static(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n"),
-        ending: Ending::Closed,
+        expected: Outcome::Closed,
     },
-    Bad {
+    BadInput {
         name: "half a frame, then silence",
         bytes: || Bytes::from_static(&[0, 0, 1, 0, 0, 3, 0, 1]),
-        ending: Ending::Kept,
+        expected: Outcome::KeptOpen,
     },
-    Bad {
-        name: "the beginning of a frame of 100 MB, then silence",
+    BadInput {
+        name: "start of a 100 MB frame, then silence",
         bytes: || {
             let mut bytes = BytesMut::from(&(100_i32 << 20).to_be_bytes()[..]);
             bytes.resize(300_000, 0);
             bytes.freeze()
         },
-        ending: Ending::Kept,
+        expected: Outcome::KeptOpen,
     },
-    Bad {
-        name: "a version of ApiVersions that is not there yet",
+    BadInput {
+        name: "unsupported version of ApiVersions",
         bytes: || request(ApiKey::ApiVersions, 99, &[]),
-        ending: Ending::Answered,
+        expected: Outcome::Responded,
     },
-    Bad {
-        name: "a batch of a few kilobytes that unpacks to a gigabyte",
-        bytes: bomb,
-        ending: Ending::Answered,
+    BadInput {
+        name: "small batch that decompresses to 1 GiB",
+        bytes: compression_bomb,
+        expected: Outcome::Responded,
     },
 ];
 
-/// Sends it over a connection of its own, and waits until the broker has done something about it.
-pub async fn send(address: SocketAddr, bytes: &[u8]) -> Ending {
-    let mut socket = TcpStream::connect(address).await.expect("it listens");
-    socket.write_all(bytes).await.expect("it is read");
-    let mut answer = [0; 4];
-    match tokio::time::timeout(SILENCE, socket.peek(&mut answer)).await {
-        Err(_) if needs_more(bytes) => return Ending::Kept,
+/// Sends the bytes on a new connection and returns how the broker reacts.
+pub async fn send(address: SocketAddr, bytes: &[u8]) -> Outcome {
+    let mut socket = TcpStream::connect(address)
+        .await
+        .expect("connect to broker");
+    socket.write_all(bytes).await.expect("write input");
+    let mut buffer = [0; 4];
+    match tokio::time::timeout(QUIET_PERIOD, socket.peek(&mut buffer)).await {
+        Err(_) if is_incomplete(bytes) => return Outcome::KeptOpen,
         Err(_) | Ok(_) => {}
     }
-    let answer = tokio::time::timeout(PATIENCE, socket.read(&mut answer)).await;
-    match answer.expect("the broker answers or closes") {
-        Ok(0) | Err(_) => Ending::Closed,
-        Ok(_) => Ending::Answered,
+    let read = tokio::time::timeout(TIMEOUT, socket.read(&mut buffer)).await;
+    match read.expect("the broker responds or closes the connection") {
+        Ok(0) | Err(_) => Outcome::Closed,
+        Ok(_) => Outcome::Responded,
     }
 }
 
-/// Whether it is less than a frame.
-fn needs_more(bytes: &[u8]) -> bool {
+/// Returns whether the bytes are less than a complete frame.
+fn is_incomplete(bytes: &[u8]) -> bool {
     let length = bytes
         .first_chunk()
         .map(|length| i32::from_be_bytes(*length));
@@ -157,7 +160,7 @@ fn frame(body: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// A request with a header of its version, and with any bytes for a body.
+/// Builds a request frame with a valid header and an arbitrary body.
 pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Bytes {
     let mut bytes = Vec::new();
     bytes.extend((api as i16).to_be_bytes());
@@ -170,37 +173,39 @@ pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Bytes {
     frame(&bytes)
 }
 
-/// Produce of one record whose value is a gigabyte of zeros, and a few kilobytes when packed.
-fn bomb() -> Bytes {
-    const UNPACKED_BYTES: usize = 1 << 30;
-    let mut packed = zstd::stream::Encoder::new(Vec::new(), 1).expect("zstd");
-    // Attributes, timestamp, offset, no key, the value's length and the value; then no headers.
+/// Builds a Produce request with one record whose value is 1 GiB of zeros, which compresses to a
+/// few kilobytes.
+fn compression_bomb() -> Bytes {
+    const UNCOMPRESSED_BYTES: usize = 1 << 30;
+    let mut compressed = zstd::stream::Encoder::new(Vec::new(), 1).expect("create zstd encoder");
+    // The record's attributes, timestamp delta, offset delta and null key. The value length, the
+    // value and a header count of zero follow.
     let mut record = vec![0, 0, 0, 1];
-    put_varint(&mut record, UNPACKED_BYTES as i64);
+    put_varint(&mut record, UNCOMPRESSED_BYTES as i64);
     let mut length = Vec::new();
-    put_varint(&mut length, (record.len() + UNPACKED_BYTES + 1) as i64);
-    packed.write_all(&length).expect("memory");
-    packed.write_all(&record).expect("memory");
+    put_varint(&mut length, (record.len() + UNCOMPRESSED_BYTES + 1) as i64);
+    compressed.write_all(&length).expect("compress");
+    compressed.write_all(&record).expect("compress");
     let zeros = vec![0; 1 << 20];
-    for _ in 0..UNPACKED_BYTES / zeros.len() {
-        packed.write_all(&zeros).expect("memory");
+    for _ in 0..UNCOMPRESSED_BYTES / zeros.len() {
+        compressed.write_all(&zeros).expect("compress");
     }
-    packed.write_all(&[0]).expect("memory");
-    let packed = packed.finish().expect("memory");
-    assert!(packed.len() < 200_000, "{} bytes", packed.len());
+    compressed.write_all(&[0]).expect("compress");
+    let compressed = compressed.finish().expect("compress");
+    assert!(compressed.len() < 200_000, "{} bytes", compressed.len());
 
     const ZSTD: u8 = 4;
-    let mut checked = vec![0, ZSTD];
-    checked.extend([0; 4]); // last offset delta
-    checked.extend([0; 16]); // timestamps
-    checked.extend([0xff; 14]); // no producer
-    checked.extend(1_i32.to_be_bytes());
-    checked.extend(&packed);
+    let mut crc_covered = vec![0, ZSTD];
+    crc_covered.extend([0; 4]); // last offset delta
+    crc_covered.extend([0; 16]); // timestamps
+    crc_covered.extend([0xff; 14]); // no producer
+    crc_covered.extend(1_i32.to_be_bytes());
+    crc_covered.extend(&compressed);
     let mut batch = vec![0; 8];
-    batch.extend((checked.len() as i32 + 9).to_be_bytes());
+    batch.extend((crc_covered.len() as i32 + 9).to_be_bytes());
     batch.extend([0, 0, 0, 0, 2]);
-    batch.extend(crc32c::crc32c(&checked).to_be_bytes());
-    batch.extend(checked);
+    batch.extend(crc32c::crc32c(&crc_covered).to_be_bytes());
+    batch.extend(crc_covered);
 
     let mut data = PartitionProduceData::default();
     data.records = Some(batch.into());
@@ -212,11 +217,11 @@ fn bomb() -> Bytes {
     request.timeout_ms = 10_000;
     request.topic_data = vec![topic];
     encode_request(1, None, 9, &request)
-        .expect("it can be written")
+        .expect("encode request")
         .freeze()
 }
 
-/// As Kafka writes numbers in records: zigzag, seven bits a byte.
+/// Writes a zigzag varint, as used in Kafka records.
 fn put_varint(bytes: &mut Vec<u8>, value: i64) {
     let mut rest = ((value << 1) ^ (value >> 63)) as u64;
     while rest >= 0x80 {

@@ -1,5 +1,5 @@
-//! Bad input at the socket of a real broker process: it answers or closes, says so once, keeps serving others, and its memory
-//! stays bounded.
+//! Sends malicious input to a real broker process. The broker must respond or close the connection,
+//! log the problem once, keep serving other clients, and keep its memory bounded.
 
 mod client;
 mod flood;
@@ -7,57 +7,65 @@ mod input;
 use crate::support::server;
 
 use client::Client;
-use input::{BAD, Ending};
+use input::{BAD_INPUTS, Outcome};
 use server::ServerProcess;
 use std::time::{Duration, Instant};
 
-/// A broker by itself, at a port of the system's choice, that says nothing of requests that a busy machine makes slow.
-const ALONE: &str = "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:0\nmillrace.slow.request.ms=0\n";
+/// A single broker on an ephemeral port. Slow-request logging is disabled, because a busy machine
+/// would trigger it.
+const SETTINGS: &str = "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:0\nmillrace.slow.request.ms=0\n";
 
-/// What the broker may use at most, whatever comes.
+/// Upper bound on the broker's memory use for any input.
 const MEMORY_LIMIT_BYTES: u64 = 256 << 20;
 
-/// Lines in the log for each second of a flood; what is more is counted in the next.
-const LINES_PER_SECOND: u64 = 12;
+/// Maximum log rate during a flood. Suppressed lines are reported as a count in a later line.
+const MAX_LOG_LINES_PER_SECOND: u64 = 12;
 
-/// The most that the process ever had in memory.
+/// Returns the peak resident memory of the process.
 fn peak_memory_bytes(server: &ServerProcess) -> u64 {
     let status = format!("/proc/{}/status", server.id());
-    let status = std::fs::read_to_string(status).expect("it is there");
+    let status = std::fs::read_to_string(status).expect("read process status");
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("VmHWM:"))
-        .expect("the peak is told");
+        .expect("status contains VmHWM");
     let kib = line.trim().trim_end_matches(" kB").parse::<u64>();
-    kib.expect("a number") * 1024
+    kib.expect("VmHWM is a number") * 1024
 }
 
-/// But for those of the disk, which others use, too.
-fn complaints(log: &str) -> u64 {
-    let is_one =
+/// Counts warnings in the log, except for disk stalls, which other processes can cause.
+fn count_warnings(log: &str) -> u64 {
+    let is_warning =
         |line: &&str| line.contains("\"level\":\"WARN\"") && !line.contains("a disk takes nothing");
-    log.lines().filter(is_one).count() as u64
+    log.lines().filter(is_warning).count() as u64
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_read_is_answered_or_ended_and_said_once() {
-    let directory = tempfile::tempdir().expect("a folder");
-    let server = ServerProcess::start(directory.path(), ALONE);
-    let mut others = Client::new(server.address).await;
-    others.topic("bomb").await;
-    let mut said = 0;
-    for bad in BAD {
-        let name = bad.name;
-        let ending = input::send(server.address, &(bad.bytes)()).await;
-        match (bad.ending, ending) {
-            (Ending::Closed, Ending::Closed) => said += 1,
-            (Ending::Answered, Ending::Answered) | (Ending::Kept, Ending::Kept) => {}
-            (wanted, other) => panic!("{name}: {other:?}, not {wanted:?}"),
+async fn malformed_input_is_rejected_and_logged_once() {
+    let directory = tempfile::tempdir().expect("create temporary directory");
+    let server = ServerProcess::start(directory.path(), SETTINGS);
+    let mut good_client = Client::new(server.address).await;
+    good_client.create_topic("bomb").await;
+    let mut expected_warnings = 0;
+    for input_case in BAD_INPUTS {
+        let name = input_case.name;
+        let outcome = input::send(server.address, &(input_case.bytes)()).await;
+        match (input_case.expected, outcome) {
+            (Outcome::Closed, Outcome::Closed) => expected_warnings += 1,
+            (Outcome::Responded, Outcome::Responded) | (Outcome::KeptOpen, Outcome::KeptOpen) => {}
+            (expected, other) => panic!("{name}: got {other:?}, expected {expected:?}"),
         }
-        others.works(flood::PATIENCE).await;
+        good_client
+            .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+            .await;
         let log = server.log();
-        // At most ten lines a second are written, the others counted: the cases are slower than that.
-        assert_eq!(complaints(&log), said, "lines after {name}: {log}");
+        // The log is limited to ten lines per second. The cases run more slowly than that, so no
+        // line is suppressed.
+        assert_eq!(
+            count_warnings(&log),
+            expected_warnings,
+            "lines after {name}: {log}"
+        );
     }
     let peak = peak_memory_bytes(&server);
     println!("peak memory: {} MiB", peak >> 20);
@@ -69,50 +77,74 @@ async fn what_cannot_be_read_is_answered_or_ended_and_said_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_connections_leaves_others_served_and_memory_bounded() {
-    let directory = tempfile::tempdir().expect("a folder");
-    let connections = flood::connections_allowed();
-    let server = ServerProcess::start(directory.path(), ALONE);
-    let mut others = Client::new(server.address).await;
-    others.works(flood::PATIENCE).await;
-    flood::fill(&mut others).await;
-    let began = Instant::now();
+async fn connection_flood_does_not_starve_clients_or_exhaust_memory() {
+    let directory = tempfile::tempdir().expect("create temporary directory");
+    let connections = flood::raise_connection_limit();
+    let server = ServerProcess::start(directory.path(), SETTINGS);
+    let mut good_client = Client::new(server.address).await;
+    good_client
+        .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+        .await;
+    flood::produce_backlog(&mut good_client).await;
+    let started = Instant::now();
 
     let flooding = tokio::spawn(flood::open(server.address, connections));
     let mut slowest = Duration::ZERO;
     let mut served = 0;
     while !flooding.is_finished() || served < 10 {
-        slowest = slowest.max(others.works(flood::PATIENCE).await);
+        slowest = slowest.max(
+            good_client
+                .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+                .await,
+        );
         served += 1;
     }
     println!(
-        "opened after {:?}, the slowest round until then {slowest:?}",
-        began.elapsed()
+        "connections opened after {:?}, slowest round trip so far {slowest:?}",
+        started.elapsed()
     );
-    let held = flooding.await.expect("the flood is made");
-    assert_eq!(held.len(), connections, "connections that were taken");
-    // New clients are served, too, while the flood stands.
-    let mut late = Client::new(server.address).await;
-    slowest = slowest.max(late.works(flood::PATIENCE).await);
-    let stands_for = Duration::from_secs(5);
-    let until = Instant::now() + stands_for;
+    let flood_connections = flooding.await.expect("open flood connections");
+    assert_eq!(
+        flood_connections.len(),
+        connections,
+        "number of accepted connections"
+    );
+    // New clients are also served while the flood's connections are open.
+    let mut late_client = Client::new(server.address).await;
+    slowest = slowest.max(
+        late_client
+            .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+            .await,
+    );
+    let hold_time = Duration::from_secs(5);
+    let until = Instant::now() + hold_time;
     while Instant::now() < until {
-        slowest = slowest.max(others.works(flood::PATIENCE).await);
+        slowest = slowest.max(
+            good_client
+                .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+                .await,
+        );
         served += 1;
     }
-    drop(held);
-    others.works(flood::PATIENCE).await;
+    drop(flood_connections);
+    good_client
+        .check_round_trip(flood::ROUND_TRIP_TIMEOUT)
+        .await;
 
     let peak = peak_memory_bytes(&server);
-    let took = began.elapsed();
+    let elapsed = started.elapsed();
     println!(
-        "{connections} connections: peak memory {} MiB, {served} rounds of another client, the slowest {slowest:?}, in {took:?}",
+        "{connections} connections: peak memory {} MiB, {served} round trips by a well-behaved client, slowest {slowest:?}, total {elapsed:?}",
         peak >> 20
     );
     assert!(peak < MEMORY_LIMIT_BYTES, "{peak} bytes in memory");
     let log = server.log();
-    let allowed = LINES_PER_SECOND * (took.as_secs() + 2);
-    assert!(complaints(&log) <= allowed, "{} lines", complaints(&log));
+    let allowed = MAX_LOG_LINES_PER_SECOND * (elapsed.as_secs() + 2);
+    assert!(
+        count_warnings(&log) <= allowed,
+        "{} lines",
+        count_warnings(&log)
+    );
     assert!(!log.contains("\"level\":\"ERROR\""), "{log}");
     assert!(!log.contains("panic"), "{log}");
     assert!(server.terminate().success());

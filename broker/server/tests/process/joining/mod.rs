@@ -1,5 +1,6 @@
-//! Brokers that know addresses and no ids (`controller.quorum.bootstrap.servers`): whichever of them are named, and whatever else is, they
-//! make one cluster.
+//! Cluster formation with `controller.quorum.bootstrap.servers`, where brokers know addresses but
+//! no node IDs. They must form one cluster regardless of which brokers are listed and of any
+//! invalid addresses in the list.
 
 mod nodes;
 use crate::support::ports;
@@ -7,22 +8,22 @@ use crate::support::server;
 
 use millrace_client::admin::{RaftVoter, VoterEndpoint};
 use millrace_wire::ErrorCode;
-use nodes::{Nodes, create, until, voters};
+use nodes::{Nodes, create_topic, voters, wait_until};
 use std::time::Duration;
 
 const OFFSETS: &str = "__consumer_offsets";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn brokers_that_know_addresses_only_make_one_cluster() {
+async fn brokers_form_cluster_from_bootstrap_addresses() {
     let mut nodes = Nodes::new(4);
     let dead = ports::free_port();
-    let [first, second, third] = [0, 1, 2].map(|n| nodes.peers[n]);
-    // Its own address among them, and one where nobody is.
+    let [first, second, third] = [0, 1, 2].map(|n| nodes.peer_ports[n]);
+    // The list includes each broker's own address and one where nothing listens.
     let all = [dead, first, second, third];
     for n in 0..3 {
         nodes.configure(n, "broker,controller", &all);
     }
-    // Who leads the metadata it must hear of from somebody who does not.
+    // Broker 3 has to discover the active controller through a broker that is not the controller.
     nodes.configure(3, "broker", &[third]);
     nodes.format(0, Some(&[0]));
     nodes.format(1, Some(&[]));
@@ -30,230 +31,259 @@ async fn brokers_that_know_addresses_only_make_one_cluster() {
     nodes.format(3, None);
     let mut running = tokio::task::block_in_place(|| nodes.start_all());
     let client = nodes.client();
-    until("three of them vote", async || {
+    wait_until("the quorum to have three voters", async || {
         voters(&client).await == [0, 1, 2]
     })
     .await;
-    create(&client, "wide", &[0, 1, 2, 3]).await;
+    create_topic(&client, "wide", &[0, 1, 2, 3]).await;
 
-    // No address of the settings is good any more: what it has learned of the others is.
+    // None of the configured addresses works now, so the broker must use the addresses it has
+    // learned.
     drop(running[3].take());
-    let for_clients = nodes.clients[0];
-    nodes.configure(3, "broker", &[dead, for_clients]);
+    let client_port = nodes.client_ports[0];
+    nodes.configure(3, "broker", &[dead, client_port]);
     running[3] = Some(tokio::task::block_in_place(|| nodes.start(3)));
-    let fourth = running[3].as_ref().expect("it runs");
+    let fourth = running[3].as_ref().expect("the broker is running");
     for expected in [
         "no broker is found at an address of controller.quorum.bootstrap.servers",
         "is that a listener of controller.listener.names, and not one for clients?",
     ] {
-        until(expected, async || fourth.log().contains(expected)).await;
+        wait_until(expected, async || fourth.log().contains(expected)).await;
     }
 
-    // The first of all lost its disk, and is formatted as it was at the beginning: there is a cluster already.
+    // The initial controller loses its disk and is formatted as before. It must join the existing
+    // cluster instead of bootstrapping a new one.
     drop(running[0].take());
-    nodes.clear(0);
+    nodes.replace_disk(0);
     nodes.format(0, Some(&[0]));
     running[0] = Some(tokio::task::block_in_place(|| nodes.start(0)));
-    let alone = nodes.client_of(0);
-    let topics = alone.describe_topics(&["wide".to_owned()], 10).await;
-    let topics = topics.expect("it knows of the topic");
+    let first_client = nodes.client_for(0);
+    let topics = first_client.describe_topics(&["wide".to_owned()], 10).await;
+    let topics = topics.expect("broker 0 knows the topic");
     assert_eq!(topics[0].partitions[0].replicas, [0, 1, 2, 3]);
-    until("it votes again", async || {
+    wait_until("broker 0 to be a voter again", async || {
         voters(&client).await == [0, 1, 2]
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn committed_offsets_get_the_replicas_that_a_small_cluster_had_no_brokers_for() {
+async fn offsets_topic_gains_replicas_as_cluster_grows() {
     let mut nodes = Nodes::new(3);
-    let first = nodes.peers[0];
+    let first = nodes.peer_ports[0];
     for n in 0..3 {
         nodes.configure(n, "broker,controller", &[first]);
         nodes.format(n, Some(if n == 0 { &[0] } else { &[] }));
     }
     let mut running = vec![tokio::task::block_in_place(|| nodes.start(0))];
-    let client = nodes.client_of(0);
+    let client = nodes.client_for(0);
     let replicas = async || {
         let topics = [OFFSETS.to_owned()];
         let topics = client.describe_topics(&topics, 100).await;
         let topics = topics.unwrap_or_default();
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-        let mut counts: Vec<usize> = partitions.map(|one| one.replicas.len()).collect();
+        let mut counts: Vec<usize> = partitions
+            .map(|partition| partition.replicas.len())
+            .collect();
         counts.dedup();
         counts
     };
-    until("a group is asked for", async || {
+    wait_until("the offsets topic to be created", async || {
         client.find_coordinator("g").await.is_ok() && replicas().await == [1]
     })
     .await;
     running.extend([1, 2].map(|n| tokio::task::block_in_place(|| nodes.start(n))));
-    until("all of it has three replicas", async || {
+    wait_until("every partition to have three replicas", async || {
         replicas().await == [3]
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn controllers_that_are_named_when_they_are_formatted_begin_together() {
+async fn initial_controllers_bootstrap_together() {
     let mut nodes = Nodes::new(3);
-    let peers = nodes.peers.clone();
+    let peers = nodes.peer_ports.clone();
     for n in 0..3 {
         nodes.configure(n, "broker,controller", &peers);
         nodes.format(n, Some(&[0, 1, 2]));
     }
     let running = tokio::task::block_in_place(|| nodes.start_all());
     let client = nodes.client();
-    assert_eq!(voters(&client).await, [0, 1, 2], "from the beginning");
-    create(&client, "wide", &[0, 1, 2]).await;
+    assert_eq!(
+        voters(&client).await,
+        [0, 1, 2],
+        "all three are initial voters"
+    );
+    create_topic(&client, "wide", &[0, 1, 2]).await;
     drop(running);
 }
 
-/// With `MILLRACE_TEST_FULL=1` also who votes when one of the five is away for a minute.
+/// With `MILLRACE_TEST_FULL=1`, also checks that a voter is replaced after it has been down for a
+/// minute.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_seven_brokers_five_vote_and_all_hold_partitions() {
+async fn seven_brokers_have_five_voters_and_all_host_partitions() {
     let mut nodes = Nodes::new(7);
-    let peers = nodes.peers.clone();
+    let peers = nodes.peer_ports.clone();
     for n in 0..7 {
         nodes.configure(n, "broker,controller", &peers[..3]);
         nodes.format(n, Some(if n < 3 { &[0, 1, 2] } else { &[] }));
     }
     let mut running = tokio::task::block_in_place(|| nodes.start_all());
     let client = nodes.client();
-    until("five vote", async || voters(&client).await.len() == 5).await;
-    create(&client, "low", &[0, 1, 2, 3, 4]).await;
-    create(&client, "high", &[6, 5, 4, 3, 2]).await;
+    wait_until("the quorum to have five voters", async || {
+        voters(&client).await.len() == 5
+    })
+    .await;
+    create_topic(&client, "low", &[0, 1, 2, 3, 4]).await;
+    create_topic(&client, "high", &[6, 5, 4, 3, 2]).await;
     if std::env::var_os("MILLRACE_TEST_FULL").is_none() {
         return;
     }
-    let quorum = client.describe_quorum().await.expect("an answer");
-    let follower = quorum.voters.iter().find(|one| one.id != quorum.leader);
-    let away = follower.expect("five vote").id;
-    drop(running[away as usize].take());
-    until("another votes in its place", async || {
+    let quorum = client.describe_quorum().await.expect("describe quorum");
+    let follower = quorum.voters.iter().find(|voter| voter.id != quorum.leader);
+    let stopped = follower.expect("the quorum has a follower").id;
+    drop(running[stopped as usize].take());
+    wait_until("the stopped voter to be replaced", async || {
         let voters = voters(&client).await;
-        voters.len() == 5 && !voters.contains(&away)
+        voters.len() == 5 && !voters.contains(&stopped)
     })
     .await;
-    let others: Vec<i32> = (0..7).filter(|n| *n != away).collect();
-    create(&client, "wide", &others).await;
+    let others: Vec<i32> = (0..7).filter(|n| *n != stopped).collect();
+    create_topic(&client, "wide", &others).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_was_removed_by_hand_stays_removed_until_it_is_added() {
+async fn manually_removed_voter_stays_removed_until_added() {
     let mut nodes = Nodes::new(3);
-    let peers = nodes.peers.clone();
+    let peers = nodes.peer_ports.clone();
     for n in 0..3 {
         nodes.configure(n, "broker,controller", &peers);
         nodes.format(n, Some(&[0, 1, 2]));
     }
     let mut running = tokio::task::block_in_place(|| nodes.start_all());
     let client = nodes.client();
-    let quorum = client.describe_quorum().await.expect("an answer");
+    let quorum = client.describe_quorum().await.expect("describe quorum");
     for voter in &quorum.voters {
-        let expected = nodes.directories[voter.id as usize];
-        assert_eq!(voter.directory, expected, "of broker {}", voter.id);
+        let expected = nodes.directory_ids[voter.id as usize];
+        assert_eq!(
+            voter.directory, expected,
+            "directory ID of broker {}",
+            voter.id
+        );
     }
-    // Who leads is the hardest to remove.
+    // Remove the leader, which is the hardest case.
     let leader = quorum.leader;
     let voter = |n: i32| RaftVoter {
         id: n,
-        directory: nodes.directories[n as usize],
+        directory: nodes.directory_ids[n as usize],
     };
     let endpoint = |n: i32| VoterEndpoint {
         listener: "CONTROLLER".to_owned(),
         host: "127.0.0.1".to_owned(),
-        port: nodes.peers[n as usize],
+        port: nodes.peer_ports[n as usize],
     };
     let endpoints = [endpoint(leader)];
-    let refused = client.add_raft_voter(voter(leader), &endpoints);
-    assert_eq!(code(refused.await), Some(ErrorCode::DuplicateVoter));
-    let refused = client.add_raft_voter(voter(leader), &[]);
-    assert_eq!(code(refused.await), Some(ErrorCode::InvalidRequest));
-    let of_another = RaftVoter {
-        directory: nodes.directories[(leader as usize + 1) % 3],
+    let result = client.add_raft_voter(voter(leader), &endpoints);
+    assert_eq!(error_code_of(result.await), Some(ErrorCode::DuplicateVoter));
+    let result = client.add_raft_voter(voter(leader), &[]);
+    assert_eq!(error_code_of(result.await), Some(ErrorCode::InvalidRequest));
+    let wrong_directory = RaftVoter {
+        directory: nodes.directory_ids[(leader as usize + 1) % 3],
         ..voter(leader)
     };
-    let refused = client.remove_raft_voter(of_another);
-    assert_eq!(code(refused.await), Some(ErrorCode::VoterNotFound));
+    let result = client.remove_raft_voter(wrong_directory);
+    assert_eq!(error_code_of(result.await), Some(ErrorCode::VoterNotFound));
 
     let removed = client.remove_raft_voter(voter(leader)).await;
-    removed.expect("it is removed");
+    removed.expect("remove voter");
     let others: Vec<i32> = (0..3).filter(|n| *n != leader).collect();
-    until("it does not vote", async || voters(&client).await == others).await;
+    wait_until("the voter to be removed", async || {
+        voters(&client).await == others
+    })
+    .await;
     let at = leader as usize;
     drop(running[at].take());
     running[at] = Some(tokio::task::block_in_place(|| nodes.start(at)));
-    // Who votes is looked at each second.
+    // The controller reconciles the voters once per second.
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert_eq!(voters(&client).await, others);
-    create(&client, "wide", &[0, 1, 2]).await;
+    create_topic(&client, "wide", &[0, 1, 2]).await;
 
     let added = client.add_raft_voter(voter(leader), &endpoints);
-    added.await.expect("it is added");
-    until("all vote", async || voters(&client).await == [0, 1, 2]).await;
+    added.await.expect("add voter");
+    wait_until("all brokers to be voters", async || {
+        voters(&client).await == [0, 1, 2]
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_copy_of_a_disk_is_refused_with_the_reason_and_a_new_disk_is_not() {
+async fn stale_disk_is_rejected_and_fresh_disk_is_accepted() {
     let mut nodes = Nodes::new(3);
-    let peers = nodes.peers.clone();
+    let peers = nodes.peer_ports.clone();
     for n in 0..3 {
         nodes.configure(n, "broker,controller", &peers);
         nodes.format(n, Some(&[0, 1, 2]));
     }
     let mut running = tokio::task::block_in_place(|| nodes.start_all());
     let client = nodes.client();
-    create(&client, "before", &[0, 1, 2]).await;
-    // In order, so that the copy is whole: nothing but its age is wrong with it.
-    let ended = running[2].take().expect("it runs");
-    assert!(tokio::task::block_in_place(|| ended.terminate()).success());
+    create_topic(&client, "before", &[0, 1, 2]).await;
+    // Shut down cleanly so that the copy is consistent and its only defect is its age.
+    let broker = running[2].take().expect("the broker is running");
+    assert!(tokio::task::block_in_place(|| broker.terminate()).success());
     nodes.copy(2, "data", "copy");
     running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
-    create(&client, "after", &[0, 1, 2]).await;
-    // What a leader had nobody else can write down in time.
+    create_topic(&client, "after", &[0, 1, 2]).await;
+    // Broker 2 must be a follower, because no other broker can record a leader's progress in time.
     while client
         .describe_quorum()
         .await
         .is_ok_and(|quorum| quorum.leader == 2)
     {
-        let ended = running[2].take().expect("it runs");
-        assert!(tokio::task::block_in_place(|| ended.terminate()).success());
+        let broker = running[2].take().expect("the broker is running");
+        assert!(tokio::task::block_in_place(|| broker.terminate()).success());
         running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
     }
-    // A leader that was just elected does not know yet what the others have.
-    until("the leader knows what it has", async || {
-        let quorum = client.describe_quorum().await.unwrap_or_default();
-        let mut voters = quorum.voters.iter();
-        voters.any(|voter| voter.id == 2 && voter.log_end_offset >= quorum.high_watermark)
-    })
+    // A newly elected leader does not know its followers' progress yet.
+    wait_until(
+        "the leader to learn broker 2's log end offset",
+        async || {
+            let quorum = client.describe_quorum().await.unwrap_or_default();
+            let mut voters = quorum.voters.iter();
+            voters.any(|voter| voter.id == 2 && voter.log_end_offset >= quorum.high_watermark)
+        },
+    )
     .await;
     drop(running[2].take());
-    // Who leads writes down within a second what it had.
+    // The leader records the follower's last known progress within a second.
     tokio::time::sleep(Duration::from_secs(5)).await;
 
-    nodes.clear(2);
+    nodes.replace_disk(2);
     nodes.copy(2, "copy", "data");
-    let old = nodes.spawn(2);
-    until("it says why it stops", async || {
-        old.log()
+    let stale = nodes.spawn(2);
+    wait_until("the broker to log why it stops", async || {
+        stale
+            .log()
             .contains("has failed: its directories are an old copy")
     })
     .await;
-    assert!(!old.log().contains("\"message\":\"serving\""));
+    assert!(!stale.log().contains("\"message\":\"serving\""));
 
-    // What it is told to do helps.
-    nodes.clear(2);
+    // Following the advice in the error message fixes the problem.
+    nodes.replace_disk(2);
     nodes.format(2, Some(&[0, 1, 2]));
     running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
-    until("all vote", async || voters(&client).await == [0, 1, 2]).await;
-    // And a disk that is as it was is nothing new.
+    wait_until("all brokers to be voters", async || {
+        voters(&client).await == [0, 1, 2]
+    })
+    .await;
+    // A restart with an up-to-date disk is still accepted.
     drop(running[2].take());
     running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
 }
 
-fn code(refused: Result<(), millrace_client::Error>) -> Option<ErrorCode> {
-    match refused {
+fn error_code_of(result: Result<(), millrace_client::Error>) -> Option<ErrorCode> {
+    match result {
         Err(millrace_client::Error::Kafka { code, .. }) => Some(code),
         other => panic!("{other:?}"),
     }

@@ -1,4 +1,4 @@
-//! Brokers as processes of their own that are told addresses of others, and no ids.
+//! Broker processes that are configured with bootstrap addresses but no voter IDs.
 
 use super::ports::free_port;
 use super::server::ServerProcess;
@@ -6,54 +6,54 @@ use millrace_client::address::Address;
 use millrace_client::admin::NewTopic;
 use millrace_client::{Client, ClientConfig};
 use millrace_wire::dynamic_voter::DynamicVoter;
-use millrace_wire::meta_properties::{MetaProperties, draw_replica};
+use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_wire::uuid::{self, Uuid};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// What takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// Maximum time to wait for a condition before the test fails.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 pub struct Nodes {
     dirs: Vec<TempDir>,
     settings: Vec<String>,
-    /// Of the metadata of each, as `--initial-controllers` names it.
-    pub directories: Vec<Uuid>,
-    pub clients: Vec<u16>,
-    pub peers: Vec<u16>,
+    /// The ID of each broker's metadata directory, as used in `--initial-controllers`.
+    pub directory_ids: Vec<Uuid>,
+    pub client_ports: Vec<u16>,
+    pub peer_ports: Vec<u16>,
     cluster_id: String,
 }
 
 impl Nodes {
     pub fn new(count: usize) -> Nodes {
         let ports = || (0..count).map(|_| free_port()).collect();
-        let folder = |_| tempfile::tempdir().expect("a folder");
+        let temp_dir = |_| tempfile::tempdir().expect("create temporary directory");
         Nodes {
-            dirs: (0..count).map(folder).collect(),
+            dirs: (0..count).map(temp_dir).collect(),
             settings: vec![String::new(); count],
-            directories: (0..count).map(|_| uuid::random()).collect(),
-            clients: ports(),
-            peers: ports(),
+            directory_ids: (0..count).map(|_| uuid::random()).collect(),
+            client_ports: ports(),
+            peer_ports: ports(),
             cluster_id: uuid::to_text(uuid::random()),
         }
     }
 
-    /// From its next start on.
+    /// Sets the broker's configuration, which takes effect at its next start.
     pub fn configure(&mut self, n: usize, roles: &str, bootstrap: &[u16]) {
         let servers = bootstrap.iter().map(|port| format!("127.0.0.1:{port}"));
         let secret = self.dirs[0].path().join("peer.secret");
-        std::fs::write(&secret, "no more than a test's secret").expect("written");
+        std::fs::write(&secret, "no more than a test's secret").expect("write peer secret");
         self.settings[n] = format!(
             "node.id={n}\nprocess.roles={roles}\ncontroller.listener.names=CONTROLLER\n\
              listeners=PLAINTEXT://127.0.0.1:{}{}\n\
              controller.quorum.bootstrap.servers={}\nmillrace.peer.secret.files={}\n",
-            self.clients[n],
+            self.client_ports[n],
             match roles {
-                // It takes any port, and tells the others.
+                // A broker-only node binds an ephemeral port and announces it to its peers.
                 "broker" => String::new(),
-                _ => format!(",CONTROLLER://127.0.0.1:{}", self.peers[n]),
+                _ => format!(",CONTROLLER://127.0.0.1:{}", self.peer_ports[n]),
             },
             servers.collect::<Vec<_>>().join(","),
             secret.display()
@@ -64,41 +64,43 @@ impl Nodes {
         self.dirs[n].path().join("data")
     }
 
-    /// As `kafka-storage format` does: with `--initial-controllers`, which are none with `--no-initial-controllers`, or without a word.
+    /// Formats the directory like `kafka-storage format`. A non-empty `initial` corresponds to
+    /// `--initial-controllers`, an empty one to `--no-initial-controllers`, and `None` to neither
+    /// flag.
     pub fn format(&self, n: usize, initial: Option<&[usize]>) {
         let voter = |n: &usize| DynamicVoter {
             id: *n as i32,
             host: "127.0.0.1".to_owned(),
-            port: self.peers[*n],
-            directory_id: self.directories[*n],
+            port: self.peer_ports[*n],
+            directory_id: self.directory_ids[*n],
         };
         let meta = MetaProperties {
             cluster_id: self.cluster_id.clone(),
             node_id: n as i32,
-            directory_id: uuid::to_text(self.directories[n]),
-            metadata_replica: Some(draw_replica()),
-            initial_controllers: initial.map(|those| those.iter().map(voter).collect()),
+            directory_id: uuid::to_text(self.directory_ids[n]),
+            metadata_replica: Some(random_replica_id()),
+            initial_controllers: initial.map(|nodes| nodes.iter().map(voter).collect()),
         };
-        meta.write(&self.data(n)).expect("formatted");
+        meta.write(&self.data(n)).expect("format directory");
     }
 
-    /// Its disk is a new one.
-    pub fn clear(&mut self, n: usize) {
-        std::fs::remove_dir_all(self.data(n)).expect("removed");
-        self.directories[n] = uuid::random();
+    /// Simulates a disk replacement by removing the data directory and choosing a new directory ID.
+    pub fn replace_disk(&mut self, n: usize) {
+        std::fs::remove_dir_all(self.data(n)).expect("remove data directory");
+        self.directory_ids[n] = uuid::random();
     }
 
-    /// Puts a copy of one of its folders in the place of another one.
+    /// Copies the broker's subdirectory `from` to `to`.
     pub fn copy(&self, n: usize, from: &str, to: &str) {
         let root = self.dirs[n].path();
         let copied = Command::new("cp")
             .arg("-a")
             .args([root.join(from), root.join(to)])
             .status();
-        assert!(copied.expect("it runs").success());
+        assert!(copied.expect("run cp").success());
     }
 
-    /// Does not wait for anything.
+    /// Starts a broker without waiting for it to be ready.
     pub fn spawn(&self, n: usize) -> ServerProcess {
         ServerProcess::spawn(self.dirs[n].path(), &self.settings[n])
     }
@@ -113,17 +115,17 @@ impl Nodes {
             let starting: Vec<_> = starting.collect();
             let started = starting.into_iter();
             started
-                .map(|one| Some(one.join().expect("it starts")))
+                .map(|thread| Some(thread.join().expect("start broker")))
                 .collect()
         })
     }
 
     pub fn client(&self) -> Client {
-        client(&self.clients)
+        client(&self.client_ports)
     }
 
-    pub fn client_of(&self, n: usize) -> Client {
-        client(&self.clients[n..=n])
+    pub fn client_for(&self, n: usize) -> Client {
+        client(&self.client_ports[n..=n])
     }
 }
 
@@ -136,18 +138,18 @@ fn client(ports: &[u16]) -> Client {
     Client::new(config)
 }
 
-pub async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_so().await {
+pub async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition().await {
         assert!(
             Instant::now() < deadline,
-            "waited {PATIENCE:?} until {what}"
+            "timed out after {TIMEOUT:?} waiting for {description}"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
-/// Who votes on the metadata; nobody when it cannot be said.
+/// Returns the sorted voter IDs of the metadata quorum, or an empty list if the request fails.
 pub async fn voters(client: &Client) -> Vec<i32> {
     let quorum = client.describe_quorum().await;
     let voters = quorum.map(|quorum| quorum.voters).unwrap_or_default();
@@ -156,7 +158,7 @@ pub async fn voters(client: &Client) -> Vec<i32> {
     ids
 }
 
-pub async fn create(client: &Client, name: &str, replicas: &[i32]) {
+pub async fn create_topic(client: &Client, name: &str, replicas: &[i32]) {
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: None,
@@ -164,6 +166,9 @@ pub async fn create(client: &Client, name: &str, replicas: &[i32]) {
         assignment: vec![replicas.to_vec()],
         configs: Vec::new(),
     };
-    let made = client.create_topics(&[topic], false).await;
-    made.expect("an answer").remove(0).expect("a topic");
+    let results = client.create_topics(&[topic], false).await;
+    results
+        .expect("CreateTopics response")
+        .remove(0)
+        .expect("create topic");
 }

@@ -1,18 +1,19 @@
-//! The engine on a real disk, killed at any moment: what it acknowledged is there, what it did not is there whole or not at
-//! all. `MILLRACE_TEST_FULL=1` kills it 200 times.
+//! Kills the replica engine at random times on a real disk. Acknowledged writes must survive, and
+//! unacknowledged ones must be either complete or absent. With `MILLRACE_TEST_FULL=1`, the engine
+//! is killed 200 times.
 
-mod arrows;
 mod child;
+mod crash_points;
 use crate::support::contents;
+mod harness;
 mod model;
 mod plan;
 mod ports;
-mod rig;
 use crate::support::wait;
 
-use child::Word;
+use child::Event;
 use millrace_replica::Engine;
-use model::Promises;
+use model::Model;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -24,164 +25,181 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// What makes this test's process the child of [`a_killed_engine_keeps_what_it_acknowledged`].
-const DIR: &str = "MILLRACE_KILL_DIR";
-const ROUND: &str = "MILLRACE_KILL_ROUND";
-const NEXT: &str = "MILLRACE_KILL_NEXT";
-const SEED: &str = "MILLRACE_KILL_SEED";
+/// Environment variables that make this process the child of
+/// [`killed_engine_keeps_acknowledged_writes`].
+const DIR_ENV: &str = "MILLRACE_KILL_DIR";
+const ROUND_ENV: &str = "MILLRACE_KILL_ROUND";
+const NEXT_ENV: &str = "MILLRACE_KILL_NEXT";
+const SEED_ENV: &str = "MILLRACE_KILL_SEED";
 
-const CHILD: &str = "an_engine_that_is_left_alone_keeps_what_it_acknowledged";
+const CHILD_TEST: &str = "kill::cleanly_stopped_engine_keeps_acknowledged_writes";
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn is_full() -> bool {
+fn is_full_test() -> bool {
     std::env::var_os("MILLRACE_TEST_FULL").is_some()
 }
 
-/// Also the child process: then it is never left alone.
+/// This test is also the entry point of the child process, in which case it runs until it is
+/// killed.
 #[test]
-fn an_engine_that_is_left_alone_keeps_what_it_acknowledged() {
+fn cleanly_stopped_engine_keeps_acknowledged_writes() {
     let never = AtomicBool::new(false);
-    if let Some(dir) = std::env::var_os(DIR) {
-        let round = std::env::var(ROUND).expect("the round is set");
-        let next = std::env::var(NEXT).expect("the producers' next batches are set");
+    if let Some(dir) = std::env::var_os(DIR_ENV) {
+        let round = std::env::var(ROUND_ENV).expect("the round is set");
+        let next = std::env::var(NEXT_ENV).expect("the producers' next batches are set");
         let next: Vec<u64> = next
             .split(',')
             .map(|n| n.parse().expect("a number"))
             .collect();
         let round = round.parse().expect("a number");
-        // The harness may have begun a line.
+        // The test runner may have printed a partial line.
         println!();
-        return child::run(Path::new(&dir), round, &next, &never, &child::say_on_stdout);
+        return child::run(
+            Path::new(&dir),
+            round,
+            &next,
+            &never,
+            &child::report_on_stdout,
+        );
     }
-    let dir = tempfile::tempdir().expect("a folder");
-    let promises = Mutex::new(Promises::new());
-    let (stop, words) = (AtomicBool::new(false), AtomicU64::new(0));
-    let next = promises.lock().expect("no panic").next.clone();
-    child::run(dir.path(), 0, &next, &stop, &|word| {
-        promises.lock().expect("no panic").hear(word);
-        if words.fetch_add(1, Ordering::Relaxed) > 2_000 {
+    let dir = tempfile::tempdir().expect("create a temp directory");
+    let model = Mutex::new(Model::new());
+    let (stop, events) = (AtomicBool::new(false), AtomicU64::new(0));
+    let next = model.lock().expect("lock poisoned").next.clone();
+    child::run(dir.path(), 0, &next, &stop, &|event| {
+        model.lock().expect("lock poisoned").apply(event);
+        if events.fetch_add(1, Ordering::Relaxed) > 2_000 {
             stop.store(true, Ordering::Relaxed);
         }
     });
     let engine = open(dir.path());
-    promises.into_inner().expect("no panic").check(&engine);
+    model.into_inner().expect("lock poisoned").check(&engine);
 }
 
 #[test]
-fn a_killed_engine_keeps_what_it_acknowledged() {
+fn killed_engine_keeps_acknowledged_writes() {
     let seed = seed();
-    println!("{SEED}={seed}");
+    println!("{SEED_ENV}={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut promises = Promises::new();
+    let dir = tempfile::tempdir().expect("create a temp directory");
+    let mut model = Model::new();
     let (start, mut checks, mut kills) = (Instant::now(), 0, 0);
-    let enough = |kills| match is_full() {
+    let enough = |kills| match is_full_test() {
         true => kills >= 200,
         false => start.elapsed() > Duration::from_secs(20),
     };
     while !enough(kills) {
-        promises.start_round(kills);
-        let child = Running::start(dir.path(), kills, &promises.next);
-        // Now and then it has not even started, and dies in the middle of what it makes of the last death.
-        // Else it is waited for: a log that is over its limit holds the first appends up, and a slow disk all of them.
+        model.start_round(kills);
+        let child = ChildProcess::start(dir.path(), kills, &model.next);
+        // Sometimes kill the child without waiting, so that it dies while recovering from the
+        // previous kill. Otherwise wait for some appends, because a log over its limit delays the
+        // first ones, and a slow disk delays all of them.
         let appends = match rng.random_ratio(1, 8) {
             true => 0,
             false => rng.random_range(1..60),
         };
-        let first = child.words_until(appends);
+        let first = child.events_until(appends);
         std::thread::sleep(Duration::from_millis(rng.random_range(0..200)));
-        for word in first.into_iter().chain(child.kill()) {
-            promises.hear(word);
+        for event in first.into_iter().chain(child.kill()) {
+            model.apply(event);
         }
         kills += 1;
-        // Two deaths in a row meet what one leaves and no clean start tidies up.
+        // Sometimes skip the check, so that the next child faces the state of a kill without a
+        // clean open in between.
         if rng.random_ratio(2, 3) || enough(kills) {
-            promises.check(&open(&dir.path().join("engine")));
+            model.check(&open(&dir.path().join("engine")));
             checks += 1;
         }
     }
-    promises.check(&open(&dir.path().join("engine")));
+    model.check(&open(&dir.path().join("engine")));
     println!(
         "{kills} kills, {checks} checks, {} appends and {} deletions of topics acknowledged, {} records read back, in {:.0?}",
-        promises.appends,
-        promises.deletions,
-        promises.checked_records,
+        model.appends,
+        model.deletions,
+        model.checked_records,
         start.elapsed()
     );
-    assert!(promises.appends > kills, "the children hardly worked");
+    assert!(
+        model.appends > kills,
+        "the child processes made too little progress"
+    );
 }
 
 fn seed() -> u64 {
     let fresh = || RandomState::new().build_hasher().finish();
-    std::env::var(SEED).map_or_else(|_| fresh(), |seed| seed.parse().expect("a number"))
+    std::env::var(SEED_ENV).map_or_else(|_| fresh(), |seed| seed.parse().expect("a number"))
 }
 
 fn open(dir: &Path) -> Engine {
     Engine::open(&plan::options(dir), &plan::config_of).expect("the engine opens")
 }
 
-struct Running {
+struct ChildProcess {
     process: Child,
-    words: Receiver<Word>,
+    events: Receiver<Event>,
     errors: PathBuf,
 }
 
-impl Running {
-    fn start(dir: &Path, round: u64, next: &[u64]) -> Running {
+impl ChildProcess {
+    fn start(dir: &Path, round: u64, next: &[u64]) -> ChildProcess {
         let errors = dir.join("stderr");
         let stderr = std::fs::File::create(&errors).expect("a file for the child's errors");
         let next: Vec<String> = next.iter().map(u64::to_string).collect();
-        let mut process = Command::new(std::env::current_exe().expect("this program"))
-            .args([CHILD, "--exact", "--nocapture"])
-            .env(DIR, dir.join("engine"))
-            .env(ROUND, round.to_string())
-            .env(NEXT, next.join(","))
-            .stdout(Stdio::piped())
-            .stderr(stderr)
-            .spawn()
-            .expect("the child starts");
-        let stdout = process.stdout.take().expect("it is piped");
-        let (sender, words) = channel();
+        let mut process =
+            Command::new(std::env::current_exe().expect("the path of the test binary"))
+                .args([CHILD_TEST, "--exact", "--nocapture"])
+                .env(DIR_ENV, dir.join("engine"))
+                .env(ROUND_ENV, round.to_string())
+                .env(NEXT_ENV, next.join(","))
+                .stdout(Stdio::piped())
+                .stderr(stderr)
+                .spawn()
+                .expect("the child starts");
+        let stdout = process.stdout.take().expect("stdout is piped");
+        let (sender, events) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                if let Some(word) = Word::parse(&line) {
-                    let _ = sender.send(word);
+                if let Some(event) = Event::parse(&line) {
+                    let _ = sender.send(event);
                 }
             }
         });
-        Running {
+        ChildProcess {
             process,
-            words,
+            events,
             errors,
         }
     }
 
-    /// What it says until it has acknowledged so many appends.
-    fn words_until(&self, mut appends: u32) -> Vec<Word> {
-        let (began, mut words) = (Instant::now(), Vec::new());
+    /// Collects the child's events until it has acknowledged `appends` appends.
+    fn events_until(&self, mut appends: u32) -> Vec<Event> {
+        let (started, mut events) = (Instant::now(), Vec::new());
         while appends > 0 {
-            let left = PATIENCE.saturating_sub(began.elapsed());
-            let word = self.words.recv_timeout(left).unwrap_or_else(|error| {
-                panic!("the child hardly works ({error}): {}", self.errors())
+            let left = PROGRESS_TIMEOUT.saturating_sub(started.elapsed());
+            let event = self.events.recv_timeout(left).unwrap_or_else(|error| {
+                panic!(
+                    "the child made too little progress ({error}): {}",
+                    self.errors()
+                )
             });
-            appends -= u32::from(matches!(word, Word::Appended { .. }));
-            words.push(word);
+            appends -= u32::from(matches!(event, Event::Appended { .. }));
+            events.push(event);
         }
-        words
+        events
     }
 
-    /// All it said, to its last word.
-    fn kill(mut self) -> Vec<Word> {
-        let ended = self.process.try_wait().expect("it is a child");
+    /// Kills the child and returns all its remaining events.
+    fn kill(mut self) -> Vec<Event> {
+        let exit_status = self.process.try_wait().expect("wait for the child");
         assert!(
-            ended.is_none(),
-            "the child ended by itself: {}",
+            exit_status.is_none(),
+            "the child exited unexpectedly: {}",
             self.errors()
         );
-        self.process.kill().expect("it can be killed");
-        self.process.wait().expect("it is a child");
-        self.words.iter().collect()
+        self.process.kill().expect("kill the child");
+        self.process.wait().expect("wait for the child");
+        self.events.iter().collect()
     }
 
     fn errors(&self) -> String {

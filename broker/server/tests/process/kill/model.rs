@@ -1,23 +1,23 @@
-//! What was promised, and whether an engine keeps it.
+//! A model of the acknowledged operations, and checks that an engine's contents match it.
 
-use super::child::Word;
-use super::contents::{Found, contents};
+use super::child::Event;
+use super::contents::{ConsumedRecord, contents};
 use super::plan::{self, FIRST_SHORT_LIVED, PRODUCERS, RETENTION_BYTES};
 use super::wait::wait_until;
-use millrace_replica::{Engine, Handle};
-use millrace_partition::Role;
 use millrace_common::ports::GroupId;
+use millrace_partition::Role;
+use millrace_replica::{Engine, PartitionHandle};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Whose record it is.
-type Record = (usize, u64, u64);
+/// Identifies a record by producer, batch and index within the batch.
+type RecordId = (usize, u64, u64);
 
 #[derive(Default)]
-pub struct Promises {
+pub struct Model {
     partitions: BTreeMap<u64, Partition>,
     deleting: BTreeSet<u64>,
     deleted: BTreeSet<u64>,
-    /// By producer: the first batch that was not acknowledged.
+    /// The first unacknowledged batch of each producer.
     pub next: Vec<u64>,
     pub appends: u64,
     pub deletions: u64,
@@ -26,23 +26,23 @@ pub struct Promises {
 
 #[derive(Default)]
 struct Partition {
-    acknowledged: BTreeMap<i64, Record>,
-    // log start was acknowledged <= log start <= log start that was asked for
+    acknowledged: BTreeMap<i64, RecordId>,
+    // Invariant: `log_start` (acknowledged) <= actual log start offset <= `requested_log_start`.
     log_start: i64,
-    asked_log_start: i64,
+    requested_log_start: i64,
 }
 
-impl Promises {
-    pub fn new() -> Promises {
-        Promises {
+impl Model {
+    pub fn new() -> Model {
+        Model {
             next: vec![0; PRODUCERS.len()],
-            ..Promises::default()
+            ..Model::default()
         }
     }
 
-    pub fn hear(&mut self, word: Word) {
-        match word {
-            Word::Appended {
+    pub fn apply(&mut self, event: Event) {
+        match event {
+            Event::Appended {
                 partition,
                 producer,
                 batch,
@@ -52,34 +52,34 @@ impl Promises {
                 if let Some(next) = self.next.get_mut(producer) {
                     *next = (*next).max(batch + 1);
                 }
-                let promised = &mut self.partition(partition).acknowledged;
+                let acked = &mut self.partition(partition).acknowledged;
                 for record in 0..plan::records_in(producer, batch) {
                     let found = (producer, batch, record);
-                    let before = promised.insert(base_offset + record as i64, found);
+                    let before = acked.insert(base_offset + record as i64, found);
                     assert!(
                         before.is_none_or(|before| before == found),
-                        "partition {partition}: offset {base_offset} + {record} was given to {before:?} and to {found:?}"
+                        "partition {partition}: offset {base_offset} + {record} was assigned to both {before:?} and {found:?}"
                     );
                 }
             }
-            Word::AskedToCut { partition, offset } => {
+            Event::DeleteRecordsRequested { partition, offset } => {
                 let partition = self.partition(partition);
-                partition.asked_log_start = partition.asked_log_start.max(offset);
+                partition.requested_log_start = partition.requested_log_start.max(offset);
             }
-            Word::Cut {
+            Event::RecordsDeleted {
                 partition,
                 log_start,
             } => {
                 let partition = self.partition(partition);
                 partition.log_start = partition.log_start.max(log_start);
             }
-            Word::Created(id) => {
+            Event::Created(id) => {
                 self.partition(id);
             }
-            Word::AskedToDelete(id) => {
+            Event::DeleteRequested(id) => {
                 self.deleting.insert(id);
             }
-            Word::Deleted(id) => {
+            Event::Deleted(id) => {
                 self.deleting.remove(&id);
                 self.deleted.insert(id);
                 self.deletions += 1;
@@ -92,7 +92,8 @@ impl Promises {
         self.partitions.entry(id).or_default()
     }
 
-    /// The records of a plain producer are never sent again: each round has batch numbers of its own.
+    /// Gives each non-idempotent producer new batch numbers for this round, so that its records are
+    /// never resent.
     pub fn start_round(&mut self, round: u64) {
         for (next, producer) in self.next.iter_mut().zip(&PRODUCERS) {
             if !producer.is_idempotent {
@@ -105,28 +106,28 @@ impl Promises {
         for id in &self.deleted {
             assert!(
                 engine.partition(GroupId(*id)).is_none(),
-                "topic {id} was deleted and is there"
+                "topic {id} was deleted but still exists"
             );
         }
-        let promised: Vec<u64> = self.partitions.keys().copied().collect();
-        for id in promised {
+        let acked: Vec<u64> = self.partitions.keys().copied().collect();
+        for id in acked {
             match engine.partition(GroupId(id)) {
                 Some(handle) => self.check_partition(id, &handle),
                 None if self.deleting.remove(&id) => {
                     self.deleted.insert(id);
                     self.partitions.remove(&id);
                 }
-                None => panic!("partition {id} was acknowledged and is not there"),
+                None => panic!("partition {id} was acknowledged but is missing"),
             }
         }
-        // A deletion that was asked for and did not happen may be asked for again.
+        // A deletion that was requested but did not happen can be requested again.
         self.deleting.clear();
     }
 
-    fn check_partition(&mut self, id: u64, handle: &Handle) {
+    fn check_partition(&mut self, id: u64, handle: &PartitionHandle) {
         let acknowledged = self.partition(id).log_start;
-        // A leader commits what it found in its log with the first entry of its own.
-        wait_until("all that is committed", || {
+        // A new leader commits its existing log together with its own first entry.
+        wait_until("the whole log to be committed", || {
             let positions = handle.positions();
             positions.role == Role::Leader
                 && positions.high_watermark == positions.log_end
@@ -138,27 +139,28 @@ impl Promises {
             handle.positions().high_watermark.0,
         );
         self.checked_records += found.len() as u64;
-        let records = recognise(id, &found);
+        let records = identify_records(id, &found);
         if plan::is_compacted(id) {
             check_ascending(id, &found, start, end);
         } else {
-            check_dense(id, &found, start, end);
+            check_contiguous(id, &found, start, end);
         }
         check_producers(id, &found, &records);
-        let promised = self.partition(id);
-        promised.check_log_start(id, start, &found);
-        promised.check_acknowledged(id, &found, &records, end);
-        // A cut that was only asked for may show later: `asked_log_start` stays.
-        promised.acknowledged = promised.acknowledged.split_off(&start);
-        promised.log_start = start;
+        let acked = self.partition(id);
+        acked.check_log_start(id, start, &found);
+        acked.check_acknowledged(id, &found, &records, end);
+        // Keep `requested_log_start`, because an unacknowledged DeleteRecords can still take effect
+        // later.
+        acked.acknowledged = acked.acknowledged.split_off(&start);
+        acked.log_start = start;
     }
 }
 
 impl Partition {
-    fn check_log_start(&self, id: u64, start: i64, found: &[Found]) {
+    fn check_log_start(&self, id: u64, start: i64, found: &[ConsumedRecord]) {
         assert!(
             start >= self.log_start,
-            "partition {id}: log start {start}, {} was acknowledged",
+            "partition {id}: the log start offset is {start}, but {} was acknowledged",
             self.log_start
         );
         match id {
@@ -170,14 +172,20 @@ impl Partition {
                 );
             }
             _ => assert!(
-                start <= self.asked_log_start.max(self.log_start),
-                "partition {id}: log start {start}, nobody asked for more than {}",
-                self.asked_log_start
+                start <= self.requested_log_start.max(self.log_start),
+                "partition {id}: the log start offset is {start}, but at most {} was requested",
+                self.requested_log_start
             ),
         }
     }
 
-    fn check_acknowledged(&self, id: u64, found: &[Found], records: &[Record], end: i64) {
+    fn check_acknowledged(
+        &self,
+        id: u64,
+        found: &[ConsumedRecord],
+        records: &[RecordId],
+        end: i64,
+    ) {
         let at: HashMap<i64, usize> = found
             .iter()
             .enumerate()
@@ -191,56 +199,66 @@ impl Partition {
         for (offset, record) in &self.acknowledged {
             assert!(
                 *offset < end,
-                "partition {id}: offset {offset} was acknowledged, {end} is the end"
+                "partition {id}: offset {offset} was acknowledged, but the log ends at {end}"
             );
             match at.get(offset) {
                 Some(n) => assert_eq!(
                     records[*n], *record,
-                    "partition {id}: another record at offset {offset}"
+                    "partition {id}: wrong record at offset {offset}"
                 ),
                 None if plan::is_compacted(id) => {
                     let (producer, batch, n) = *record;
                     let key = Some(plan::key(producer, batch, n).into());
                     assert!(
                         newest.get(&key).is_some_and(|newer| newer > offset),
-                        "partition {id}: {record:?} at offset {offset} is gone, and no newer one of its key is there"
+                        "partition {id}: {record:?} at offset {offset} is missing, and no newer record has its key"
                     );
                 }
                 None => assert!(
                     *offset < start,
-                    "partition {id}: {record:?} at offset {offset} is gone"
+                    "partition {id}: {record:?} at offset {offset} is missing"
                 ),
             }
         }
     }
 }
 
-fn recognise(id: u64, found: &[Found]) -> Vec<Record> {
-    let whose = |record: &Found| {
-        let whose = plan::recognise(&record.value)
-            .unwrap_or_else(|| panic!("partition {id}: nobody wrote {record:?}"));
-        let partition = PRODUCERS.get(whose.0).map(|p| p.partition);
+fn identify_records(id: u64, found: &[ConsumedRecord]) -> Vec<RecordId> {
+    let identify = |record: &ConsumedRecord| {
+        let record_id = plan::identify(&record.value)
+            .unwrap_or_else(|| panic!("partition {id}: no producer wrote {record:?}"));
+        let partition = PRODUCERS.get(record_id.0).map(|p| p.partition);
         assert!(
             partition == Some(id) || partition.is_none() && id >= FIRST_SHORT_LIVED,
-            "partition {id}: {whose:?} was written to another"
+            "partition {id}: {record_id:?} was written to another partition"
         );
-        whose
+        record_id
     };
-    found.iter().map(whose).collect()
+    found.iter().map(identify).collect()
 }
 
-fn check_dense(id: u64, found: &[Found], start: i64, end: i64) {
-    // The batch that holds the log start comes whole.
+fn check_contiguous(id: u64, found: &[ConsumedRecord], start: i64, end: i64) {
+    // The batch that contains the log start offset is returned whole.
     let first = found.first().map_or(end, |record| record.offset);
-    assert!(first <= start, "partition {id}: {first}, not {start}");
+    assert!(
+        first <= start,
+        "partition {id}: the first record is at {first}, after the log start offset {start}"
+    );
     for (record, offset) in found.iter().zip(first..) {
-        assert_eq!(record.offset, offset, "partition {id}: not dense");
+        assert_eq!(record.offset, offset, "partition {id}: gap in offsets");
     }
-    assert_eq!(first + found.len() as i64, end, "partition {id}: its end");
+    assert_eq!(
+        first + found.len() as i64,
+        end,
+        "partition {id}: wrong end offset"
+    );
 }
 
-fn check_ascending(id: u64, found: &[Found], start: i64, end: i64) {
-    assert_eq!(start, 0, "partition {id}: nothing moves its log start");
+fn check_ascending(id: u64, found: &[ConsumedRecord], start: i64, end: i64) {
+    assert_eq!(
+        start, 0,
+        "partition {id}: the log start offset must not advance"
+    );
     assert!(
         found.is_sorted_by(|a, b| a.offset < b.offset),
         "partition {id}: offsets do not ascend"
@@ -248,12 +266,13 @@ fn check_ascending(id: u64, found: &[Found], start: i64, end: i64) {
     assert!(found.last().is_none_or(|last| last.offset < end));
 }
 
-/// A producer's records are in its order; an idempotent one's each once, and without a gap unless compaction made it.
-fn check_producers(id: u64, found: &[Found], records: &[Record]) {
-    let mut last: HashMap<usize, Record> = HashMap::new();
-    for (record, Found { offset, .. }) in records.iter().zip(found) {
+/// Checks that each producer's records are in order and not duplicated. An idempotent producer's
+/// records must also have no gaps, except from compaction.
+fn check_producers(id: u64, found: &[ConsumedRecord], records: &[RecordId]) {
+    let mut last: HashMap<usize, RecordId> = HashMap::new();
+    for (record, ConsumedRecord { offset, .. }) in records.iter().zip(found) {
         let (producer, batch, n) = *record;
-        if producer == plan::VISITOR {
+        if producer == plan::SHORT_LIVED_PRODUCER {
             continue;
         }
         if let Some(before) = last.insert(producer, *record) {
@@ -265,9 +284,9 @@ fn check_producers(id: u64, found: &[Found], records: &[Record]) {
                 true => (before.1, before.2 + 1),
                 false => (before.1 + 1, 0),
             };
-            let is_dense = PRODUCERS[producer].is_idempotent && !plan::is_compacted(id);
+            let must_be_contiguous = PRODUCERS[producer].is_idempotent && !plan::is_compacted(id);
             assert!(
-                !is_dense || expected == (batch, n),
+                !must_be_contiguous || expected == (batch, n),
                 "partition {id}: {record:?} at offset {offset} comes after {before:?}"
             );
         }

@@ -1,27 +1,28 @@
-//! Who writes what to which partition: known to the child that writes and to the parent that checks.
+//! The workload: which producer writes which records to which partition. The child uses it to
+//! write, and the parent to verify.
 
 use bytes::Bytes;
-use millrace_replica::EngineOptions;
+use millrace_common::ports::{Ack, GroupId};
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_replica::EngineOptions;
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::path::Path;
 use std::time::Duration;
 
-pub const ALL: Ack = Ack::Committed { voters: 1 };
+pub const ACKS_ALL: Ack = Ack::Committed { voters: 1 };
 
 pub const PARTITIONS: std::ops::RangeInclusive<u64> = 1..=8;
 
-/// Topics with larger ids come and go.
+/// Topics with this ID or a higher one are created and deleted during the test.
 pub const FIRST_SHORT_LIVED: u64 = 1_000;
 
-/// Who writes to the short-lived topics.
-pub const VISITOR: usize = PRODUCERS.len();
+/// The producer that writes to the short-lived topics.
+pub const SHORT_LIVED_PRODUCER: usize = PRODUCERS.len();
 
-/// Of each batch of an idempotent producer.
-const SEQUENCES: u64 = 3;
+/// The number of records in each batch of an idempotent producer.
+const IDEMPOTENT_BATCH_RECORDS: u64 = 3;
 
 pub struct Producer {
     pub partition: u64,
@@ -35,7 +36,7 @@ const fn producer(partition: u64, is_idempotent: bool) -> Producer {
     }
 }
 
-/// By their number.
+/// The producers, indexed by producer number.
 pub const PRODUCERS: [Producer; 10] = [
     producer(1, true),
     producer(1, true),
@@ -51,7 +52,7 @@ pub const PRODUCERS: [Producer; 10] = [
 
 pub const RETENTION_BYTES: u64 = 100_000;
 
-/// Partitions 1 to 4 are cut by DeleteRecords, 5 and 6 by retention, 7 and 8 are compacted.
+/// Partitions 1 to 4 are trimmed by DeleteRecords, 5 and 6 by retention, and 7 and 8 are compacted.
 pub fn config_of(group: GroupId) -> TopicConfig {
     let forever = TopicConfig {
         retention_ms: None,
@@ -75,24 +76,24 @@ pub fn is_compacted(partition: u64) -> bool {
     config_of(GroupId(partition)).cleanup_policy.is_compact()
 }
 
-/// So small that sealing, recycling, retention and compaction never rest.
+/// Returns limits so small that sealing, recycling, retention and compaction run constantly.
 pub fn options(dir: &Path) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
-    options.shard.log = LogOptions {
+    options.log_dir.log = LogOptions {
         segment_bytes: 32 << 10,
         spare_segments: 2,
-        kept_bytes: 0,
+        max_retained_bytes: 0,
     };
-    options.shard.log_budget_bytes = 128 << 10;
-    options.shard.log_limit_bytes = 256 << 10;
-    options.shard.cache_bytes = 16 << 10;
-    options.shard.run_bytes = 48 << 10;
-    options.shard.packed_below_bytes = 12 << 10;
-    options.shard.min_free_bytes = 1 << 20;
-    options.housekeeping.retention_check_interval = Duration::from_millis(25);
-    options.housekeeping.cleaner_backoff = Duration::from_millis(40);
-    options.housekeeping.cleaner_buffer_bytes = 1 << 20;
-    options.housekeeping.cleaner_step_bytes = 64 << 10;
+    options.log_dir.log_budget_bytes = 128 << 10;
+    options.log_dir.log_limit_bytes = 256 << 10;
+    options.log_dir.cache_bytes = 16 << 10;
+    options.log_dir.max_run_bytes = 48 << 10;
+    options.log_dir.packed_below_bytes = 12 << 10;
+    options.log_dir.min_free_bytes = 1 << 20;
+    options.maintenance.retention_check_interval = Duration::from_millis(25);
+    options.maintenance.cleaner_backoff = Duration::from_millis(40);
+    options.maintenance.cleaner_buffer_bytes = 1 << 20;
+    options.maintenance.cleaner_step_bytes = 64 << 10;
     options
 }
 
@@ -110,12 +111,12 @@ pub fn records_in(producer: usize, batch: u64) -> u64 {
         Some(Producer {
             is_idempotent: true,
             ..
-        }) => SEQUENCES,
+        }) => IDEMPOTENT_BATCH_RECORDS,
         _ => 1 + hash(producer, batch, 99) % 4,
     }
 }
 
-/// A value says whose it is; the rest follows from that.
+/// Builds a value that starts with the record's identity. The remaining bytes are derived from it.
 pub fn value(producer: usize, batch: u64, record: u64) -> Vec<u8> {
     let mut value = format!("{producer}:{batch}:{record}:").into_bytes();
     let hash = hash(producer, batch, record);
@@ -128,8 +129,9 @@ pub fn key(producer: usize, batch: u64, record: u64) -> Vec<u8> {
     format!("key {}", hash(producer, batch, record) % 23).into_bytes()
 }
 
-/// Whose value it is, if every byte is as [`value`] made it.
-pub fn recognise(value: &[u8]) -> Option<(usize, u64, u64)> {
+/// Returns the producer, batch and record index of a value, if every byte matches what [`value`]
+/// builds.
+pub fn identify(value: &[u8]) -> Option<(usize, u64, u64)> {
     let mut parts = value.splitn(4, |byte| *byte == b':');
     let mut number = || std::str::from_utf8(parts.next()?).ok()?.parse::<u64>().ok();
     let (producer, batch, record) = (number()? as usize, number()?, number()?);
@@ -141,7 +143,7 @@ pub fn batch(producer: usize, batch: u64) -> Bytes {
     if PRODUCERS.get(producer).is_some_and(|p| p.is_idempotent) {
         settings.producer_id = 100 + producer as i64;
         settings.producer_epoch = 0;
-        settings.base_sequence = (batch * SEQUENCES) as i32;
+        settings.base_sequence = (batch * IDEMPOTENT_BATCH_RECORDS) as i32;
     }
     let mut builder = BatchBuilder::new(settings);
     for record in 0..records_in(producer, batch) {

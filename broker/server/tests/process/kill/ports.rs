@@ -1,86 +1,87 @@
-//! The real disk and the real families, until the fuse burns down: then the process dies in the middle of its work.
+//! Wrappers around the real disk and column families that abort the process at a chosen operation.
 
 use bytes::Bytes;
+use millrace_rocksdb::RocksColumnFamilies;
+use millrace_storage::column_families::{ColumnFamilies, ColumnFamily, Error, RowChange};
 use millrace_storage::disk::{Disk, DiskFile, OsDisk};
-use millrace_rocksdb::RocksFamilies;
-use millrace_storage::families::{Error, Families, Family, RowChange};
 use std::io;
 use std::sync::{Arc, Mutex};
 
-/// Counts every operation that changes something on disk.
+/// Counts the operations that modify the disk, and aborts at the chosen one.
 #[derive(Clone, Default)]
-pub struct Fuse(Arc<Mutex<Burnt>>);
+pub struct CrashInjector(Arc<Mutex<InjectorState>>);
 
 #[derive(Default)]
-struct Burnt {
+struct InjectorState {
     operations: Vec<&'static str>,
-    dies_at: Option<usize>,
-    /// A write that it dies at is half done then.
-    tears: bool,
+    crash_at: Option<usize>,
+    /// Whether the write at the crash point is half completed.
+    torn: bool,
 }
 
-impl Fuse {
-    pub fn new(dies_at: Option<usize>, tears: bool) -> Fuse {
-        Fuse(Arc::new(Mutex::new(Burnt {
+impl CrashInjector {
+    pub fn new(crash_at: Option<usize>, torn: bool) -> CrashInjector {
+        CrashInjector(Arc::new(Mutex::new(InjectorState {
             operations: Vec::new(),
-            dies_at,
-            tears,
+            crash_at,
+            torn,
         })))
     }
 
     pub fn operations(&self) -> Vec<&'static str> {
-        self.0.lock().expect("no holder panics").operations.clone()
+        self.0.lock().expect("lock poisoned").operations.clone()
     }
 
-    /// `half` of the operation is done before a death that tears.
-    fn burn(&self, operation: &'static str, half: impl FnOnce() -> io::Result<()>) {
-        let mut burnt = self.0.lock().expect("no holder panics");
-        if burnt.dies_at == Some(burnt.operations.len()) {
-            if burnt.tears {
-                half().expect("half a write is possible");
+    /// Records an operation, or aborts if it is the crash point. For a torn crash, runs `half`
+    /// first.
+    fn tearable_operation(&self, operation: &'static str, half: impl FnOnce() -> io::Result<()>) {
+        let mut state = self.0.lock().expect("lock poisoned");
+        if state.crash_at == Some(state.operations.len()) {
+            if state.torn {
+                half().expect("the partial write succeeds");
             }
             std::process::abort();
         }
-        burnt.operations.push(operation);
+        state.operations.push(operation);
     }
 
-    fn whole(&self, operation: &'static str) {
-        self.burn(operation, || Ok(()));
-    }
-}
-
-pub struct FusedDisk(pub OsDisk, pub Fuse);
-
-struct FusedFile(Arc<dyn DiskFile>, Fuse);
-
-impl FusedDisk {
-    fn fuse(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        Arc::new(FusedFile(file, self.1.clone()))
+    fn atomic_operation(&self, operation: &'static str) {
+        self.tearable_operation(operation, || Ok(()));
     }
 }
 
-impl Disk for FusedDisk {
+pub struct CrashingDisk(pub OsDisk, pub CrashInjector);
+
+struct CrashingFile(Arc<dyn DiskFile>, CrashInjector);
+
+impl CrashingDisk {
+    fn wrap_file(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
+        Arc::new(CrashingFile(file, self.1.clone()))
+    }
+}
+
+impl Disk for CrashingDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         self.0.list()
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.open(name).map(|file| self.fuse(file))
+        self.0.open(name).map(|file| self.wrap_file(file))
     }
 
     fn create(&self, name: &str, len: u64) -> io::Result<Arc<dyn DiskFile>> {
         self.1
-            .burn("create", || self.0.create(name, len / 2).map(drop));
-        self.0.create(name, len).map(|file| self.fuse(file))
+            .tearable_operation("create", || self.0.create(name, len / 2).map(drop));
+        self.0.create(name, len).map(|file| self.wrap_file(file))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.1.whole("rename");
+        self.1.atomic_operation("rename");
         self.0.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.1.whole("remove");
+        self.1.atomic_operation("remove");
         self.0.remove(name)
     }
 
@@ -89,14 +90,15 @@ impl Disk for FusedDisk {
     }
 }
 
-impl DiskFile for FusedFile {
+impl DiskFile for CrashingFile {
     fn len(&self) -> io::Result<u64> {
         self.0.len()
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let half = &bytes[..bytes.len() / 2];
-        self.1.burn("write", || self.0.write_at(half, offset));
+        self.1
+            .tearable_operation("write", || self.0.write_at(half, offset));
         self.0.write_at(bytes, offset)
     }
 
@@ -105,54 +107,54 @@ impl DiskFile for FusedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.1.whole("sync");
+        self.1.atomic_operation("sync");
         self.0.sync()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.1.whole("set_len");
+        self.1.atomic_operation("set_len");
         self.0.set_len(len)
     }
 }
 
-pub struct FusedFamilies(pub RocksFamilies, pub Fuse);
+pub struct CrashingColumnFamilies(pub RocksColumnFamilies, pub CrashInjector);
 
-impl Families for FusedFamilies {
-    fn takes_runs(&self, family: Family) -> bool {
-        self.0.takes_runs(family)
+impl ColumnFamilies for CrashingColumnFamilies {
+    fn accepts_runs(&self, family: ColumnFamily) -> bool {
+        self.0.accepts_runs(family)
     }
 
-    fn renew(&self, family: Family) -> Result<(), Error> {
-        self.1.whole("renew");
-        self.0.renew(family)
+    fn reset(&self, family: ColumnFamily) -> Result<(), Error> {
+        self.1.atomic_operation("renew");
+        self.0.reset(family)
     }
 
     fn ingest(
         &self,
-        family: Family,
+        family: ColumnFamily,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<u64, Error> {
-        self.1.whole("ingest");
+        self.1.atomic_operation("ingest");
         self.0.ingest(family, rows)
     }
 
     fn put(&self, changes: &[RowChange]) -> Result<(), Error> {
-        self.1.whole("put");
+        self.1.atomic_operation("put");
         self.0.put(changes)
     }
 
     fn flush(&self) -> Result<(), Error> {
-        self.1.whole("flush");
+        self.1.atomic_operation("flush");
         self.0.flush()
     }
 
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
+    fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.0.get(family, key)
     }
 
     fn scan(
         &self,
-        family: Family,
+        family: ColumnFamily,
         from: &[u8],
         to: &[u8],
         readahead_bytes: usize,
@@ -163,15 +165,15 @@ impl Families for FusedFamilies {
 
     fn last_at_or_before(
         &self,
-        family: Family,
+        family: ColumnFamily,
         from: &[u8],
         at: &[u8],
     ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
         self.0.last_at_or_before(family, from, at)
     }
 
-    fn drop_range(&self, family: Family, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        self.1.whole("drop_range");
+    fn drop_range(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
+        self.1.atomic_operation("drop_range");
         self.0.drop_range(family, from, to)
     }
 

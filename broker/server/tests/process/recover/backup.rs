@@ -1,6 +1,10 @@
-//! A backup of the metadata is taken of a broker that runs, everything else is lost, and a cluster begins from it.
+//! Metadata backup and restore. A backup is taken from a running broker, the disks are lost, and a
+//! new cluster starts from the backup.
 
-use super::several::{Brokers, create, failed, holds, in_sync, produce, succeeded};
+use super::multi_broker::{
+    Brokers, assert_contains_numbers, create_topic, expect_failure, expect_success, produce,
+    wait_in_sync,
+};
 use millrace_client::admin::{ConfigResource, QuotaChange, QuotaMatch, ResourceType};
 use std::collections::BTreeMap;
 
@@ -11,18 +15,23 @@ async fn retention(client: &millrace_client::Client) -> Option<String> {
         kind: ResourceType::Topic,
         name: TOPIC.to_owned(),
     };
-    let configs = client.describe_configs(&resource).await.expect("an answer");
-    let mut found = configs.into_iter().filter(|one| one.name == "retention.ms");
-    found.next().and_then(|one| one.value)
+    let configs = client
+        .describe_configs(&resource)
+        .await
+        .expect("describe configs");
+    let mut found = configs
+        .into_iter()
+        .filter(|config| config.name == "retention.ms");
+    found.next().and_then(|config| config.value)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn topics_settings_and_quotas_come_back_where_everything_was_lost() {
+async fn topics_configs_and_quotas_are_restored_after_total_loss() {
     let brokers = Brokers::new(3);
     let mut running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1, 2]));
-    let client = brokers.client_of(&[0, 1, 2]);
+    let client = brokers.client_for(&[0, 1, 2]);
     let assignment: [&[i32]; 2] = [&[0, 1, 2], &[2, 1, 0]];
-    create(&client, TOPIC, &assignment, &[("retention.ms", "12345678")]).await;
+    create_topic(&client, TOPIC, &assignment, &[("retention.ms", "12345678")]).await;
     let user = BTreeMap::from([("user".to_owned(), Some("alice".to_owned()))]);
     let set = QuotaChange::Set("producer_byte_rate".to_owned(), 4096.0);
     let altered = client.alter_quotas(&user, &[set], false).await;
@@ -30,96 +39,106 @@ async fn topics_settings_and_quotas_come_back_where_everything_was_lost() {
     produce(&client, TOPIC, 0, 0..10).await;
 
     let file = brokers.dirs[0].path().join("metadata.backup");
-    let file = file.to_str().expect("a name");
+    let file = file.to_str().expect("path is UTF-8");
     let tool = |n: usize, arguments: &[&str]| {
         tokio::task::block_in_place(|| {
             brokers.tool(n, &["metadata", arguments[0]], &arguments[1..], "")
         })
     };
-    let told = succeeded(&tool(0, &["backup", file]));
-    assert!(told.contains("1 topics, 3 brokers"), "{told}");
+    let output = expect_success(&tool(0, &["backup", file]));
+    assert!(output.contains("1 topics, 3 brokers"), "{output}");
     running.iter_mut().for_each(|broker| drop(broker.take()));
-    let there = failed(&tool(0, &["restore", file]));
-    assert!(there.contains("it is not replaced"), "{there}");
+    let already_exists = expect_failure(&tool(0, &["restore", file]));
+    assert!(
+        already_exists.contains("it is not replaced"),
+        "{already_exists}"
+    );
     for n in 0..3 {
-        brokers.lose(n);
+        brokers.lose_disk(n);
         brokers.format(n);
     }
-    let damaged = brokers.dirs[0].path().join("damaged.backup");
-    let mut bytes = std::fs::read(file).expect("it is there");
-    *bytes.last_mut().expect("it holds something") ^= 1;
-    std::fs::write(&damaged, bytes).expect("written");
-    let refused = failed(&tool(1, &["restore", damaged.to_str().expect("a name")]));
-    assert!(refused.contains("checksum"), "{refused}");
-    // Not the first of the controllers: that one learns that there is a cluster.
-    let told = succeeded(&tool(1, &["restore", file, "--without-records"]));
-    assert!(told.contains("1 topics with 2 partitions"), "{told}");
+    let corrupt = brokers.dirs[0].path().join("damaged.backup");
+    let mut bytes = std::fs::read(file).expect("read backup");
+    *bytes.last_mut().expect("the backup is not empty") ^= 1;
+    std::fs::write(&corrupt, bytes).expect("write corrupt backup");
+    let rejected = expect_failure(&tool(
+        1,
+        &["restore", corrupt.to_str().expect("path is UTF-8")],
+    ));
+    assert!(rejected.contains("checksum"), "{rejected}");
+    // Restore on a broker other than the first controller, which must then discover the existing
+    // cluster.
+    let output = expect_success(&tool(1, &["restore", file, "--without-records"]));
+    assert!(output.contains("1 topics with 2 partitions"), "{output}");
 
     let _running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1, 2]));
-    let client = brokers.client_of(&[0, 1, 2]);
-    in_sync(&client, TOPIC, 3).await;
+    let client = brokers.client_for(&[0, 1, 2]);
+    wait_in_sync(&client, TOPIC, 3).await;
     let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-    let described = described.expect("an answer");
+    let described = described.expect("describe topic");
     let replicas = described[0].partitions.iter();
-    let replicas: Vec<_> = replicas.map(|one| one.replicas.clone()).collect();
+    let replicas: Vec<_> = replicas
+        .map(|partition| partition.replicas.clone())
+        .collect();
     assert_eq!(replicas, assignment);
     assert_eq!(retention(&client).await.as_deref(), Some("12345678"));
-    let wanted = BTreeMap::from([("user".to_owned(), QuotaMatch::Any)]);
-    let quotas = client.describe_quotas(&wanted, false).await;
-    let quotas = quotas.expect("an answer");
+    let filter = BTreeMap::from([("user".to_owned(), QuotaMatch::Any)]);
+    let quotas = client.describe_quotas(&filter, false).await;
+    let quotas = quotas.expect("describe quotas");
     assert_eq!(quotas[0].1["producer_byte_rate"], 4096.0);
-    // Empty, and written to.
+    // The restored partition is empty and accepts writes.
     produce(&client, TOPIC, 0, 0..20).await;
-    holds(&client, TOPIC, 0, 20).await;
+    assert_contains_numbers(&client, TOPIC, 0, 20).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn partitions_of_directories_that_are_left_are_used_again() {
+async fn partitions_in_surviving_directories_are_reused() {
     let brokers = Brokers::with_two_directories();
     let started = tokio::task::block_in_place(|| brokers.start(0));
-    let client = brokers.client_of(&[0]);
+    let client = brokers.client_for(&[0]);
     let assignment: [&[i32]; 6] = [&[0]; 6];
-    create(&client, TOPIC, &assignment, &[]).await;
+    create_topic(&client, TOPIC, &assignment, &[]).await;
     for partition in 0..6 {
         produce(&client, TOPIC, partition, 0..50).await;
     }
     let file = brokers.dirs[0].path().join("metadata.backup");
-    let file = file.to_str().expect("a name");
+    let file = file.to_str().expect("path is UTF-8");
     let tool = |arguments: &[&str]| {
         tokio::task::block_in_place(|| {
             brokers.tool(0, &["metadata", arguments[0]], &arguments[1..], "")
         })
     };
-    succeeded(&tool(&["backup", file]));
-    create(&client, "later", &assignment, &[]).await;
-    // By standard output: where it runs there may be nothing to copy files with.
+    expect_success(&tool(&["backup", file]));
+    create_topic(&client, "later", &assignment, &[]).await;
+    // Back up to stdout, which is useful where the broker's environment has no tool for copying
+    // files.
     let piped = tool(&["backup", "-"]);
-    succeeded(&piped);
-    std::fs::write(format!("{file}.later"), &piped.stdout).expect("written");
+    expect_success(&piped);
+    std::fs::write(format!("{file}.later"), &piped.stdout).expect("write backup");
     assert!(started.terminate().success());
-    // The first directory, which holds the metadata, is lost; the other one is not.
-    brokers.lose(0);
+    // The first directory, which holds the metadata, is lost. The second one survives.
+    brokers.lose_disk(0);
     brokers.format(0);
-    let lacks = failed(&tool(&["restore", file]));
+    let outdated = expect_failure(&tool(&["restore", file]));
     assert!(
-        lacks.contains("partitions that the backup does not know"),
-        "{lacks}"
+        outdated.contains("partitions that the backup does not know"),
+        "{outdated}"
     );
-    let keeps = failed(&tool(&["restore", file, "--without-records"]));
-    assert!(keeps.contains("they are used again"), "{keeps}");
-    succeeded(&tool(&["restore", &format!("{file}.later")]));
+    let conflicting = expect_failure(&tool(&["restore", file, "--without-records"]));
+    assert!(conflicting.contains("they are used again"), "{conflicting}");
+    expect_success(&tool(&["restore", &format!("{file}.later")]));
 
     let _started = tokio::task::block_in_place(|| brokers.start(0));
-    let client = brokers.client_of(&[0]);
+    let client = brokers.client_for(&[0]);
     let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-    let described = described.expect("an answer");
-    let led: Vec<i32> = (0..6)
+    let described = described.expect("describe topic");
+    let online: Vec<i32> = (0..6)
         .filter(|at| described[0].partitions[*at as usize].leader.is_some())
         .collect();
-    println!("{led:?} were in the directory that is left");
-    assert!(!led.is_empty() && led.len() < 6, "{led:?}");
-    for partition in led {
-        holds(&client, TOPIC, partition, 50).await;
+    println!("partitions {online:?} were in the surviving directory");
+    assert!(!online.is_empty() && online.len() < 6, "{online:?}");
+    for partition in online {
+        assert_contains_numbers(&client, TOPIC, partition, 50).await;
         produce(&client, TOPIC, partition, 50..60).await;
     }
 }

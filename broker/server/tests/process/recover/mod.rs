@@ -1,69 +1,81 @@
-//! The majority of a cluster is lost with its disks, and `millrace recover` makes what is left of it go on: it says what is at risk, changes
-//! nothing unasked, loses nothing that the survivors had, and lets nobody back in who knows more. `backup.rs`: where nobody is left.
+//! Tests of `millrace recover`, which restores service after a majority of the brokers are lost
+//! with their disks. The tool must report what is at risk, change nothing without confirmation,
+//! keep everything the survivors have, and fence lost brokers that return with newer data.
+//! `backup.rs` covers the case with no survivors.
 
 mod backup;
+use crate::support::multi_broker;
 use crate::support::server;
-use crate::support::several;
 
+use multi_broker::{
+    Brokers, TIMEOUT, assert_contains_numbers, create_topic, expect_failure, expect_success,
+    produce, wait_in_sync,
+};
 use server::ServerProcess;
-use several::{Brokers, PATIENCE, create, failed, holds, in_sync, produce, succeeded};
 use std::time::{Duration, Instant};
 
 const TOPIC: &str = "kept";
 const WIDE: &str = "wide";
 const RECORDS: u64 = 300;
 
-/// Two of three are lost.
+/// The broker that survives when two of three are lost.
 const SURVIVOR: usize = 1;
 
-fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}");
+fn wait_for(description: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {TIMEOUT:?} waiting for {description}"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-fn serves(broker: &ServerProcess) -> bool {
+fn is_serving(broker: &ServerProcess) -> bool {
     broker.log().contains("\"message\":\"serving\"")
 }
 
-/// What its directories hold, as the tool says.
-fn held(brokers: &Brokers, n: usize) -> String {
-    succeeded(&brokers.tool(n, &["recover"], &["--json"], ""))
+/// Returns the tool's JSON report on the contents of a broker's directories.
+fn recovery_report(brokers: &Brokers, n: usize) -> String {
+    expect_success(&brokers.tool(n, &["recover"], &["--json"], ""))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_three_goes_on_alone_and_fills_the_others_again() {
+async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     let brokers = Brokers::new(3);
     let mut running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1, 2]));
-    let client = brokers.client_of(&[0, 1, 2]);
-    create(&client, TOPIC, &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], &[]).await;
+    let client = brokers.client_for(&[0, 1, 2]);
+    create_topic(&client, TOPIC, &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], &[]).await;
     for partition in 0..3 {
         produce(&client, TOPIC, partition, 0..RECORDS).await;
     }
-    // All three have it all: what they acknowledged without the survivor nobody could find again.
-    in_sync(&client, TOPIC, 3).await;
+    // Wait for full replication. Records acknowledged without the survivor would be unrecoverable.
+    wait_in_sync(&client, TOPIC, 3).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     for lost in [0, 2] {
         drop(running[lost].take());
-        brokers.lose(lost);
+        brokers.lose_disk(lost);
     }
 
-    let recover = |more: &[&str], typed: &str| {
-        tokio::task::block_in_place(|| brokers.tool(SURVIVOR, &["recover"], more, typed))
+    let recover = |extra_args: &[&str], stdin: &str| {
+        tokio::task::block_in_place(|| brokers.tool(SURVIVOR, &["recover"], extra_args, stdin))
     };
-    let refused = failed(&recover(&["--lost", "0,2", "--yes"], ""));
-    assert!(refused.contains("a broker runs on"), "{refused}");
+    let rejected = expect_failure(&recover(&["--lost", "0,2", "--yes"], ""));
+    assert!(rejected.contains("a broker runs on"), "{rejected}");
     drop(running[SURVIVOR].take());
     let alone = brokers.spawn(SURVIVOR);
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert!(!serves(&alone), "it has no majority: {}", alone.log());
+    assert!(
+        !is_serving(&alone),
+        "the broker must not serve without a majority: {}",
+        alone.log()
+    );
     drop(alone);
 
-    let before = held(&brokers, SURVIVOR);
-    let told = succeeded(&recover(&["--lost", "0,2", "--dry-run", "--verbose"], ""));
-    println!("{told}");
+    let before = recovery_report(&brokers, SURVIVOR);
+    let output = expect_success(&recover(&["--lost", "0,2", "--dry-run", "--verbose"], ""));
+    println!("{output}");
     for expected in [
         "metadata: voters broker",
         "the majority is gone",
@@ -72,71 +84,77 @@ async fn the_last_of_three_goes_on_alone_and_fills_the_others_again() {
         "4 replicas decide alone",
         "Nothing was changed",
     ] {
-        assert!(told.contains(expected), "{expected}: {told}");
+        assert!(output.contains(expected), "{expected}: {output}");
     }
-    let unsure = failed(&recover(&["--lost", "0,2"], "yes\n"));
-    assert!(unsure.contains("nothing was changed"), "{unsure}");
-    // Two of three are a majority, wherever the second is; and nobody is lost who is not named.
-    for fewer in [&["--lost", "0"][..], &[]] {
-        let told = succeeded(&recover(fewer, ""));
-        assert!(told.contains("Nothing is to be done"), "{told}");
+    let unconfirmed = expect_failure(&recover(&["--lost", "0,2"], "yes\n"));
+    assert!(unconfirmed.contains("nothing was changed"), "{unconfirmed}");
+    // Brokers not listed in `--lost` are assumed to be intact, so two of three still form a
+    // majority.
+    for args in [&["--lost", "0"][..], &[]] {
+        let output = expect_success(&recover(args, ""));
+        assert!(output.contains("Nothing is to be done"), "{output}");
     }
-    assert_eq!(held(&brokers, SURVIVOR), before, "nothing was changed");
+    assert_eq!(
+        recovery_report(&brokers, SURVIVOR),
+        before,
+        "nothing was changed"
+    );
 
-    let typed = format!("{}\n", brokers.cluster_id);
-    let done = succeeded(&recover(&["--lost", "0,2"], &typed));
+    let stdin = format!("{}\n", brokers.cluster_id);
+    let done = expect_success(&recover(&["--lost", "0,2"], &stdin));
     assert!(done.contains("Done. Start this broker"), "{done}");
-    // As if it had been interrupted just before its end.
-    let written = brokers.data(SURVIVOR).join("recovery.json");
-    let text = std::fs::read_to_string(&written).expect("it is there");
-    let begun = text.replace("\"stage\": \"done\"", "\"stage\": \"begun\"");
-    assert_ne!(text, begun);
-    std::fs::write(&written, begun).expect("written");
+    // Simulate an interruption just before the recovery completed.
+    let state_file = brokers.data(SURVIVOR).join("recovery.json");
+    let text = std::fs::read_to_string(&state_file).expect("read recovery.json");
+    let interrupted = text.replace("\"stage\": \"done\"", "\"stage\": \"begun\"");
+    assert_ne!(text, interrupted);
+    std::fs::write(&state_file, interrupted).expect("write recovery.json");
     let early = brokers.spawn(SURVIVOR);
     tokio::task::block_in_place(|| {
-        wait_for("the reason why it does not start", || {
+        wait_for("the broker to log why it cannot start", || {
             early.log().contains("is not done")
         });
     });
     drop(early);
-    let done = succeeded(&recover(&["--yes"], ""));
+    let done = expect_success(&recover(&["--yes"], ""));
     assert!(done.contains("finished as it was begun"), "{done}");
 
     let survivor = tokio::task::block_in_place(|| brokers.start(SURVIVOR));
     let log = survivor.log();
     assert!(log.contains("RECOVERED by `millrace recover`"), "{log}");
-    let client = brokers.client_of(&[SURVIVOR]);
+    let client = brokers.client_for(&[SURVIVOR]);
     for partition in 0..3 {
-        holds(&client, TOPIC, partition, RECORDS).await;
+        assert_contains_numbers(&client, TOPIC, partition, RECORDS).await;
         produce(&client, TOPIC, partition, RECORDS..RECORDS + 50).await;
     }
 
-    // They are back after all, and could elect one another.
-    let mut back = Vec::new();
+    // The lost brokers return with their old disks. Together they could elect a leader.
+    let mut returned = Vec::new();
     for lost in [0, 2] {
         std::fs::rename(brokers.dirs[lost].path().join("aside"), brokers.data(lost))
-            .expect("moved");
-        back.push(brokers.spawn(lost));
+            .expect("restore data directory");
+        returned.push(brokers.spawn(lost));
     }
     tokio::task::block_in_place(|| {
-        for broker in &back {
-            // The program's last words, while it starts or later.
-            wait_for("a broker that was given up to stop", || {
+        for broker in &returned {
+            // Wait for the fatal error message, which may come during or after startup.
+            wait_for("the fenced broker to exit", || {
                 broker.log().contains("\nmillrace: ")
             });
             let log = broker.log();
             assert!(log.contains("this broker was given up"), "{log}");
         }
     });
-    drop(back);
+    drop(returned);
 
     for lost in [0, 2] {
-        brokers.lose(lost);
+        brokers.lose_disk(lost);
         brokers.format(lost);
     }
     let mut running = tokio::task::block_in_place(|| brokers.start_all(&[0, 2]));
-    in_sync(&client, TOPIC, 3).await;
-    // Two of three vote on the metadata when these do.
+    wait_in_sync(&client, TOPIC, 3).await;
+    // Wait until the rebuilt brokers are voters, so that the metadata quorum survives without the
+    // survivor.
     let deadline = std::time::Instant::now() + Duration::from_secs(60);
     loop {
         let quorum = client.describe_quorum().await;
@@ -148,68 +166,75 @@ async fn the_last_of_three_goes_on_alone_and_fills_the_others_again() {
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
     drop(survivor);
-    let client = brokers.client_of(&[0, 2]);
+    let client = brokers.client_for(&[0, 2]);
     for partition in 0..3 {
-        holds(&client, TOPIC, partition, RECORDS + 50).await;
+        assert_contains_numbers(&client, TOPIC, partition, RECORDS + 50).await;
         produce(&client, TOPIC, partition, RECORDS + 50..RECORDS + 60).await;
     }
     running.clear();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_of_five_agree_on_what_is_left() {
+async fn two_survivors_of_five_agree_on_recovery() {
     let brokers = Brokers::new(5);
     let all = [0, 1, 2, 3, 4];
     let mut running = tokio::task::block_in_place(|| brokers.start_all(&all));
-    let client = brokers.client_of(&all);
+    let client = brokers.client_for(&all);
     let assignment: [&[i32]; 4] = [&[0, 1, 2], &[2, 3, 1], &[2, 3, 4], &[3, 2, 0]];
-    create(&client, TOPIC, &assignment, &[]).await;
-    create(&client, WIDE, &[&[4, 3, 2, 1, 0]], &[]).await;
+    create_topic(&client, TOPIC, &assignment, &[]).await;
+    create_topic(&client, WIDE, &[&[4, 3, 2, 1, 0]], &[]).await;
     for partition in 0..4 {
         produce(&client, TOPIC, partition, 0..RECORDS).await;
     }
     produce(&client, WIDE, 0, 0..RECORDS).await;
-    in_sync(&client, TOPIC, 3).await;
-    in_sync(&client, WIDE, 5).await;
+    wait_in_sync(&client, TOPIC, 3).await;
+    wait_in_sync(&client, WIDE, 5).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     running.iter_mut().for_each(|broker| drop(broker.take()));
     for lost in [2, 3, 4] {
-        brokers.lose(lost);
+        brokers.lose_disk(lost);
     }
 
-    let recover = |n: usize, more: &[&str]| {
-        let arguments = [&["--lost", "2,3,4"], more].concat();
+    let recover = |n: usize, extra_args: &[&str]| {
+        let arguments = [&["--lost", "2,3,4"], extra_args].concat();
         tokio::task::block_in_place(|| brokers.tool(n, &["recover"], &arguments, ""))
     };
-    let unheard = failed(&recover(0, &["--yes"]));
-    assert!(unheard.contains("what brokers 1 hold"), "{unheard}");
+    let missing_report = expect_failure(&recover(0, &["--yes"]));
+    assert!(
+        missing_report.contains("what brokers 1 hold"),
+        "{missing_report}"
+    );
     let reports: Vec<String> = (0..2)
         .map(|n| {
             let path = brokers.dirs[n].path().join("report.json");
-            std::fs::write(&path, held(&brokers, n)).expect("written");
+            std::fs::write(&path, recovery_report(&brokers, n)).expect("write report");
             path.display().to_string()
         })
         .collect();
     let reports = reports.join(",");
     for n in 0..2 {
-        let told = succeeded(&recover(n, &["--reports", &reports, "--yes"]));
-        println!("{told}");
+        let output = expect_success(&recover(n, &["--reports", &reports, "--yes"]));
+        println!("{output}");
         assert!(
-            told.contains("GONE: no replica is left of 1 partitions: kept-2"),
-            "{told}"
+            output.contains("GONE: no replica is left of 1 partitions: kept-2"),
+            "{output}"
         );
-        assert!(told.contains("1 groups"), "kept-0 has a majority: {told}");
+        assert!(
+            output.contains("1 groups"),
+            "kept-0 has a majority: {output}"
+        );
     }
-    // What one of them held is not that any more.
-    let stale = failed(&recover(0, &["--reports", &reports, "--yes"]));
+    // The reports are stale now, because the recovery changed the directories.
+    let stale = expect_failure(&recover(0, &["--reports", &reports, "--yes"]));
     assert!(stale.contains("it has run since"), "{stale}");
 
     let _running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1]));
-    let client = brokers.client_of(&[0, 1]);
+    let client = brokers.client_for(&[0, 1]);
     for (topic, partition) in [(TOPIC, 0), (TOPIC, 1), (TOPIC, 3), (WIDE, 0)] {
-        holds(&client, topic, partition, RECORDS).await;
+        assert_contains_numbers(&client, topic, partition, RECORDS).await;
         produce(&client, topic, partition, RECORDS..RECORDS + 10).await;
     }
-    // Both have it again: the one that was made anew got it from the one that decided.
-    in_sync(&client, WIDE, 2).await;
+    // Both survivors are in sync again: the recreated replica was rebuilt from the one that was
+    // kept.
+    wait_in_sync(&client, WIDE, 2).await;
 }

@@ -1,8 +1,8 @@
 //! Helpers shared by the process tests.
 
-pub mod bits;
 pub mod contents;
+pub mod corruption;
+pub mod multi_broker;
 pub mod ports;
 pub mod server;
-pub mod several;
 pub mod wait;

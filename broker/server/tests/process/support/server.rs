@@ -1,4 +1,4 @@
-//! `millrace server` as a process of its own, with its data in a folder of the test's.
+//! Runs `millrace server` as a child process, with its data in a directory owned by the test.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// What takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Maximum time to wait for the broker to start or exit.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct ServerProcess {
     child: Child,
@@ -17,17 +17,18 @@ pub struct ServerProcess {
 }
 
 impl ServerProcess {
-    /// Returns when it listens. Its data and its log are in `directory`.
+    /// Starts the broker and waits until it is serving. Its data and log file go in `directory`.
     pub fn start(directory: &Path, settings: &str) -> ServerProcess {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match Self::try_start(directory, settings, deadline) {
                 Ok(server) => return server,
-                // Between two lives a client of somebody else may have got the port, for as long as it takes to connect.
+                // While the broker was down, an unrelated client connection may have briefly taken
+                // its port.
                 Err(log) if log.contains("in use") && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(50));
                 }
-                Err(log) => panic!("the broker does not start: {log}"),
+                Err(log) => panic!("broker failed to start: {log}"),
             }
         }
     }
@@ -41,21 +42,27 @@ impl ServerProcess {
         loop {
             let log = server.log();
             if log.contains("\"message\":\"serving\"") {
-                server.address = listening_on(&log).expect("it says where it listens");
+                server.address =
+                    listen_address(&log).expect("the log contains the listener address");
                 return Ok(server);
             }
-            if server.child.try_wait().expect("it can be asked").is_some() {
+            if server
+                .child
+                .try_wait()
+                .expect("poll child process")
+                .is_some()
+            {
                 return Err(server.log());
             }
             assert!(
                 Instant::now() < deadline,
-                "waited {PATIENCE:?} for the broker to serve: {log}"
+                "timed out after {TIMEOUT:?} waiting for the broker to start serving: {log}"
             );
             std::thread::sleep(Duration::from_millis(2));
         }
     }
 
-    /// Does not wait for anything.
+    /// Starts the broker without waiting for it to be ready.
     pub fn spawn(directory: &Path, settings: &str) -> ServerProcess {
         let log_dirs = match settings.contains("log.dirs=") {
             true => String::new(),
@@ -69,12 +76,12 @@ millrace.min.free.bytes=0
              {settings}{log_dirs}"
         );
         let settings = directory.join("server.properties");
-        fs::write(&settings, text).expect("the settings can be written");
+        fs::write(&settings, text).expect("write settings file");
         let log = directory.join("server.log");
-        let lines = File::create(&log).expect("a log can be made");
+        let log_file = File::create(&log).expect("create log file");
         let mut program = Command::new(env!("CARGO_BIN_EXE_millrace"));
         for (name, _) in std::env::vars_os() {
-            // What is said to the tests, such as MILLRACE_SEED, is no setting.
+            // The broker must not interpret test variables such as MILLRACE_SEED as settings.
             if name.as_encoded_bytes().starts_with(b"MILLRACE_") {
                 program.env_remove(name);
             }
@@ -84,9 +91,9 @@ millrace.min.free.bytes=0
             .arg(&settings)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(lines)
+            .stderr(log_file)
             .spawn()
-            .expect("the program runs");
+            .expect("spawn millrace");
         ServerProcess {
             child,
             log,
@@ -98,23 +105,23 @@ millrace.min.free.bytes=0
         self.child.id()
     }
 
-    /// What it has logged, one JSON object a line.
+    /// Returns the broker's log output, one JSON object per line.
     pub fn log(&self) -> String {
-        fs::read_to_string(&self.log).expect("the log can be read")
+        fs::read_to_string(&self.log).expect("read log file")
     }
 
-    /// Ends it as an administrator does, and returns how it ended.
+    /// Shuts the broker down with SIGTERM and returns its exit status.
     pub fn terminate(mut self) -> ExitStatus {
         let id = i32::try_from(self.id()).ok().and_then(Pid::from_raw);
-        kill_process(id.expect("an id"), Signal::TERM).expect("it is there");
-        let deadline = Instant::now() + PATIENCE;
+        kill_process(id.expect("valid process ID"), Signal::TERM).expect("send SIGTERM");
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            if let Some(status) = self.child.try_wait().expect("it can be asked") {
+            if let Some(status) = self.child.try_wait().expect("poll child process") {
                 return status;
             }
             assert!(
                 Instant::now() < deadline,
-                "waited {PATIENCE:?} for the broker to end after SIGTERM: {}",
+                "timed out after {TIMEOUT:?} waiting for the broker to exit after SIGTERM: {}",
                 self.log()
             );
             std::thread::sleep(Duration::from_millis(5));
@@ -122,7 +129,7 @@ millrace.min.free.bytes=0
     }
 }
 
-/// `kill -9`: nothing is flushed, closed or said.
+/// Kills the broker with SIGKILL, so it cannot flush, close connections or notify its peers.
 impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
@@ -130,7 +137,7 @@ impl Drop for ServerProcess {
     }
 }
 
-fn listening_on(log: &str) -> Option<SocketAddr> {
+fn listen_address(log: &str) -> Option<SocketAddr> {
     let line = log
         .lines()
         .find(|line| line.contains("\"message\":\"listening\""))?;

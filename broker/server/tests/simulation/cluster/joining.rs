@@ -1,22 +1,22 @@
-//! How a cluster begins, and how brokers join it.
+//! Bootstrapping a cluster and joining it.
 
-use super::{Stage, World};
-use crate::oracle::Checked;
-use crate::plan::Planted;
+use super::{StartupStage, World};
+use crate::oracle::CheckResult;
+use crate::plan::InjectedBug;
 use millrace_cluster::members;
-use millrace_cluster::voters::{Beginning, Heard, admit, begin};
+use millrace_cluster::voters::{BootstrapDecision, ControllerState, admit, decide_bootstrap};
+use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{BrokerId, GROUP};
 use millrace_partition::TopicConfig;
-use millrace_common::ports::{PeerId, named};
-use millrace_raft::{Reply, Role};
+use millrace_raft::{RaftRole, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl World {
-    pub(super) fn join(&mut self, broker: usize) -> Checked {
+    pub(super) fn join(&mut self, broker: usize) -> CheckResult {
         let Some(status) = self.status(broker, GROUP) else {
-            return self.found(broker);
+            return self.bootstrap(broker);
         };
-        if self.plan.is(Planted::HastyDeletion)
+        if self.plan.has_bug(InjectedBug::PrematureDeletion)
             && let Some(image) = self.image(broker)
         {
             self.delete_unwanted(broker, &image)?;
@@ -24,77 +24,84 @@ impl World {
                 return Ok(());
             }
         }
-        let is_member = named(&status.membership).any(|peer| peer == status.peer);
+        let is_member = all_members(&status.membership).any(|peer| peer == status.peer);
         if is_member && status.leader != 0 {
-            self.process(broker).stage = Stage::Registers;
+            self.process(broker).stage = StartupStage::Registering;
         } else if !is_member {
             let others: Vec<usize> = self.process(broker).up.keys().copied().collect();
             for other in others {
-                if self.reaches(broker, other) {
-                    self.let_in(other, broker)?;
+                if self.can_reach(broker, other) {
+                    self.add_metadata_learner(other, broker)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Makes the replica of the metadata. The first of the controllers decides who votes; the others learn it.
-    fn found(&mut self, broker: usize) -> Checked {
+    /// Creates the metadata replica. The first controller chooses the initial voters, and the other
+    /// brokers learn them through raft.
+    fn bootstrap(&mut self, broker: usize) -> CheckResult {
         let mut voters = Vec::new();
         if broker == 0 {
-            let others = match self.plan.is(Planted::SecondCluster) {
+            let others = match self.plan.has_bug(InjectedBug::SecondCluster) {
                 true => 0..0,
                 false => 1..self.plan.controllers,
             };
-            let heard: BTreeMap<BrokerId, Heard> = others
-                .map(|other| (other as BrokerId, self.hear(broker, other)))
+            let discovered: BTreeMap<BrokerId, ControllerState> = others
+                .map(|other| (other as BrokerId, self.discover(broker, other)))
                 .collect();
-            match begin(self.brokers[broker].metadata_replica, &heard) {
-                Beginning::Wait(_) => return Ok(()),
-                Beginning::Join => {}
-                Beginning::Found(all) => voters = all,
+            match decide_bootstrap(self.brokers[broker].metadata_replica, &discovered) {
+                BootstrapDecision::Wait(_) => return Ok(()),
+                BootstrapDecision::Join => {}
+                BootstrapDecision::Bootstrap(all) => voters = all,
             }
         }
-        self.note(format!("broker {broker} begins with voters {voters:?}"));
+        self.trace_event(format!(
+            "broker {broker} creates its metadata replica with voters {voters:?}"
+        ));
         let replica = self.brokers[broker].metadata_replica;
-        if self.make(broker, &[(GROUP, replica, voters)])? {
-            self.take_part(broker, GROUP, replica, &TopicConfig::default())?;
+        if self.create_replicas(broker, &[(GROUP, replica, voters)])? {
+            self.start_replica(broker, GROUP, replica, &TopicConfig::default())?;
         }
         Ok(())
     }
 
-    fn hear(&self, from: usize, to: usize) -> Heard {
-        if !self.reaches(from, to) {
-            return Heard::Nothing;
+    fn discover(&self, from: usize, to: usize) -> ControllerState {
+        if !self.can_reach(from, to) {
+            return ControllerState::Unknown;
         }
         let is_new = self
             .status(to, GROUP)
             .is_none_or(|status| status.last_index == 0 && status.membership.voters.is_empty());
         match is_new {
-            true => Heard::IsNew(self.brokers[to].metadata_replica),
-            false => Heard::KnowsACluster,
+            true => ControllerState::Empty(self.brokers[to].metadata_replica),
+            false => ControllerState::InCluster,
         }
     }
 
-    /// `at` makes a broker's replica a learner, if it leads.
-    fn let_in(&mut self, at: usize, broker: usize) -> Checked {
+    /// If `controller` is the active controller, it adds the broker's metadata replica as a
+    /// learner.
+    fn add_metadata_learner(&mut self, controller: usize, broker: usize) -> CheckResult {
         let replica = self.brokers[broker].metadata_replica;
-        let (Some(status), Some(image)) = (self.status(at, GROUP), self.image(at)) else {
+        let (Some(status), Some(image)) = (self.status(controller, GROUP), self.image(controller))
+        else {
             return Ok(());
         };
-        let members: BTreeSet<PeerId> = named(&status.membership).collect();
-        if status.role != Role::Leader || members.contains(&replica) {
+        let members: BTreeSet<PeerId> = all_members(&status.membership).collect();
+        if status.role != RaftRole::Leader || members.contains(&replica) {
             return Ok(());
         }
-        let before = image.brokers.get(&(broker as BrokerId));
+        let registered = image.brokers.get(&(broker as BrokerId));
         let changes = admit(
             &members,
             replica,
-            before.map(|known| known.metadata_replica),
+            registered.map(|known| known.metadata_replica),
         );
-        self.note(format!("broker {at} lets broker {broker} in: {changes:?}"));
-        let worker = &mut self.running(at).worker;
+        self.trace_event(format!(
+            "broker {controller} adds broker {broker} to the metadata quorum: {changes:?}"
+        ));
+        let worker = &mut self.running(controller).worker;
         worker.change_membership(GROUP, &members::change(changes), Reply::ignored());
-        self.pump(at)
+        self.drive_worker(controller)
     }
 }

@@ -1,24 +1,26 @@
-//! Who leads sees to it that the right ones are members; and who has no leader stands for election in its turn.
+//! Membership and elections. Leaders reconcile the members of their groups, and replicas without a
+//! leader campaign in their election slot.
 
-use super::{TURNS, World};
-use crate::oracle::Checked;
-use millrace_cluster::members::{change, is_close, is_whole, mend};
-use millrace_cluster::turns::is_turn;
-use millrace_cluster::voters::better_voters;
-use millrace_metadata::{BrokerId, Command, GROUP};
+use super::{ELECTION_SLOTS, World};
+use crate::oracle::CheckResult;
+use millrace_cluster::election_slots::is_own_slot;
+use millrace_cluster::members::{change, is_caught_up, is_converged, next_change};
+use millrace_cluster::voters::plan_voter_changes;
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_raft::{Progress, Reply, Role};
+use millrace_metadata::{BrokerId, GROUP, MetadataCommand};
+use millrace_raft::{PeerProgress, RaftRole, Reply};
 use std::time::Duration;
 
-/// For so long a voter may be away before another broker votes in its place.
-const VOTER_PATIENCE: Duration = Duration::from_secs(60);
+/// How long a voter may be down before another broker replaces it.
+const VOTER_REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sixty seconds are six hundred steps, or ticks of the end.
-const STEP: Duration = Duration::from_millis(100);
+/// Simulated time per step. 60 seconds correspond to 600 steps, or 600 ticks in the final phase.
+const STEP_DURATION: Duration = Duration::from_millis(100);
 
 impl World {
-    /// The groups of the partitions that a broker leads get the members that the metadata says.
-    pub(super) fn keep_replicas(&mut self, broker: usize) -> Checked {
+    /// Moves the membership of each partition that the broker leads toward its assignment in the
+    /// metadata.
+    pub(super) fn reconcile_members(&mut self, broker: usize) -> CheckResult {
         let Some(image) = self.image(broker) else {
             return Ok(());
         };
@@ -28,106 +30,112 @@ impl World {
                 return Ok(());
             };
             let (Some(mut status), Some(members)) = (
-                running.worker.standing(group, true),
+                running.worker.leader_status(group, true),
                 running.process.members.get(&group),
             ) else {
                 continue;
             };
-            let Some((topic, index, partition)) = image.place_of(group) else {
+            let Some((topic, index, partition)) = image.locate_group(group) else {
                 continue;
             };
-            let wanted: Vec<PeerId> = partition.wanted().map(|(peer, _)| peer).collect();
-            for one in &mut status.progress {
-                one.is_active &= self.is_there(broker, group, one.peer);
+            let target: Vec<PeerId> = partition.target_members().map(|(peer, _)| peer).collect();
+            for replica in &mut status.progress {
+                replica.is_active &= self.is_peer_alive(broker, group, replica.peer);
             }
-            let is_ending = |of: BrokerId| self.brokers[of as usize].ends_at.is_some();
-            let leaving = members.iter().filter(|(_, of)| is_ending(*of));
+            let is_shutting_down =
+                |host: BrokerId| self.brokers[host as usize].shutdown_at.is_some();
+            let leaving = members.iter().filter(|(_, host)| is_shutting_down(*host));
             let leaving: Vec<PeerId> = leaving.map(|(peer, _)| *peer).collect();
-            if let Some(next) = mend(&status, &wanted, &leaving) {
-                self.note(format!(
-                    "group {group}: {:?} towards {wanted:?}",
+            if let Some(next) = next_change(&status, &target, &leaving) {
+                self.trace_event(format!(
+                    "group {group}: applying {:?} to reach {target:?}",
                     next.changes
                 ));
                 let worker = &mut self.running(broker).worker;
                 worker.change_membership(group, &next, Reply::ignored());
-                self.pump(broker)?;
-            } else if partition.is_reassigned() && is_whole(&status, &wanted) {
-                let ended = Command::EndReassignment {
+                self.drive_worker(broker)?;
+            } else if partition.is_reassigning() && is_converged(&status, &target) {
+                let ended = MetadataCommand::EndReassignment {
                     id: topic,
                     partition: index,
-                    peers: wanted,
+                    peers: target,
                 };
-                self.tell(broker, ended)?;
+                self.submit_once(broker, ended)?;
             }
         }
         Ok(())
     }
 
-    /// Who leads the metadata sees to it that as many vote as should.
-    pub(super) fn keep_voters(&mut self, broker: usize) -> Checked {
-        let now = self.epoch + STEP * self.step as u32;
+    /// On the active controller, keeps the metadata quorum at its target number of voters.
+    pub(super) fn reconcile_voters(&mut self, broker: usize) -> CheckResult {
+        let now = self.start_time + STEP_DURATION * self.step as u32;
         let status = self.status(broker, GROUP);
-        let Some(status) = status.filter(|status| status.role == Role::Leader) else {
-            self.process(broker).away.clear();
+        let Some(status) = status.filter(|status| status.role == RaftRole::Leader) else {
+            self.process(broker).down_since.clear();
             return Ok(());
         };
         let progress = status.progress.iter();
-        let (there, away): (Vec<&Progress>, Vec<&Progress>) =
-            progress.partition(|one| self.is_there(broker, GROUP, one.peer));
-        let since = &mut self.process(broker).away;
-        since.retain(|peer, _| away.iter().any(|one| one.peer == *peer));
-        for one in &away {
-            since.entry(one.peer).or_insert(now);
+        let (alive, down): (Vec<&PeerProgress>, Vec<&PeerProgress>) =
+            progress.partition(|replica| self.is_peer_alive(broker, GROUP, replica.peer));
+        let since = &mut self.process(broker).down_since;
+        since.retain(|peer, _| down.iter().any(|replica| replica.peer == *peer));
+        for replica in &down {
+            since.entry(replica.peer).or_insert(now);
         }
         let voters = &status.membership.voters;
         let is_lost = |peer: &PeerId| {
             let since = since.get(peer);
-            since.is_some_and(|since| now.duration_since(*since) >= VOTER_PATIENCE)
+            since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
         };
         let lost: Vec<PeerId> = voters.iter().copied().filter(is_lost).collect();
-        let ready = there.iter();
-        let ready = ready.filter(|one| !one.is_voter && is_close(one, &status));
-        let ready: Vec<PeerId> = ready.map(|one| one.peer).collect();
-        let changes = better_voters(voters, &lost, &ready);
+        let ready = alive.iter();
+        let ready = ready.filter(|replica| !replica.is_voter && is_caught_up(replica, &status));
+        let ready: Vec<PeerId> = ready.map(|replica| replica.peer).collect();
+        let changes = plan_voter_changes(voters, &lost, &ready);
         if changes.is_empty() {
             return Ok(());
         }
-        self.note(format!("who votes on the metadata changes: {changes:?}"));
+        self.trace_event(format!("changing metadata quorum voters: {changes:?}"));
         let worker = &mut self.running(broker).worker;
         worker.change_membership(GROUP, &change(changes), Reply::ignored());
-        self.pump(broker)
+        self.drive_worker(broker)
     }
 
-    /// Where nobody leads, replicas here stand for election when it is their turn.
-    pub(super) fn stand(&mut self, broker: usize) -> Checked {
+    /// Starts an election for each leaderless local replica whose election slot has come.
+    pub(super) fn start_elections(&mut self, broker: usize) -> CheckResult {
         let process = self.process(broker);
-        if process.turns == 0 {
+        if process.election_slots_left == 0 {
             return Ok(());
         }
-        let turn = TURNS - process.turns;
-        process.turns -= 1;
-        let groups: Vec<GroupId> = self.brokers[broker].local.keys().copied().collect();
+        let slot = ELECTION_SLOTS - process.election_slots_left;
+        process.election_slots_left -= 1;
+        let groups: Vec<GroupId> = self.brokers[broker]
+            .local_replicas
+            .keys()
+            .copied()
+            .collect();
         for group in groups {
-            if self.is_to_stand(broker, group, turn) {
+            if self.should_campaign(broker, group, slot) {
                 self.running(broker).worker.campaign(group);
             }
         }
-        self.pump(broker)
+        self.drive_worker(broker)
     }
 
-    fn is_to_stand(&self, broker: usize, group: GroupId, turn: usize) -> bool {
+    fn should_campaign(&self, broker: usize, group: GroupId, slot: usize) -> bool {
         let Some(status) = self.status(broker, group) else {
             return false;
         };
         let members = &self.brokers[broker].running().process.members;
-        let mut there: Vec<PeerId> = match members.get(&group) {
+        let mut alive: Vec<PeerId> = match members.get(&group) {
             Some(members) => members.iter().map(|(peer, _)| *peer).collect(),
             None => status.membership.voters.clone(),
         };
         if group == GROUP {
-            there.sort_unstable();
+            alive.sort_unstable();
         }
-        there.retain(|peer| self.is_there(broker, group, *peer));
-        !self.is_there(broker, group, status.leader) && is_turn(turn, 0, &there, status.peer)
+        alive.retain(|peer| self.is_peer_alive(broker, group, *peer));
+        !self.is_peer_alive(broker, group, status.leader)
+            && is_own_slot(slot, 0, &alive, status.peer)
     }
 }

@@ -1,106 +1,113 @@
-//! What the processes of a whole cluster do besides raft: found it or join it, register, follow the metadata, see to members and voters,
-//! stand for election. What is decided is decided by the broker's own code (`cluster/voters.rs`, `cluster/members.rs`, `cluster/turns.rs`,
-//! `replicas/duty.rs`); here is what tells it what is known and carries out what it says, at any moment and with every fault in between.
+//! Full-cluster mode: the tasks that brokers run on top of raft. They bootstrap or join the
+//! cluster, register, apply the metadata, reconcile group members and controller voters, and start
+//! elections.
+//!
+//! The broker's real code makes all decisions (voter selection, membership changes, election slots
+//! and replica actions). This module supplies its inputs and executes its results, at arbitrary
+//! times and with faults in between.
 
-mod asking;
-mod follow;
+mod controller_requests;
+mod convergence;
 mod joining;
 mod members;
-mod rest;
+mod replicas;
 
-use crate::broker::Running;
-use crate::oracle::Checked;
+use crate::broker::RunningBroker;
+use crate::oracle::CheckResult;
 use crate::world::World;
-use asking::Question;
-use follow::Step;
-use millrace_metadata::{BrokerId, GROUP, Image};
+use controller_requests::PendingRequest;
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{BrokerId, GROUP, MetadataImage};
+use replicas::Reconciliation;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-pub use asking::Questions;
+pub use controller_requests::ControllerRequests;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Stage {
+pub enum StartupStage {
     #[default]
-    Joins,
-    Registers,
-    Follows,
+    Joining,
+    Registering,
+    Active,
 }
 
-/// What a broker's process knows and does, until it dies.
+/// The in-memory cluster state of a broker process, which is lost when the process exits.
 #[derive(Default)]
-pub struct Process {
-    pub stage: Stage,
-    /// The brokers that it sees, and what their replicas of the metadata are called.
+pub struct ProcessState {
+    pub stage: StartupStage,
+    /// The brokers it considers alive, with the peer IDs of their metadata replicas.
     pub up: BTreeMap<usize, PeerId>,
-    /// Where the replicas of the partitions here are.
+    /// The peer ID and broker of every replica of the partitions hosted here.
     pub members: BTreeMap<GroupId, Vec<(PeerId, BrokerId)>>,
-    question: Option<Question>,
-    step: Option<Step>,
-    /// How many turns are left of standing for election.
-    turns: usize,
-    /// Since when replicas of the metadata are away, as their leader sees it.
-    away: BTreeMap<PeerId, Instant>,
+    pending_request: Option<PendingRequest>,
+    reconciliation: Option<Reconciliation>,
+    /// The number of election slots left in which to start elections.
+    election_slots_left: usize,
+    /// On the active controller: since when each unreachable metadata replica has been down.
+    down_since: BTreeMap<PeerId, Instant>,
 }
 
 impl World {
-    /// A broker looks at what there is to do for it, and does some of it.
-    pub fn tend(&mut self, broker: usize) -> Checked {
-        let tasks: &[fn(&mut World, usize) -> Checked] = match self.process(broker).stage {
-            Stage::Joins => &[World::join, World::stand],
-            Stage::Registers => &[World::register, World::stand],
-            Stage::Follows => &[
-                World::follow,
-                World::keep_replicas,
-                World::keep_voters,
-                World::stand,
+    /// Runs one step of each background task of the broker's current stage.
+    pub fn run_cluster_tasks(&mut self, broker: usize) -> CheckResult {
+        let tasks: &[fn(&mut World, usize) -> CheckResult] = match self.process(broker).stage {
+            StartupStage::Joining => &[World::join, World::start_elections],
+            StartupStage::Registering => &[World::register, World::start_elections],
+            StartupStage::Active => &[
+                World::reconcile_replicas,
+                World::reconcile_members,
+                World::reconcile_voters,
+                World::start_elections,
             ],
         };
-        let opening = self.brokers[broker].openings;
+        let incarnation = self.brokers[broker].incarnation;
         for task in tasks {
-            if self.still_runs(broker, opening) {
+            if self.is_same_incarnation(broker, incarnation) {
                 task(self, broker)?;
             }
         }
         Ok(())
     }
 
-    /// Whether a broker is up, and was all the time since it was opened for the `opening`-th time.
-    fn still_runs(&self, broker: usize, opening: u64) -> bool {
+    /// Returns whether the broker has been running continuously since `incarnation` started.
+    fn is_same_incarnation(&self, broker: usize, incarnation: u64) -> bool {
         let broker = &self.brokers[broker];
-        broker.is_up() && broker.openings == opening
+        broker.is_up() && broker.incarnation == incarnation
     }
 
-    fn process(&mut self, broker: usize) -> &mut Process {
+    fn process(&mut self, broker: usize) -> &mut ProcessState {
         &mut self.running(broker).process
     }
 
-    /// The metadata as a broker knows it.
-    fn image(&self, broker: usize) -> Option<Arc<Image>> {
+    /// Returns the broker's current metadata image.
+    fn image(&self, broker: usize) -> Option<Arc<MetadataImage>> {
         let running = self.brokers[broker].running.as_ref()?;
         Some(running.worker.machine(GROUP)?.metadata()?.image())
     }
 
-    /// On which broker a replica is, as another one knows.
-    pub fn place(&self, from: usize, group: GroupId, peer: PeerId) -> Option<usize> {
+    /// Returns the broker that hosts a replica, according to broker `from`.
+    pub fn locate_peer(&self, from: usize, group: GroupId, peer: PeerId) -> Option<usize> {
         let process = &self.brokers[from].running.as_ref()?.process;
         if group != GROUP {
             let mut members = process.members.get(&group)?.iter();
-            return members.find_map(|(of, broker)| (*of == peer).then_some(*broker as usize));
+            return members
+                .find_map(|(member, broker)| (*member == peer).then_some(*broker as usize));
         }
         let mut up = process.up.iter();
-        let seen = up.find_map(|(broker, replica)| (*replica == peer).then_some(*broker));
-        seen.or_else(|| {
+        let visible = up.find_map(|(broker, replica)| (*replica == peer).then_some(*broker));
+        visible.or_else(|| {
             let image = self.image(from)?;
-            let mut known = image.brokers.values();
-            known.find_map(|known| (known.metadata_replica == peer).then_some(known.id as usize))
+            let mut registered = image.brokers.values();
+            registered.find_map(|registered| {
+                (registered.metadata_replica == peer).then_some(registered.id as usize)
+            })
         })
     }
 
-    /// Whether a replica is here, or on a broker that this one sees.
-    fn is_there(&self, from: usize, group: GroupId, peer: PeerId) -> bool {
+    /// Returns whether a replica is on broker `from` or on a broker that `from` considers alive.
+    fn is_peer_alive(&self, from: usize, group: GroupId, peer: PeerId) -> bool {
         let process = &self.brokers[from].running().process;
         match group {
             GROUP => {
@@ -108,70 +115,74 @@ impl World {
                     || process.up.values().any(|replica| *replica == peer)
             }
             _ => self
-                .place(from, group, peer)
-                .is_some_and(|of| of == from || process.up.contains_key(&of)),
+                .locate_peer(from, group, peer)
+                .is_some_and(|host| host == from || process.up.contains_key(&host)),
         }
     }
 
-    /// Whether a broker can ask another one, and is answered.
-    fn reaches(&self, from: usize, to: usize) -> bool {
+    /// Returns whether an RPC from one broker to another would get a response.
+    fn can_reach(&self, from: usize, to: usize) -> bool {
         from == to
             || self.brokers[to].is_up()
                 && !self.is_paused(to)
                 && ![(from, to), (to, from)]
                     .iter()
-                    .any(|way| self.network.blocked.contains(way))
+                    .any(|link| self.network.blocked.contains(link))
     }
 
-    /// Who of the others is there, as this broker is told now.
-    pub fn look_around(&mut self, broker: usize) -> Checked {
+    /// Refreshes the broker's view of which other brokers are alive.
+    pub fn refresh_cluster_liveness(&mut self, broker: usize) -> CheckResult {
         let others = (0..self.brokers.len()).filter(|other| *other != broker);
-        let there = others.filter(|other| self.reaches(broker, *other));
-        let up: BTreeMap<usize, PeerId> = there
+        let matching = others.filter(|other| self.can_reach(broker, *other));
+        let up: BTreeMap<usize, PeerId> = matching
             .map(|other| (other, self.brokers[other].metadata_replica))
             .collect();
         let before = std::mem::replace(&mut self.process(broker).up, up.clone());
         if before == up {
             return Ok(());
         }
-        self.see(broker);
-        let groups: Vec<GroupId> = self.brokers[broker].local.keys().copied().collect();
+        self.update_visible_peers(broker);
+        let groups: Vec<GroupId> = self.brokers[broker]
+            .local_replicas
+            .keys()
+            .copied()
+            .collect();
         let lost = before.iter().filter(|(id, was)| up.get(id) != Some(was));
         for (lost, replica) in lost {
-            let Running {
+            let RunningBroker {
                 worker, process, ..
             } = self.running(broker);
-            process.turns = TURNS;
+            process.election_slots_left = ELECTION_SLOTS;
             for group in &groups {
                 let mut members = process.members.get(group).into_iter().flatten();
-                let there = members.find(|(_, of)| *of as usize == *lost);
+                let matching = members.find(|(_, host)| *host as usize == *lost);
                 let peer = match *group {
                     GROUP => Some(*replica),
-                    _ => there.map(|(peer, _)| *peer),
+                    _ => matching.map(|(peer, _)| *peer),
                 };
                 if let Some(peer) = peer {
                     worker.leader_lost(*group, peer);
                 }
             }
         }
-        self.running(broker).worker.rouse(groups);
-        self.pump(broker)
+        self.running(broker).worker.wake(groups);
+        self.drive_worker(broker)
     }
 
-    /// Groups doze only while all brokers of theirs are there.
-    fn see(&mut self, broker: usize) {
+    /// Updates the set of visible peers. A group only quiesces while all of its brokers are alive.
+    fn update_visible_peers(&mut self, broker: usize) {
         let process = self.process(broker);
         let members = process.members.iter();
-        let seen = members.flat_map(|(group, members)| {
-            let there = members.iter().filter(|(_, of)| {
-                *of as usize == broker || process.up.contains_key(&(*of as usize))
+        let visible = members.flat_map(|(group, members)| {
+            let matching = members.iter().filter(|(_, host)| {
+                *host as usize == broker || process.up.contains_key(&(*host as usize))
             });
-            there.map(|(peer, _)| (*group, *peer))
+            matching.map(|(peer, _)| (*group, *peer))
         });
-        let seen = seen.collect();
-        self.running(broker).sight.replace(seen);
+        let visible = visible.collect();
+        self.running(broker).visible_peers.replace(visible);
     }
 }
 
-/// After so many turns it is left to raft's time-outs.
-const TURNS: usize = 60;
+/// After this many election slots, elections are left to raft's timeouts.
+const ELECTION_SLOTS: usize = 60;

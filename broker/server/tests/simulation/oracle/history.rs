@@ -1,14 +1,14 @@
-//! Every committed record of one partition, and what follows from all of them: which keys hold what, which transactions were
-//! aborted, how far a reader of committed transactions may go, and what log compaction may have taken away by now.
+//! The history of all committed records of one partition. It determines each key's values, the
+//! aborted transactions, the last stable offset, and which records log compaction may have removed.
 
-use super::{Checked, violated};
+use super::{CheckResult, violation};
 use bytes::Bytes;
 use millrace_wire::control::ControlType;
 use millrace_wire::{Batch, BatchHeader};
 use std::collections::BTreeMap;
 
-/// What one batch of a test may decompress to.
-const LIMIT_BYTES: usize = 1 << 20;
+/// Maximum decompressed size of a batch.
+const MAX_DECOMPRESSED_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -19,14 +19,15 @@ pub struct Record {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum RecordKind {
     Plain,
-    /// Of the transaction with this place in the list.
+    /// Part of the transaction with this index in `History::transactions`.
     InTransaction(usize),
     Marker,
 }
 
-/// `first` is its first record, `end` its marker's offset and whether that commits.
+/// `first` is the offset of the first record. `end` is the marker's offset and whether it is a
+/// commit marker.
 #[derive(Clone, Copy, Debug)]
 struct Transaction {
     producer_id: i64,
@@ -34,31 +35,31 @@ struct Transaction {
     end: Option<(i64, bool)>,
 }
 
-/// As the broker names it to consumers: producer, first offset, offset of the marker.
-pub type Aborted = (i64, i64, i64);
+/// An aborted transaction as reported to consumers: producer ID, first offset and marker offset.
+pub type AbortedRange = (i64, i64, i64);
 
 #[derive(Default)]
 pub struct History {
-    records: BTreeMap<i64, (Record, Kind)>,
-    /// The data of each key, ascending.
+    records: BTreeMap<i64, (Record, RecordKind)>,
+    /// The offsets of each key's data records, in ascending order.
     by_key: BTreeMap<Bytes, Vec<i64>>,
     transactions: Vec<Transaction>,
     open: BTreeMap<i64, usize>,
-    /// Rounds of log compaction on any replica: up to where, and when.
-    rounds: Vec<(i64, i64)>,
+    /// The end offset and time of each log compaction on any replica.
+    compactions: Vec<(i64, i64)>,
 }
 
-/// The records of a batch, each with its offset.
-pub fn records(batch: &Batch) -> Checked<Vec<(i64, Record)>> {
+/// Decodes and validates a batch's records, and returns them with their offsets.
+pub fn records(batch: &Batch) -> CheckResult<Vec<(i64, Record)>> {
     let header = batch.header();
     let base = header.base_offset;
-    let Ok(found) = batch.records(LIMIT_BYTES) else {
-        return violated(format!("the batch at {base} has no readable records"));
+    let Ok(found) = batch.records(MAX_DECOMPRESSED_BYTES) else {
+        return violation(format!("the batch at {base} has no readable records"));
     };
     let mut records = Vec::new();
     for record in found {
         let Ok(record) = record else {
-            return violated(format!("a record of the batch at {base} cannot be read"));
+            return violation(format!("a record of the batch at {base} cannot be read"));
         };
         let timestamp_ms = header.timestamp_ms(&record);
         let offset = base + i64::from(record.offset_delta);
@@ -72,42 +73,42 @@ pub fn records(batch: &Batch) -> Checked<Vec<(i64, Record)>> {
             },
         ));
     }
-    let are_counted = records.len() == header.record_count as usize;
-    let ascend = records.windows(2).all(|pair| pair[0].0 < pair[1].0);
-    let are_inside = records
+    let count_matches = records.len() == header.record_count as usize;
+    let are_ascending = records.windows(2).all(|pair| pair[0].0 < pair[1].0);
+    let are_in_range = records
         .iter()
         .all(|(offset, _)| (base..header.next_offset()).contains(offset));
-    match are_counted && ascend && are_inside {
+    match count_matches && are_ascending && are_in_range {
         true => Ok(records),
-        false => violated(format!(
-            "the batch at {base} has records that do not fit it"
+        false => violation(format!(
+            "the records of the batch at {base} do not match its header"
         )),
     }
 }
 
-/// Whether a control record commits its transaction.
-pub fn is_commit(record: &Record) -> Checked<bool> {
+/// Returns whether a control record is a commit marker.
+pub fn is_commit(record: &Record) -> CheckResult<bool> {
     match ControlType::decode_key(record.key.as_deref().unwrap_or_default()) {
         Ok(ControlType::Commit) => Ok(true),
         Ok(ControlType::Abort) => Ok(false),
-        other => violated(format!("a transaction marker says {other:?}")),
+        other => violation(format!("unexpected transaction marker type {other:?}")),
     }
 }
 
 impl History {
-    pub fn commit(&mut self, batch: &Batch) -> Checked {
+    pub fn commit(&mut self, batch: &Batch) -> CheckResult {
         let header = *batch.header();
         for (offset, record) in records(batch)? {
             let kind = if header.attributes.is_control() {
-                self.end(&header, offset, is_commit(&record)?);
-                Kind::Marker
+                self.end_transaction(&header, offset, is_commit(&record)?);
+                RecordKind::Marker
             } else {
                 if let Some(key) = &record.key {
                     self.by_key.entry(key.clone()).or_default().push(offset);
                 }
                 match header.attributes.is_transactional() {
-                    true => Kind::InTransaction(self.transaction(&header)),
-                    false => Kind::Plain,
+                    true => RecordKind::InTransaction(self.transaction(&header)),
+                    false => RecordKind::Plain,
                 }
             };
             self.records.insert(offset, (record, kind));
@@ -127,17 +128,17 @@ impl History {
         })
     }
 
-    fn end(&mut self, header: &BatchHeader, offset: i64, is_commit: bool) {
+    fn end_transaction(&mut self, header: &BatchHeader, offset: i64, is_commit: bool) {
         if let Some(at) = self.open.remove(&header.producer_id) {
             self.transactions[at].end = Some((offset, is_commit));
         }
     }
 
-    pub fn compacted(&mut self, to: i64, now_ms: i64) {
-        self.rounds.push((to, now_ms));
+    pub fn record_compaction(&mut self, to: i64, now_ms: i64) {
+        self.compactions.push((to, now_ms));
     }
 
-    /// The last stable offset of a replica with this high watermark and log start.
+    /// Returns the last stable offset of a replica with this high watermark and log start offset.
     pub fn last_stable(&self, high_watermark: i64, log_start: i64) -> i64 {
         let is_open = |transaction: &&Transaction| {
             let end = transaction.end.map_or(i64::MAX, |(offset, _)| offset);
@@ -147,15 +148,16 @@ impl History {
         first.min().unwrap_or(high_watermark).max(log_start)
     }
 
-    /// The aborted transactions with records in `from..to`, by marker, of a replica with this high watermark and log start.
+    /// Returns the aborted transactions that overlap `from..to`, ordered by marker offset, for a
+    /// replica with this high watermark and log start offset.
     pub fn aborted_in(
         &self,
         from: i64,
         to: i64,
         high_watermark: i64,
         log_start: i64,
-    ) -> Vec<Aborted> {
-        let mut aborted: Vec<Aborted> = self
+    ) -> Vec<AbortedRange> {
+        let mut aborted: Vec<AbortedRange> = self
             .transactions
             .iter()
             .filter_map(|transaction| match transaction.end {
@@ -170,34 +172,40 @@ impl History {
         aborted
     }
 
-    /// Whether a consumer of committed transactions gets the record.
-    pub fn is_for_consumers(&self, offset: i64) -> bool {
+    /// Returns whether a `read_committed` consumer should receive the record.
+    pub fn is_visible_to_read_committed(&self, offset: i64) -> bool {
         match self.records.get(&offset) {
-            Some((_, Kind::Plain)) => true,
-            Some((_, Kind::InTransaction(at))) => {
+            Some((_, RecordKind::Plain)) => true,
+            Some((_, RecordKind::InTransaction(at))) => {
                 matches!(self.transactions[*at].end, Some((_, true)))
             }
-            Some((_, Kind::Marker)) | None => false,
+            Some((_, RecordKind::Marker)) | None => false,
         }
     }
 
     fn is_aborted(&self, offset: i64) -> bool {
         match self.records.get(&offset) {
-            Some((_, Kind::InTransaction(at))) => {
+            Some((_, RecordKind::InTransaction(at))) => {
                 matches!(self.transactions[*at].end, Some((_, false)))
             }
             _ => false,
         }
     }
 
-    pub fn is_as_written(&self, offset: i64, record: &Record) -> bool {
+    pub fn matches_written(&self, offset: i64, record: &Record) -> bool {
         self.records
             .get(&offset)
             .is_some_and(|(known, _)| known == record)
     }
 
-    /// The records in `from..to` may be gone, each for a reason of its own.
-    pub fn may_miss(&self, from: i64, to: i64, now_ms: i64, retention_ms: i64) -> Checked {
+    /// Checks that log compaction was allowed to remove every record in `from..to`.
+    pub fn check_may_be_compacted(
+        &self,
+        from: i64,
+        to: i64,
+        now_ms: i64,
+        retention_ms: i64,
+    ) -> CheckResult {
         if self.records.range(from..to).next().is_none() {
             return Ok(());
         }
@@ -207,40 +215,40 @@ impl History {
             .map_or(0, |(last, _)| last + 1);
         let stable = self.last_stable(end, 0);
         for (offset, (record, kind)) in self.records.range(from..to) {
-            let what = match record.value {
+            let label = match record.value {
                 Some(_) => "value",
                 None => "tombstone",
             };
             if *offset >= stable {
-                return violated(format!(
-                    "the {what} at {offset} is gone, which lies above the last stable offset {stable}"
+                return violation(format!(
+                    "the {label} at {offset} is missing, but it is not below the last stable offset {stable}"
                 ));
             }
             if self.is_aborted(*offset) || self.is_superseded(*offset, record, *kind, stable) {
                 continue;
             }
-            let outlives = *kind == Kind::Marker || record.value.is_none();
-            let seen = self.rounds.iter().filter(|(to, _)| *to > *offset);
-            let seen_ms = seen.map(|(_, at_ms)| *at_ms).min();
-            let is_due = seen_ms.is_some_and(|at_ms| now_ms - at_ms >= retention_ms);
-            if outlives && is_due {
+            let can_expire = *kind == RecordKind::Marker || record.value.is_none();
+            let covering = self.compactions.iter().filter(|(to, _)| *to > *offset);
+            let first_compacted_ms = covering.map(|(_, at_ms)| *at_ms).min();
+            let is_expired = first_compacted_ms.is_some_and(|at_ms| now_ms - at_ms >= retention_ms);
+            if can_expire && is_expired {
                 continue;
             }
-            return violated(format!(
-                "the {what} ({kind:?}) at {offset} of key {:?} is gone at {now_ms}: nothing superseded it, it was compacted at {seen_ms:?} for the first time",
+            return violation(format!(
+                "the {label} ({kind:?}) at {offset} with key {:?} is missing at time {now_ms}, but it was not superseded; first compacted at {first_compacted_ms:?}",
                 record.key
             ));
         }
         Ok(())
     }
 
-    fn is_superseded(&self, offset: i64, record: &Record, kind: Kind, stable: i64) -> bool {
-        let (Some(key), false) = (&record.key, kind == Kind::Marker) else {
+    fn is_superseded(&self, offset: i64, record: &Record, kind: RecordKind, stable: i64) -> bool {
+        let (Some(key), false) = (&record.key, kind == RecordKind::Marker) else {
             return false;
         };
         let offsets = self.by_key.get(key).map_or(&[][..], Vec::as_slice);
-        let behind = offsets.partition_point(|other| *other <= offset);
-        offsets[behind..]
+        let first_later = offsets.partition_point(|other| *other <= offset);
+        offsets[first_later..]
             .iter()
             .any(|other| *other < stable && !self.is_aborted(*other))
     }

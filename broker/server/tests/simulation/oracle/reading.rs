@@ -1,28 +1,30 @@
-//! What readers are given: the bytes that were written, or of a compacted partition what may be left of them.
+//! Checks read results. A read must return the bytes that were written or, for a compacted
+//! partition, a valid subset of the records.
 
-use super::history::{self, Aborted, Record};
-use super::{Checked, Oracle, checksum, violated};
+use super::history::{self, AbortedRange, Record};
+use super::{CheckResult, Oracle, checksum, violation};
 use bytes::Bytes;
+use millrace_common::ports::GroupId;
 use millrace_partition::Positions;
 use millrace_partition::aborted::AbortedTransaction;
-use millrace_common::ports::GroupId;
 use millrace_wire::batch::Attributes;
 use millrace_wire::{Batch, BatchHeader};
 use std::collections::BTreeSet;
 
-/// The flag that log compaction sets in what it writes anew (KIP-534).
+/// The attribute that log compaction sets on batches it rewrites (KIP-534).
 const DELETE_HORIZON: i16 = 1 << 6;
 
-/// What a reader got.
-pub struct Got {
+/// The validated result of a read.
+pub struct ReadResult {
     pub batches: Vec<Batch>,
-    /// The offset behind the last of them.
+    /// The offset after the last batch.
     pub end: i64,
 }
 
-/// What log compaction leaves alone in a header.
-fn identity(header: &BatchHeader) -> impl PartialEq + use<> {
-    // What lost all its records is not compressed, whatever it was; nothing here is.
+/// Returns the header fields that log compaction must not change.
+fn stable_header_fields(header: &BatchHeader) -> impl PartialEq + use<> {
+    // Compaction drops the codec of a batch that it empties. That does not matter here, because the
+    // simulation never compresses batches.
     let Attributes(attributes) = header.attributes;
     (
         (header.base_offset, header.next_offset()),
@@ -36,76 +38,86 @@ fn identity(header: &BatchHeader) -> impl PartialEq + use<> {
 }
 
 impl Oracle {
-    /// Somebody read these batches from `from` on, up to `upto` or less.
-    pub fn read(
+    /// Checks the batches returned by a read that starts at `from` and is limited to `upto`.
+    pub fn check_read(
         &self,
         group: GroupId,
         from: i64,
         upto: i64,
         records: &Bytes,
         now_ms: i64,
-    ) -> Checked<Got> {
-        let truth = self.truth(group);
+    ) -> CheckResult<ReadResult> {
+        let model = self.model(group);
         let retention_ms = self.compacted.get(&group).copied();
-        let mut got = Got {
+        let mut fetched = ReadResult {
             batches: Vec::new(),
             end: from,
         };
         let mut rest = records.clone();
         while !rest.is_empty() {
-            let at = got.end;
+            let at = fetched.end;
             let Ok(header) = BatchHeader::decode(&rest) else {
-                return violated(format!("group {group}: no batch at offset {at}"));
+                return violation(format!("group {group}: no batch at offset {at}"));
             };
             let bytes = rest.split_to(header.size_bytes);
             let crc = checksum(&bytes)?;
             let (base, next) = (header.base_offset, header.next_offset());
-            let known = truth.batches.get(&base);
+            let known = model.batches.get(&base);
             if (base > at && retention_ms.is_none()) || next <= at {
-                return violated(format!(
+                return violation(format!(
                     "group {group}: batch {base}..{next} was read at offset {at}"
                 ));
             }
-            let is_it = known.is_some_and(|known| {
-                identity(&known.header) == identity(&header)
+            let is_match = known.is_some_and(|known| {
+                stable_header_fields(&known.header) == stable_header_fields(&header)
                     && (retention_ms.is_some() || known.crc == crc)
             });
-            if !is_it || next > upto {
-                return violated(format!(
-                    "group {group}: batch {base}..{next} was read below {upto}, committed is {known:?}"
+            if !is_match || next > upto {
+                return violation(format!(
+                    "group {group}: read below {upto} returned batch {base}..{next}, but the committed batch is {known:?}"
                 ));
             }
             let Ok(batch) = Batch::decode(bytes) else {
-                return violated(format!("group {group}: no batch at offset {base}"));
+                return violation(format!("group {group}: no batch at offset {base}"));
             };
             match retention_ms {
                 None => {}
                 Some(_) if known.is_some_and(|known| known.crc == crc) && base <= at => {}
                 Some(retention_ms) => {
                     let found = history::records(&batch)?;
-                    self.left_over(group, at.min(base), &found, next, now_ms, retention_ms)?;
+                    self.check_compacted_records(
+                        group,
+                        at.min(base),
+                        &found,
+                        next,
+                        now_ms,
+                        retention_ms,
+                    )?;
                 }
             }
-            got.batches.push(batch);
-            got.end = next;
+            fetched.batches.push(batch);
+            fetched.end = next;
         }
         match retention_ms {
             Some(retention_ms) if records.is_empty() => {
-                truth.history.may_miss(from, upto, now_ms, retention_ms)?;
+                model
+                    .history
+                    .check_may_be_compacted(from, upto, now_ms, retention_ms)?;
             }
             Some(_) => {}
             None if records.is_empty() => {
-                return violated(format!(
-                    "group {group}: nothing at offset {from}, below {upto}"
+                return violation(format!(
+                    "group {group}: read at offset {from} returned nothing, although it is below {upto}"
                 ));
             }
             None => {}
         }
-        Ok(got)
+        Ok(fetched)
     }
 
-    /// Of the offsets `from..to` log compaction has left these records: none invented, none lost.
-    fn left_over(
+    /// Checks the records that log compaction left in `from..to`: all must have been written, and
+    /// none may be wrongly missing.
+    fn check_compacted_records(
         &self,
         group: GroupId,
         from: i64,
@@ -113,72 +125,76 @@ impl Oracle {
         to: i64,
         now_ms: i64,
         retention_ms: i64,
-    ) -> Checked {
-        let history = &self.truth(group).history;
+    ) -> CheckResult {
+        let history = &self.model(group).history;
         let mut at = from;
         for (offset, record) in records {
-            if !history.is_as_written(*offset, record) {
-                return violated(format!(
-                    "group {group}: nobody wrote the record at {offset}: {record:?}"
+            if !history.matches_written(*offset, record) {
+                return violation(format!(
+                    "group {group}: the record at {offset} was never written: {record:?}"
                 ));
             }
-            history.may_miss(at, *offset, now_ms, retention_ms)?;
+            history.check_may_be_compacted(at, *offset, now_ms, retention_ms)?;
             at = offset + 1;
         }
-        history.may_miss(at, to, now_ms, retention_ms)
+        history.check_may_be_compacted(at, to, now_ms, retention_ms)
     }
 
-    /// A consumer of committed transactions, as Kafka's own goes about it, with the aborted transactions that the broker
-    /// names for what it was given: it must see all that was committed, and nothing else.
-    pub fn consumed(
+    /// Filters a fetch with the aborted transactions that the broker reported, as Kafka's
+    /// `read_committed` consumer does. The consumer must see all committed records and no others.
+    pub fn check_read_committed(
         &self,
         group: GroupId,
         from: i64,
-        got: &Got,
+        fetched: &ReadResult,
         aborted: &[AbortedTransaction],
         positions: &Positions,
-    ) -> Checked {
-        let history = &self.truth(group).history;
-        let named: Vec<Aborted> = aborted
+    ) -> CheckResult {
+        let history = &self.model(group).history;
+        let reported: Vec<AbortedRange> = aborted
             .iter()
             .map(|t| (t.producer_id, t.first_offset.0, t.last_offset.0))
             .collect();
         let (high_watermark, log_start) = (positions.high_watermark.0, positions.log_start.0);
-        let wanted = history.aborted_in(from, got.end, high_watermark, log_start);
-        if named != wanted {
-            return violated(format!(
-                "group {group}: of {from}..{} transactions {named:?} are said to be aborted, {wanted:?} are",
-                got.end
+        let expected = history.aborted_in(from, fetched.end, high_watermark, log_start);
+        if reported != expected {
+            return violation(format!(
+                "group {group}: aborted transactions in {from}..{} were reported as {reported:?}, expected {expected:?}",
+                fetched.end
             ));
         }
-        let mut to_come = named;
-        to_come.sort_by_key(|(_, first, _)| *first);
-        let mut to_come = to_come.into_iter().peekable();
-        let mut ignored: BTreeSet<i64> = BTreeSet::new();
-        for batch in &got.batches {
+        let mut pending = reported;
+        pending.sort_by_key(|(_, first, _)| *first);
+        let mut pending = pending.into_iter().peekable();
+        let mut aborted_producers: BTreeSet<i64> = BTreeSet::new();
+        for batch in &fetched.batches {
             let header = batch.header();
             while let Some((producer_id, ..)) =
-                to_come.next_if(|(_, first, _)| *first <= header.last_offset())
+                pending.next_if(|(_, first, _)| *first <= header.last_offset())
             {
-                ignored.insert(producer_id);
+                aborted_producers.insert(producer_id);
             }
             let records = history::records(batch)?;
             if header.attributes.is_control() {
                 if let Some((_, marker)) = records.first()
                     && !history::is_commit(marker)?
                 {
-                    ignored.remove(&header.producer_id);
+                    aborted_producers.remove(&header.producer_id);
                 }
                 continue;
             }
-            let is_ignored =
-                header.attributes.is_transactional() && ignored.contains(&header.producer_id);
+            let is_ignored = header.attributes.is_transactional()
+                && aborted_producers.contains(&header.producer_id);
             for (offset, _) in &records {
-                if history.is_for_consumers(*offset) == is_ignored {
-                    return violated(format!(
-                        "group {group}: the record at {offset} of producer {} is {} a consumer of committed transactions (aborted: {aborted:?})",
+                if history.is_visible_to_read_committed(*offset) == is_ignored {
+                    return violation(format!(
+                        "group {group}: the record at {offset} of producer {} is wrongly {} a read_committed consumer (aborted: {aborted:?})",
                         header.producer_id,
-                        if is_ignored { "lost to" } else { "shown to" }
+                        if is_ignored {
+                            "hidden from"
+                        } else {
+                            "shown to"
+                        }
                     ));
                 }
             }

@@ -1,13 +1,16 @@
+//! Tests of size limits, I/O failures, full disks and spare segments.
+
 use super::*;
 
 const GROUP: GroupId = GroupId(1);
 
-/// The largest entry's data: what a segment leaves beside its header, one block's, the record's and the context.
+/// The largest entry data: a segment minus the segment, block and record headers and the entry's
+/// context.
 const MAX_DATA: usize = SEGMENT_BYTES as usize - 4096 - 40 - 13 - 7;
 
 #[test]
-fn a_record_larger_than_a_segment_is_refused_and_writes_nothing() {
-    let disk = TwinDisk::new();
+fn oversized_record_is_rejected_without_writing() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     let ops = disk.ops();
     let error = log.append(&[entry(1, 10), entry(2, MAX_DATA + 1)]);
@@ -26,19 +29,19 @@ fn a_record_larger_than_a_segment_is_refused_and_writes_nothing() {
 }
 
 #[test]
-fn impossible_segment_sizes_are_refused() {
+fn invalid_segment_sizes_are_rejected() {
     for segment_bytes in [0, 4096, 8192 + 512, 1 << 32] {
         let mut options = options();
         options.segment_bytes = segment_bytes;
-        let opened = open_with(Arc::new(TwinDisk::new()), options);
-        let expected = Error::SegmentBytes { segment_bytes };
+        let opened = open_with(Arc::new(FakeDisk::new()), options);
+        let expected = Error::InvalidSegmentSize { segment_bytes };
         assert_eq!(opened.err(), Some(expected));
     }
 }
 
 #[test]
 fn nothing_is_written_after_a_failed_write() {
-    let disk = TwinDisk::new();
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     log.append(&[entry(1, 10)]).unwrap();
     log.sync().unwrap();
@@ -61,13 +64,13 @@ fn nothing_is_written_after_a_failed_write() {
     assert_eq!(log.release_below(1), Err(Error::Poisoned));
     assert_eq!(log.reserve(), Err(Error::Poisoned));
     assert_eq!(disk.ops(), ops);
-    let (_, replayed) = open(&disk.crash(Unsynced::Lost)).unwrap();
+    let (_, replayed) = open(&disk.crash(UnsyncedWrites::Lost)).unwrap();
     assert_eq!(records(&replayed), [entry(1, 10)]);
 }
 
 #[test]
-fn what_opening_replays_after_a_failed_sync_is_durable() {
-    let disk = TwinDisk::new();
+fn records_replayed_after_a_failed_sync_are_durable() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     log.append(&[entry(1, 1000)]).unwrap();
     log.sync().unwrap();
@@ -84,14 +87,14 @@ fn what_opening_replays_after_a_failed_sync_is_durable() {
     let disk = disk.kill();
     let (_, replayed) = open(&disk).unwrap();
     assert_eq!(records(&replayed), [entry(1, 1000), entry(2, 1000)]);
-    let (_, replayed) = open(&disk.crash(Unsynced::Lost)).unwrap();
+    let (_, replayed) = open(&disk.crash(UnsyncedWrites::Lost)).unwrap();
     assert_eq!(records(&replayed), [entry(1, 1000), entry(2, 1000)]);
 }
 
 #[test]
-fn a_full_disk_refuses_an_append_as_a_whole_and_recovers() {
-    let disk = TwinDisk::new();
-    // The active segment, its reserved successor, and one more.
+fn full_disk_rejects_an_append_atomically_and_recovers() {
+    let disk = FakeDisk::new();
+    // Space for the active segment, its preallocated successor, and one more.
     disk.set_capacity(Some(3 * SEGMENT_BYTES));
     let (mut log, _) = open(&disk).unwrap();
     let four: Vec<Record> = (1..=4).map(|i| entry(i, MAX_DATA)).collect();
@@ -108,18 +111,18 @@ fn a_full_disk_refuses_an_append_as_a_whole_and_recovers() {
     assert_eq!(log.oldest_segment(), 3);
     log.append(&four[3..]).unwrap();
     log.sync().unwrap();
-    let (_, replayed) = open(&disk.crash(Unsynced::Lost)).unwrap();
+    let (_, replayed) = open(&disk.crash(UnsyncedWrites::Lost)).unwrap();
     assert_eq!(records(&replayed), four[2..]);
 }
 
 #[test]
-fn a_full_disk_can_be_opened_and_released_from() {
-    let disk = TwinDisk::new();
+fn log_on_a_full_disk_can_open_and_release_segments() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     let three: Vec<Record> = (1..=3).map(|i| entry(i, MAX_DATA)).collect();
     log.append(&three).unwrap();
     let disk = disk.kill();
-    // Somebody else took what the spare segment held.
+    // Simulate another process taking the space of the spare segment.
     for name in names(&disk).iter().filter(|n| n.ends_with(".spare")) {
         disk.remove(name).unwrap();
     }
@@ -141,7 +144,7 @@ fn a_full_disk_can_be_opened_and_released_from() {
 
 #[test]
 fn released_segments_become_spares_and_the_rest_is_removed() {
-    let disk = TwinDisk::new();
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     for index in 1..=6 {
         log.append(&[entry(index, MAX_DATA)]).unwrap();
@@ -158,10 +161,10 @@ fn released_segments_become_spares_and_the_rest_is_removed() {
 }
 
 #[test]
-fn files_are_kept_up_to_their_bytes_while_the_disk_has_room() {
-    let disk = TwinDisk::new();
+fn spares_are_kept_up_to_the_byte_limit_while_space_is_free() {
+    let disk = FakeDisk::new();
     let options = LogOptions {
-        kept_bytes: 5 * SEGMENT_BYTES,
+        max_retained_bytes: 5 * SEGMENT_BYTES,
         ..options()
     };
     let (mut log, _) = open_with(Arc::new(disk.clone()), options).unwrap();
@@ -173,15 +176,15 @@ fn files_are_kept_up_to_their_bytes_while_the_disk_has_room() {
         names.iter().filter(|name| name.ends_with(".spare")).count()
     };
     log.release_below(7).unwrap();
-    assert_eq!(spares(), 3, "beside two segments");
+    assert_eq!(spares(), 3, "three spares in addition to two segments");
     disk.set_capacity(Some(9 * SEGMENT_BYTES));
     log.release_below(7).unwrap();
     assert_eq!(spares(), 2);
 }
 
 #[test]
-fn a_segment_that_was_cut_does_not_become_a_spare() {
-    let disk = TwinDisk::new();
+fn truncated_segment_does_not_become_a_spare() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     log.append(&[entry(1, 10)]).unwrap();
     let (mut log, _) = open(&disk.kill()).unwrap();
@@ -195,39 +198,43 @@ fn a_segment_that_was_cut_does_not_become_a_spare() {
 }
 
 #[test]
-fn a_reader_of_a_released_segment_is_told_to_look_again() {
-    let disk = TwinDisk::new();
+fn reading_a_released_segment_reports_the_release() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     let first = log.append(&[entry(1, MAX_DATA)]).unwrap()[0];
     let reader = log.reader();
     let second = log.append(&[entry(2, MAX_DATA)]).unwrap()[0];
     reader.read(first, GROUP, 1).unwrap();
     log.release_below(2).unwrap();
-    let gone = Err(Error::Gone { segment: 1 });
-    assert_eq!(reader.read(first, GROUP, 1), gone);
+    let released = Err(Error::SegmentReleased { segment: 1 });
+    assert_eq!(reader.read(first, GROUP, 1), released);
     reader.read(second, GROUP, 2).unwrap();
-    // The file is written to again, under another number.
+    // Recycle the file as a segment with another number.
     for index in 3..=5 {
         log.append(&[entry(index, MAX_DATA)]).unwrap();
     }
-    assert_eq!(reader.read(first, GROUP, 1), gone);
+    assert_eq!(reader.read(first, GROUP, 1), released);
 }
 
 #[test]
-fn other_files_in_the_directory_are_left_alone() {
-    let disk = TwinDisk::new();
+fn unrelated_files_are_not_modified() {
+    let disk = FakeDisk::new();
     disk.create("meta.properties", 10).unwrap();
     disk.create("00000000000000000000.spare", 100).unwrap();
     let (mut log, _) = open(&disk).unwrap();
     log.append(&[entry(1, 10)]).unwrap();
     assert!(names(&disk).contains(&"meta.properties".to_owned()));
     let spare = disk.contents("00000000000000000000.spare").unwrap();
-    assert_eq!(spare.len() as u64, SEGMENT_BYTES, "a cut spare is replaced");
+    assert_eq!(
+        spare.len() as u64,
+        SEGMENT_BYTES,
+        "a truncated spare is replaced"
+    );
 }
 
 #[test]
 fn segments_of_another_size_are_replayed_and_not_reused() {
-    let disk = TwinDisk::new();
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     let three: Vec<Record> = (1..=3).map(|i| entry(i, MAX_DATA)).collect();
     log.append(&three).unwrap();
@@ -244,7 +251,7 @@ fn segments_of_another_size_are_replayed_and_not_reused() {
 }
 
 #[test]
-fn a_log_can_be_read_beside_its_writer() {
+fn reader_and_writer_can_run_on_different_threads() {
     fn shared<T: Clone + Send + Sync>() {}
     fn owned<T: Send>() {}
     shared::<LogReader>();

@@ -1,12 +1,14 @@
+//! Tests of the shared log, and their common helpers.
+
 #![allow(clippy::unwrap_used)]
 
+mod corruption;
 mod crash;
-mod damage;
 mod limits;
 mod round_trip;
 
 use super::*;
-use crate::disk::{Disk, TwinDisk, Unsynced};
+use crate::disk::{Disk, FakeDisk, UnsyncedWrites};
 use bytes::Bytes;
 use raft::eraftpb::EntryType;
 use rand::rngs::SmallRng;
@@ -14,30 +16,31 @@ use rand::{Rng, SeedableRng};
 use std::convert::Infallible;
 use std::sync::Arc;
 
-/// Small, so that a test rolls often. The same salt seed throughout: correctness must not hang on its randomness.
+/// Segments are small so that tests roll often. The salt seed is fixed, because correctness must
+/// not depend on its randomness.
 const SEGMENT_BYTES: u64 = 16 * 1024;
 const SALT_SEED: u64 = 0;
 
-type Replayed = Vec<(Located, Record)>;
+type Replayed = Vec<(RecordLocation, Record)>;
 
 fn options() -> LogOptions {
     LogOptions {
         segment_bytes: SEGMENT_BYTES,
         spare_segments: 2,
-        kept_bytes: 0,
+        max_retained_bytes: 0,
     }
 }
 
 fn open_with(disk: Arc<dyn Disk>, options: LogOptions) -> Result<(SharedLog, Replayed), Error> {
     let mut replayed = Vec::new();
-    let log = SharedLog::open(disk, options, SALT_SEED, &mut |located, record| {
-        replayed.push((located, record));
+    let log = SharedLog::open(disk, options, SALT_SEED, &mut |location, record| {
+        replayed.push((location, record));
         Ok::<(), Infallible>(())
     })?;
     Ok((log, replayed))
 }
 
-fn open(disk: &TwinDisk) -> Result<(SharedLog, Replayed), Error> {
+fn open(disk: &FakeDisk) -> Result<(SharedLog, Replayed), Error> {
     open_with(Arc::new(disk.clone()), options())
 }
 
@@ -45,7 +48,7 @@ fn records(replayed: &Replayed) -> Vec<Record> {
     replayed.iter().map(|(_, record)| record.clone()).collect()
 }
 
-/// A small record between entries.
+/// Returns a hard state, as a small record to put between entries.
 fn vote(group: GroupId) -> Record {
     let state = HardState {
         term: 3,
@@ -56,7 +59,7 @@ fn vote(group: GroupId) -> Record {
     Record::HardState { group, state }
 }
 
-/// An entry told from all others by its index.
+/// Returns an entry that is identified by its index.
 fn entry(index: u64, data_len: usize) -> Record {
     let entry = Entry {
         index,
@@ -69,7 +72,7 @@ fn entry(index: u64, data_len: usize) -> Record {
     Record::Entry { group, entry }
 }
 
-/// Any record; `serial` tells it from all others.
+/// Returns a random record that is identified by `serial`.
 fn random_record(rng: &mut SmallRng, serial: u64) -> Record {
     let group = GroupId(rng.random_range(1..5));
     match rng.random_range(0..10) {
@@ -100,12 +103,12 @@ fn random_record(rng: &mut SmallRng, serial: u64) -> Record {
     }
 }
 
-fn random_bytes(rng: &mut SmallRng, below: usize) -> Bytes {
-    let mut bytes = vec![0; rng.random_range(0..below)];
+fn random_bytes(rng: &mut SmallRng, max_len: usize) -> Bytes {
+    let mut bytes = vec![0; rng.random_range(0..max_len)];
     rng.fill(&mut bytes[..]);
     Bytes::from(bytes)
 }
 
-fn names(disk: &TwinDisk) -> Vec<String> {
+fn names(disk: &FakeDisk) -> Vec<String> {
     disk.list().unwrap()
 }

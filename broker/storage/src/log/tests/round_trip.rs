@@ -1,9 +1,11 @@
+//! Tests that appended records are read and replayed unchanged.
+
 use super::*;
 use crate::disk::OsDisk;
 use proptest::test_runner::Config;
 use proptest::{prop_assert, prop_assert_eq, proptest};
 
-/// Appends random records, group after group, and returns them with their places.
+/// Appends `groups` batches of random records, and returns the records with their locations.
 fn fill(log: &mut SharedLog, rng: &mut SmallRng, groups: u64) -> Replayed {
     let mut appended = Vec::new();
     for _ in 0..groups {
@@ -34,9 +36,9 @@ proptest! {
     #![proptest_config(Config::with_cases(32))]
 
     #[test]
-    fn what_was_appended_is_replayed_and_readable(seed: u64) {
+    fn appended_records_are_replayed_and_readable(seed: u64) {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let disk = TwinDisk::new();
+        let disk = FakeDisk::new();
         let (mut log, replayed) = open(&disk).unwrap();
         prop_assert!(replayed.is_empty());
         let mut appended = fill(&mut log, &mut rng, 12);
@@ -53,7 +55,7 @@ proptest! {
 }
 
 #[test]
-fn a_real_directory_holds_what_was_synced() {
+fn records_round_trip_through_a_real_directory() {
     let dir = tempfile::tempdir().unwrap();
     let open = || open_with(Arc::new(OsDisk::open(dir.path()).unwrap()), options()).unwrap();
     let mut rng = SmallRng::seed_from_u64(1);
@@ -78,8 +80,8 @@ fn a_real_directory_holds_what_was_synced() {
 }
 
 #[test]
-fn a_run_reads_like_its_entries_one_by_one() {
-    let (mut log, _) = open(&TwinDisk::new()).unwrap();
+fn batched_read_matches_single_reads() {
+    let (mut log, _) = open(&FakeDisk::new()).unwrap();
     let mut located = Vec::new();
     for first in [1, 4, 7, 10] {
         let own: Vec<Record> = (first..first + 3).map(|i| entry(i, 1500)).collect();
@@ -89,28 +91,28 @@ fn a_run_reads_like_its_entries_one_by_one() {
     }
     assert!(log.active_segment() > 1);
     let reader = log.reader();
-    let places: Vec<(u64, Located)> = (1..).zip(located).collect();
-    let run = |places: &[(u64, Located)], wanted: usize| {
+    let entries: Vec<(u64, RecordLocation)> = (1..).zip(located).collect();
+    let run = |entries: &[(u64, RecordLocation)], limit: usize| {
         let mut found = Vec::new();
-        let read = reader.read_run(places, GroupId(1), &mut |data| {
+        let read = reader.read_entries(entries, GroupId(1), &mut |data| {
             found.push(data);
-            found.len() < wanted
+            found.len() < limit
         });
         read.map(|()| found)
     };
-    let single = |(index, located): &(u64, Located)| {
+    let single = |(index, located): &(u64, RecordLocation)| {
         let entry = reader.read(*located, GroupId(1), *index);
         entry.unwrap().data
     };
-    let singles: Vec<Bytes> = places[1..].iter().map(single).collect();
-    assert_eq!(run(&places[1..], usize::MAX).unwrap(), singles);
-    assert_eq!(run(&places[1..], 5).unwrap(), singles[..5]);
+    let singles: Vec<Bytes> = entries[1..].iter().map(single).collect();
+    assert_eq!(run(&entries[1..], usize::MAX).unwrap(), singles);
+    assert_eq!(run(&entries[1..], 5).unwrap(), singles[..5]);
     assert_eq!(run(&[], 1), Ok(Vec::new()));
 }
 
 #[test]
-fn a_read_checks_that_it_got_the_entry_it_asked_for() {
-    let (mut log, _) = open(&TwinDisk::new()).unwrap();
+fn read_verifies_group_index_and_length() {
+    let (mut log, _) = open(&FakeDisk::new()).unwrap();
     let first = entry(1, 100);
     let state = HardState::default();
     let group = GroupId(1);
@@ -134,8 +136,8 @@ fn a_read_checks_that_it_got_the_entry_it_asked_for() {
 }
 
 #[test]
-fn a_refused_record_is_named() {
-    let disk = TwinDisk::new();
+fn rejected_replay_reports_the_record_position() {
+    let disk = FakeDisk::new();
     let (mut log, _) = open(&disk).unwrap();
     let located = log.append(&[entry(1, 10), entry(2, 10)]).unwrap();
     let disk: Arc<dyn Disk> = Arc::new(disk.kill());
@@ -143,7 +145,7 @@ fn a_refused_record_is_named() {
         Record::Entry { entry, .. } if entry.index == 2 => Err("a gap"),
         _ => Ok(()),
     });
-    let expected = Error::Refused {
+    let expected = Error::ReplayRejected {
         file: "00000000000000000001.log".to_owned(),
         offset: u64::from(located[1].position.offset),
         reason: "a gap".to_owned(),

@@ -1,4 +1,4 @@
-//! Kafka's settings of a member.
+//! Kafka's settings for a consumer group member.
 
 use crate::Error;
 use crate::properties::Properties;
@@ -7,13 +7,14 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
     pub group: String,
-    /// Of a static member (KIP-345): it keeps its partitions over a restart.
+    /// Set for a static member (KIP-345), which keeps its partitions across a restart.
     pub instance_id: Option<String>,
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
-    /// The longest time between two polls, and the time that the others wait for this member when they rebalance.
+    /// The maximum time between two polls. Also the rebalance timeout: how long the group waits for
+    /// this member to rejoin.
     pub max_poll_interval: Duration,
-    /// How often positions are committed by themselves; `None` for never.
+    /// The auto-commit interval, or `None` if auto-commit is disabled.
     pub auto_commit: Option<Duration>,
 }
 
@@ -34,7 +35,7 @@ impl GroupConfig {
             && !protocol.trim().eq_ignore_ascii_case("classic")
         {
             return Err(Error::Invalid(format!(
-                "group.protocol={protocol} is not served yet: only classic is"
+                "group.protocol={protocol} is not supported yet: use classic"
             )));
         }
         if let Some(id) = properties.get("group.instance.id") {
@@ -72,18 +73,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_names_set_the_fields() {
+    fn applies_kafka_setting_names() {
         let mut config = GroupConfig::new("g");
         let text = "session.timeout.ms=6000\ngroup.instance.id=i\nenable.auto.commit=false";
         config.apply(&Properties::parse(text)).expect("settings");
         assert_eq!(config.session_timeout, Duration::from_secs(6));
         assert_eq!(config.instance_id.as_deref(), Some("i"));
         assert_eq!(config.auto_commit, None);
-        for refused in ["heartbeat.interval.ms=45000", "group.protocol=consumer"] {
-            let properties = Properties::parse(refused);
+        for invalid in ["heartbeat.interval.ms=45000", "group.protocol=consumer"] {
+            let properties = Properties::parse(invalid);
             assert!(
                 GroupConfig::new("g").apply(&properties).is_err(),
-                "{refused}"
+                "{invalid}"
             );
         }
     }

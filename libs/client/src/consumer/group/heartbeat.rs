@@ -1,7 +1,7 @@
-//! A member's reports to its coordinator, between two rebalances.
+//! The task that sends heartbeats to the group coordinator between rebalances.
 
-use super::link::Link;
-use super::{GroupConfig, Identity, Standing};
+use super::coordinator::CoordinatorConnection;
+use super::{GroupConfig, HeartbeatState, Membership};
 use crate::Error;
 use crate::admin::groups::group_id;
 use crate::wire::messages::leave_group_request::MemberIdentity;
@@ -11,88 +11,105 @@ use std::sync::Arc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing::{debug, warn};
 
-/// Reports until the member is none any more; a consumer that is not polled leaves.
+/// Sends heartbeats until the membership ends. Leaves the group if the consumer is not polled
+/// within `max.poll.interval.ms`.
 pub async fn run(
-    link: Arc<Link>,
+    coordinator: Arc<CoordinatorConnection>,
     config: GroupConfig,
-    identity: Identity,
-    standing: Arc<Standing>,
+    membership: Membership,
+    heartbeat_state: Arc<HeartbeatState>,
 ) {
     let mut ticks = interval(config.heartbeat_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut heard = Instant::now();
+    let mut last_response_at = Instant::now();
     loop {
         ticks.tick().await;
-        if standing.polled_at().elapsed() > config.max_poll_interval {
+        if heartbeat_state.polled_at().elapsed() > config.max_poll_interval {
             warn!(
-                group = link.group(),
-                "the consumer was not polled for max.poll.interval.ms and leaves its group"
+                group = coordinator.group(),
+                "the consumer was not polled within max.poll.interval.ms; leaving the group"
             );
-            let _ = leave(&link, &identity, "consumer poll timeout has expired.").await;
-            standing.lose();
+            let _ = leave(
+                &coordinator,
+                &membership,
+                "not polled within max.poll.interval.ms",
+            )
+            .await;
+            heartbeat_state.mark_lost();
             return;
         }
-        // An answer that comes later than the session's end is worth nothing.
-        let report = timeout(config.session_timeout, report(&link, &identity));
-        let error = match report.await {
+        // A response that arrives after the session has expired is useless.
+        let heartbeat = timeout(
+            config.session_timeout,
+            send_heartbeat(&coordinator, &membership),
+        );
+        let error = match heartbeat.await {
             Ok(Ok(())) => {
-                heard = Instant::now();
+                last_response_at = Instant::now();
                 continue;
             }
             Ok(Err(error)) => error,
             Err(_) => Error::TimedOut {
-                what: "a heartbeat".to_owned(),
+                operation: "heartbeat".to_owned(),
                 after: config.session_timeout,
             },
         };
-        debug!(group = link.group(), %error, "a heartbeat was not accepted");
+        debug!(group = coordinator.group(), %error, "heartbeat failed");
         match error.code() {
             Some(ErrorCode::RebalanceInProgress) => {
-                heard = Instant::now();
-                standing.must_rejoin();
+                last_response_at = Instant::now();
+                heartbeat_state.request_rejoin();
             }
             Some(ErrorCode::FencedInstanceId) => {
-                standing.fail(error);
+                heartbeat_state.fail(error);
                 return;
             }
             _ if !error.is_retriable() => {
-                standing.lose();
+                heartbeat_state.mark_lost();
                 return;
             }
-            _ => link.heed(&error).await,
+            _ => coordinator.handle_error(&error).await,
         }
-        if heard.elapsed() > config.session_timeout {
-            // The coordinator has removed it by now; the next poll asks.
-            standing.must_rejoin();
+        if last_response_at.elapsed() > config.session_timeout {
+            // The session has probably expired. Rejoin on the next poll.
+            heartbeat_state.request_rejoin();
         }
     }
 }
 
-async fn report(link: &Link, identity: &Identity) -> Result<(), Error> {
-    let connection = link.connection().await?;
-    let version = connection.version_of::<HeartbeatRequest>(i16::MAX)?;
+async fn send_heartbeat(
+    coordinator: &CoordinatorConnection,
+    membership: &Membership,
+) -> Result<(), Error> {
+    let connection = coordinator.connection().await?;
+    let version = connection.negotiated_version::<HeartbeatRequest>(i16::MAX)?;
     let mut request = HeartbeatRequest::default();
-    request.group_id = group_id(link.group());
-    request.generation_id = identity.generation;
-    request.member_id = StrBytes::from_string(identity.member_id.clone());
+    request.group_id = group_id(coordinator.group());
+    request.generation_id = membership.generation;
+    request.member_id = StrBytes::from_string(membership.member_id.clone());
     if version >= 3 {
-        let instance_id = identity.instance_id.clone();
+        let instance_id = membership.instance_id.clone();
         request.group_instance_id = instance_id.map(StrBytes::from_string);
     }
-    let response = link.send(&connection, version, &request).await?;
+    let response = coordinator.send(&connection, version, &request).await?;
     Error::check(response.error_code, None)
 }
 
-/// A static member stays: its session's end or its next start decide.
-pub async fn leave(link: &Link, identity: &Identity, reason: &str) -> Result<(), Error> {
-    if identity.instance_id.is_some() {
+/// Sends LeaveGroup. A static member does not leave: it stays until its session expires or it
+/// restarts.
+pub async fn leave(
+    coordinator: &CoordinatorConnection,
+    membership: &Membership,
+    reason: &str,
+) -> Result<(), Error> {
+    if membership.instance_id.is_some() {
         return Ok(());
     }
-    let connection = link.connection().await?;
-    let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
+    let connection = coordinator.connection().await?;
+    let version = connection.negotiated_version::<LeaveGroupRequest>(i16::MAX)?;
     let mut request = LeaveGroupRequest::default();
-    request.group_id = group_id(link.group());
-    let member_id = StrBytes::from_string(identity.member_id.clone());
+    request.group_id = group_id(coordinator.group());
+    let member_id = StrBytes::from_string(membership.member_id.clone());
     if version < 3 {
         request.member_id = member_id;
     } else {
@@ -103,6 +120,6 @@ pub async fn leave(link: &Link, identity: &Identity, reason: &str) -> Result<(),
         }
         request.members = vec![member];
     }
-    let response = link.send(&connection, version, &request).await?;
+    let response = coordinator.send(&connection, version, &request).await?;
     Error::check(response.error_code, None)
 }

@@ -1,12 +1,13 @@
-//! From no generation to one: JoinGroup, if this member leads the group the assignment, SyncGroup, and where to go on.
+//! Joining a group: JoinGroup, partition assignment if this member is the group leader, SyncGroup,
+//! and fetching committed offsets.
 
-use super::link::Link;
+use super::coordinator::CoordinatorConnection;
 use super::range::{self, Subscriber};
-use super::{GroupConfig, Identity};
+use super::{GroupConfig, Membership};
 use crate::admin::CommittedOffset;
 use crate::admin::group_offsets::fetch_offsets;
 use crate::admin::groups::group_id;
-use crate::client::Topics;
+use crate::client::TopicSelection;
 use crate::wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription, VERSION};
 use crate::wire::messages::join_group_request::JoinGroupRequestProtocol;
 use crate::wire::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -20,45 +21,46 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-/// The first version in which a member is given its id before it is waited for (KIP-394).
-const FIRST_VERSION: i16 = 4;
-const FIRST_WITH_INSTANCES: i16 = 5;
+/// The first JoinGroup version in which a new member receives its ID before joining (KIP-394).
+const MIN_JOIN_VERSION: i16 = 4;
+const MIN_STATIC_JOIN_VERSION: i16 = 5;
 
 #[derive(Debug)]
-pub struct Joining {
+pub struct JoinTask {
     pub client: Client,
-    pub link: Arc<Link>,
+    pub coordinator: Arc<CoordinatorConnection>,
     pub config: GroupConfig,
     pub topics: BTreeSet<String>,
-    /// The member's id, which it keeps from generation to generation; empty at first.
+    /// The member ID, which is kept across generations. Empty on the first join.
     pub member_id: String,
     pub reason: &'static str,
 }
 
 #[derive(Debug)]
-pub struct Joined {
-    pub identity: Identity,
-    /// With what the group has committed of each.
+pub struct JoinOutcome {
+    pub membership: Membership,
+    /// The assigned partitions, each with the group's committed offset.
     pub assignment: BTreeMap<TopicPartition, Option<CommittedOffset>>,
-    /// How many partitions the leader has given away, of each topic that a member wants; `None` when another one leads.
+    /// The partition count that the assignment used for each topic to which any member subscribes.
+    /// `None` unless this member is the group leader.
     pub counts: Option<BTreeMap<String, i32>>,
 }
 
-impl Joining {
-    /// Tries until it is in the group or cannot be.
-    pub async fn run(mut self) -> Result<Joined, Error> {
+impl JoinTask {
+    /// Retries until the member has joined or an error is not retriable.
+    pub async fn run(mut self) -> Result<JoinOutcome, Error> {
         for attempt in 0.. {
             let error = match self.attempt().await {
                 Ok(joined) => return Ok(joined),
                 Err(error) => error,
             };
-            debug!(group = self.link.group(), %error, "not in the group yet");
+            debug!(group = self.coordinator.group(), %error, "join attempt failed");
             if let Error::Connect { .. } = error {
-                warn!("{error}; trying again");
+                warn!("{error}; retrying");
             }
-            self.link.heed(&error).await;
+            self.coordinator.handle_error(&error).await;
             match error.code() {
-                // The id that the coordinator chose was taken over already.
+                // `attempt` has already stored the assigned member ID, so retry immediately.
                 Some(ErrorCode::MemberIdRequired) if attempt == 0 => continue,
                 Some(ErrorCode::MemberIdRequired) => {}
                 Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
@@ -73,17 +75,18 @@ impl Joining {
         Err(Error::Closed)
     }
 
-    async fn attempt(&mut self) -> Result<Joined, Error> {
-        let connection = self.link.connection().await?;
-        let version = connection.version_of::<JoinGroupRequest>(i16::MAX)?;
-        let needed = match self.config.instance_id {
-            Some(_) => FIRST_WITH_INSTANCES,
-            None => FIRST_VERSION,
+    async fn attempt(&mut self) -> Result<JoinOutcome, Error> {
+        let connection = self.coordinator.connection().await?;
+        let version = connection.negotiated_version::<JoinGroupRequest>(i16::MAX)?;
+        let min_version = match self.config.instance_id {
+            Some(_) => MIN_STATIC_JOIN_VERSION,
+            None => MIN_JOIN_VERSION,
         };
-        if version < needed {
-            return Err(Error::of(ErrorCode::UnsupportedVersion, None));
+        if version < min_version {
+            return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
-        // It is answered when the whole group is there: the connection knows how long that may take.
+        // The response arrives only when all members have joined. The coordinator connection's
+        // request timeout allows for that.
         let joined = connection
             .send_version(version, &self.join_request(version)?)
             .await?;
@@ -91,35 +94,35 @@ impl Joining {
             self.member_id = joined.member_id.to_string();
         }
         Error::check(joined.error_code, None)?;
-        let identity = Identity {
+        let membership = Membership {
             generation: joined.generation_id,
             member_id: self.member_id.clone(),
             instance_id: self.config.instance_id.clone(),
         };
-        let leads = joined.leader == joined.member_id;
-        let (counts, assignments) = match leads {
-            true => self.lead(&joined).await?,
+        let is_leader = joined.leader == joined.member_id;
+        let (counts, assignments) = match is_leader {
+            true => self.assign_partitions(&joined).await?,
             false => (None, Vec::new()),
         };
-        let version = connection.version_of::<SyncGroupRequest>(i16::MAX)?;
-        let request = self.sync_request(&identity, assignments, version);
+        let version = connection.negotiated_version::<SyncGroupRequest>(i16::MAX)?;
+        let request = self.sync_request(&membership, assignments, version);
         let synced = connection.send_version(version, &request).await?;
         Error::check(synced.error_code, None)?;
         let assigned = Assignment::decode(synced.assignment)?.partitions;
-        let assigned: Vec<TopicPartition> = TopicPartition::each(assigned).collect();
-        // Nobody reports for this member meanwhile.
-        let silence = self.config.session_timeout / 3;
-        let committed = timeout(silence, self.committed(&assigned)).await;
+        let assigned: Vec<TopicPartition> = TopicPartition::flatten(assigned).collect();
+        // No heartbeats are sent yet, so this must finish well within the session timeout.
+        let fetch_timeout = self.config.session_timeout / 3;
+        let committed = timeout(fetch_timeout, self.fetch_committed_offsets(&assigned)).await;
         let committed = committed.map_err(|_| Error::TimedOut {
-            what: "fetching committed offsets".to_owned(),
-            after: silence,
+            operation: "fetching committed offsets".to_owned(),
+            after: fetch_timeout,
         })??;
-        let assignment = assigned.into_iter().map(|at| {
-            let offset = committed.get(&at).cloned();
-            (at, offset)
+        let assignment = assigned.into_iter().map(|tp| {
+            let offset = committed.get(&tp).cloned();
+            (tp, offset)
         });
-        Ok(Joined {
-            identity,
+        Ok(JoinOutcome {
+            membership,
             assignment: assignment.collect(),
             counts,
         })
@@ -135,13 +138,13 @@ impl Joining {
         protocol.name = StrBytes::from_static_str(range::NAME);
         protocol.metadata = subscription.encode()?;
         let mut request = JoinGroupRequest::default();
-        request.group_id = group_id(self.link.group());
+        request.group_id = group_id(self.coordinator.group());
         request.session_timeout_ms = millis(self.config.session_timeout);
         request.rebalance_timeout_ms = millis(self.config.max_poll_interval);
         request.member_id = StrBytes::from_string(self.member_id.clone());
         request.protocol_type = StrBytes::from_static_str(PROTOCOL_TYPE);
         request.protocols = vec![protocol];
-        if version >= FIRST_WITH_INSTANCES {
+        if version >= MIN_STATIC_JOIN_VERSION {
             let instance_id = self.config.instance_id.clone();
             request.group_instance_id = instance_id.map(StrBytes::from_string);
         }
@@ -151,9 +154,10 @@ impl Joining {
         Ok(request)
     }
 
-    /// What each member gets, as this one, the leader, decides; nothing when the coordinator has kept what was (KIP-814).
+    /// Computes the assignment as group leader. Returns the partition counts and each member's
+    /// encoded assignment, or no assignments if the coordinator keeps the existing ones (KIP-814).
     #[allow(clippy::type_complexity)]
-    async fn lead(
+    async fn assign_partitions(
         &self,
         joined: &JoinGroupResponse,
     ) -> Result<(Option<BTreeMap<String, i32>>, Vec<(String, Bytes)>), Error> {
@@ -166,12 +170,12 @@ impl Joining {
                 topics: subscription.topics.into_iter().collect(),
             });
         }
-        let wanted: BTreeSet<&str> = subscribers
+        let subscribed_topics: BTreeSet<&str> = subscribers
             .iter()
             .flat_map(|member| member.topics.iter().map(String::as_str))
             .collect();
-        let wanted: Vec<&str> = wanted.into_iter().collect();
-        let counts = partition_counts(&self.client, &wanted).await?;
+        let subscribed_topics: Vec<&str> = subscribed_topics.into_iter().collect();
+        let counts = partition_counts(&self.client, &subscribed_topics).await?;
         if joined.skip_assignment {
             return Ok((Some(counts), Vec::new()));
         }
@@ -188,16 +192,16 @@ impl Joining {
 
     fn sync_request(
         &self,
-        identity: &Identity,
+        membership: &Membership,
         assignments: Vec<(String, Bytes)>,
         version: i16,
     ) -> SyncGroupRequest {
         let mut request = SyncGroupRequest::default();
-        request.group_id = group_id(self.link.group());
-        request.generation_id = identity.generation;
-        request.member_id = StrBytes::from_string(identity.member_id.clone());
+        request.group_id = group_id(self.coordinator.group());
+        request.generation_id = membership.generation;
+        request.member_id = StrBytes::from_string(membership.member_id.clone());
         if version >= 3 {
-            let instance_id = identity.instance_id.clone();
+            let instance_id = membership.instance_id.clone();
             request.group_instance_id = instance_id.map(StrBytes::from_string);
         }
         if version >= 5 {
@@ -205,16 +209,16 @@ impl Joining {
             request.protocol_name = Some(StrBytes::from_static_str(range::NAME));
         }
         let assignments = assignments.into_iter().map(|(member_id, assignment)| {
-            let mut given = SyncGroupRequestAssignment::default();
-            given.member_id = StrBytes::from_string(member_id);
-            given.assignment = assignment;
-            given
+            let mut member_assignment = SyncGroupRequestAssignment::default();
+            member_assignment.member_id = StrBytes::from_string(member_id);
+            member_assignment.assignment = assignment;
+            member_assignment
         });
         request.assignments = assignments.collect();
         request
     }
 
-    async fn committed(
+    async fn fetch_committed_offsets(
         &self,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
@@ -222,20 +226,25 @@ impl Joining {
             return Ok(BTreeMap::new());
         }
         for attempt in 0.. {
-            let connection = self.link.connection().await?;
-            let answer = fetch_offsets(&connection, self.link.group(), Some(partitions), true);
-            match answer.await {
+            let connection = self.coordinator.connection().await?;
+            let response = fetch_offsets(
+                &connection,
+                self.coordinator.group(),
+                Some(partitions),
+                true,
+            );
+            match response.await {
                 Err(error) if error.code() == Some(ErrorCode::UnstableOffsetCommit) => {
                     sleep(self.client.config().backoff(attempt)).await;
                 }
-                answered => return answered,
+                result => return result,
             }
         }
         Err(Error::Closed)
     }
 }
 
-/// Of the topics that exist.
+/// Fetches the partition count of each topic. Omits topics that do not exist.
 pub async fn partition_counts(
     client: &Client,
     topics: &[&str],
@@ -243,8 +252,8 @@ pub async fn partition_counts(
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let known = client.refresh(Topics::Named(topics), false).await?;
-    let usable = topics.iter().filter_map(|name| known.topics.get(*name));
+    let metadata = client.refresh(TopicSelection::Named(topics), false).await?;
+    let usable = topics.iter().filter_map(|name| metadata.topics.get(*name));
     let counts = usable.map(|topic| {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         (topic.name.clone(), count)

@@ -1,28 +1,32 @@
-//! A consumer that shares its topics with the other members of a group: Kafka's classic protocol, with the `range` assignor.
+//! A consumer group member, using Kafka's classic protocol with the `range` assignor.
 //!
-//! - `join`: JoinGroup, the leader's assignment (`range`), SyncGroup, and where the group had got to; a task of its own, so
-//!   that a poll may end before it does;
-//! - `heartbeat`: the task that reports between two rebalances, and tells the next poll of one through [`Standing`];
-//! - `link`: the connection that both use.
+//! - `join`: JoinGroup, assignment on the group leader, SyncGroup and fetching committed offsets.
+//!   It runs as a separate task, so that a poll can return before the join completes.
+//! - `heartbeat`: the task that sends heartbeats between rebalances, and signals a rebalance to the
+//!   next poll through [`HeartbeatState`].
+//! - `coordinator`: the connection to the group coordinator, which both tasks use.
 //!
-//! **Invariant:** what is committed was returned by a poll before the last one, or was passed over by
-//! [`GroupConsumer::seek`]. Before partitions are given up, and at the end, positions are committed if they are by themselves.
+//! **Invariant:** auto-commit covers only records that were returned before the current poll or
+//! skipped with [`GroupConsumer::seek`]. If auto-commit is enabled, positions are also committed
+//! before partitions are revoked and on close.
 
 mod config;
+mod coordinator;
 mod heartbeat;
 mod join;
-mod link;
 mod range;
 
 pub use config::GroupConfig;
 
-use super::{Consumer, ConsumerConfig, ConsumerRecord, Following, Reset, Start};
+use super::{
+    Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, StartPosition, TopicSubscription,
+};
 use crate::admin::CommittedOffset;
 use crate::admin::group_offsets::{Committer, commit_offsets};
-use crate::client::Topics;
+use crate::client::TopicSelection;
 use crate::{Client, Error, TopicPartition};
-use join::{Joined, Joining, partition_counts};
-use link::Link;
+use coordinator::CoordinatorConnection;
+use join::{JoinOutcome, JoinTask, partition_counts};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,36 +35,36 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, warn};
 
-/// How long a poll may not look at what the heartbeats have learned.
-const ATTENTION: Duration = Duration::from_millis(500);
+/// The longest that a poll blocks without checking the heartbeat state.
+const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Who the member is, in one generation of its group.
+/// Identifies this member in one generation of its group.
 #[derive(Clone, Debug)]
-pub(super) struct Identity {
+pub(super) struct Membership {
     generation: i32,
     member_id: String,
     instance_id: Option<String>,
 }
 
-/// What the heartbeats' task and the consumer tell each other.
+/// State shared between the heartbeat task and the consumer.
 #[derive(Debug)]
-pub(super) struct Standing {
-    inner: Mutex<Inner>,
+pub(super) struct HeartbeatState {
+    inner: Mutex<HeartbeatStateInner>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct HeartbeatStateInner {
     polled_at: Instant,
     must_rejoin: bool,
-    /// The coordinator does not know the member any more: what it had may be another's.
+    /// The coordinator has removed this member, so its partitions may already be reassigned.
     is_lost: bool,
     failure: Option<Error>,
 }
 
-impl Standing {
-    fn new() -> Standing {
-        Standing {
-            inner: Mutex::new(Inner {
+impl HeartbeatState {
+    fn new() -> HeartbeatState {
+        HeartbeatState {
+            inner: Mutex::new(HeartbeatStateInner {
                 polled_at: Instant::now(),
                 must_rejoin: false,
                 is_lost: false,
@@ -69,7 +73,7 @@ impl Standing {
         }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, HeartbeatStateInner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -77,11 +81,11 @@ impl Standing {
         self.inner().polled_at
     }
 
-    fn must_rejoin(&self) {
+    fn request_rejoin(&self) {
         self.inner().must_rejoin = true;
     }
 
-    fn lose(&self) {
+    fn mark_lost(&self) {
         let mut inner = self.inner();
         inner.must_rejoin = true;
         inner.is_lost = true;
@@ -97,27 +101,27 @@ pub struct GroupConsumer {
     client: Client,
     consumer: Consumer,
     config: GroupConfig,
-    reset: Reset,
-    following: Following,
-    allows_creation: bool,
-    excludes_internal: bool,
-    link: Arc<Link>,
-    standing: Arc<Standing>,
-    /// While it is a member.
-    identity: Option<Identity>,
-    /// Of the member before, for the next generation.
+    reset: OffsetReset,
+    subscription: TopicSubscription,
+    allow_auto_create: bool,
+    exclude_internal: bool,
+    coordinator: Arc<CoordinatorConnection>,
+    heartbeat_state: Arc<HeartbeatState>,
+    /// `Some` while this consumer is a member of the group.
+    membership: Option<Membership>,
+    /// The member ID from the previous generation, reused when rejoining.
     member_id: String,
     topics: BTreeSet<String>,
-    counts: Option<BTreeMap<String, i32>>,
-    looked_at: Option<Instant>,
-    /// At most one: the attempt to join. Both sets end their tasks when they are dropped.
-    joining: JoinSet<Result<Joined, Error>>,
-    /// At most one.
+    assigned_partition_counts: Option<BTreeMap<String, i32>>,
+    topics_checked_at: Option<Instant>,
+    /// The join task, if one is running. A `JoinSet` aborts its tasks when dropped.
+    joining: JoinSet<Result<JoinOutcome, Error>>,
+    /// The heartbeat task, if one is running.
     heartbeats: JoinSet<()>,
     committed_at: Instant,
-    /// What was committed last, so that it is not committed again.
+    /// The last committed offsets, used to skip redundant commits.
     committed: BTreeMap<TopicPartition, i64>,
-    reason: &'static str,
+    join_reason: &'static str,
 }
 
 impl GroupConsumer {
@@ -125,170 +129,178 @@ impl GroupConsumer {
         client: Client,
         consumer: ConsumerConfig,
         config: GroupConfig,
-        following: Following,
+        subscription: TopicSubscription,
     ) -> GroupConsumer {
-        let link = Link::new(
+        let coordinator = CoordinatorConnection::new(
             client.clone(),
             config.group.clone(),
             config.max_poll_interval,
         );
         GroupConsumer {
             reset: consumer.reset,
-            allows_creation: consumer.allow_auto_create,
-            excludes_internal: consumer.exclude_internal,
+            allow_auto_create: consumer.allow_auto_create,
+            exclude_internal: consumer.exclude_internal,
             consumer: Consumer::new(client.clone(), consumer),
             client,
             config,
-            following,
-            link: Arc::new(link),
-            standing: Arc::new(Standing::new()),
-            identity: None,
+            subscription,
+            coordinator: Arc::new(coordinator),
+            heartbeat_state: Arc::new(HeartbeatState::new()),
+            membership: None,
             member_id: String::new(),
             topics: BTreeSet::new(),
-            counts: None,
-            looked_at: None,
+            assigned_partition_counts: None,
+            topics_checked_at: None,
             joining: JoinSet::new(),
             heartbeats: JoinSet::new(),
             committed_at: Instant::now(),
             committed: BTreeMap::new(),
-            reason: "need to join the group",
+            join_reason: "need to join the group",
         }
     }
 
-    /// Whether it is in the group now, with or without partitions.
+    /// Returns whether this consumer is currently a group member, with or without partitions.
     pub fn is_member(&self) -> bool {
-        self.identity.is_some()
+        self.membership.is_some()
     }
 
-    /// The partitions that are this member's now.
+    /// Returns the partitions currently assigned to this member.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.consumer.positions().map(|(at, _)| at)
+        self.consumer.positions().map(|(tp, _)| tp)
     }
 
-    /// Goes on elsewhere in a partition of its own.
+    /// Sets the position of an assigned partition.
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) {
         self.consumer.seek(partition, offset);
     }
 
-    /// Records of this member's partitions; joins the group first, and again when it changes. None when `wait` passed without
-    /// any, or half a second: the others must not wait that long for this member. What earlier polls returned counts as done.
+    /// Returns records from the assigned partitions, joining or rejoining the group as needed.
+    ///
+    /// Returns no records if `wait` elapses first. The wait for records is also capped at half a
+    /// second, so that this member does not hold up a rebalance. Records returned by earlier polls
+    /// count as processed and may be committed.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        let until = Instant::now() + wait;
+        let deadline = Instant::now() + wait;
         let failure = {
-            let mut inner = self.standing.inner();
+            let mut inner = self.heartbeat_state.inner();
             inner.polled_at = Instant::now();
             inner.failure.clone()
         };
         if let Some(error) = failure {
-            self.give_up_partitions();
+            self.revoke_partitions();
             return Err(error);
         }
-        match timeout_at(until, self.look_at_topics()).await {
+        match timeout_at(deadline, self.check_topics()).await {
             Ok(Ok(())) | Err(_) => {}
             Ok(Err(error)) if error.is_retriable() => {
-                warn!("{error}; trying again");
+                warn!("{error}; retrying");
                 let pause = self.client.config().retry_backoff_max;
-                sleep_until(until.min(Instant::now() + pause)).await;
+                sleep_until(deadline.min(Instant::now() + pause)).await;
             }
             Ok(Err(error)) => return Err(error),
         }
         self.commit_if_due().await?;
-        if self.standing.inner().must_rejoin {
+        if self.heartbeat_state.inner().must_rejoin {
             self.leave_generation().await;
         }
-        if self.identity.is_none() && !self.join(until).await? {
+        if self.membership.is_none() && !self.join(deadline).await? {
             return Ok(Vec::new());
         }
         if self.consumer.positions().next().is_none() {
-            // Nothing to fetch: the next heartbeat may change that.
-            sleep_until(until.min(Instant::now() + ATTENTION)).await;
+            // No partitions are assigned. The next heartbeat may announce a rebalance.
+            sleep_until(deadline.min(Instant::now() + HEARTBEAT_CHECK_INTERVAL)).await;
             return Ok(Vec::new());
         }
-        let left = until.saturating_duration_since(Instant::now());
-        self.consumer.poll(left.min(ATTENTION)).await
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        self.consumer
+            .poll(remaining.min(HEARTBEAT_CHECK_INTERVAL))
+            .await
     }
 
-    /// Commits what polls have returned.
+    /// Commits the offsets of all records that `poll` has returned.
     pub async fn commit(&mut self) -> Result<(), Error> {
-        let Some(identity) = self.identity.clone() else {
+        let Some(membership) = self.membership.clone() else {
             return Ok(());
         };
-        let positions = self.consumer.consumed();
-        let news: BTreeMap<TopicPartition, CommittedOffset> = positions
+        let positions = self.consumer.consumed_offsets();
+        let uncommitted: BTreeMap<TopicPartition, CommittedOffset> = positions
             .iter()
-            .filter(|(at, offset)| self.committed.get(*at) != Some(*offset))
-            .map(|(at, &offset)| (at.clone(), CommittedOffset::at(offset)))
+            .filter(|(tp, offset)| self.committed.get(*tp) != Some(*offset))
+            .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)))
             .collect();
-        if news.is_empty() {
+        if uncommitted.is_empty() {
             return Ok(());
         }
         let committer = Committer {
-            generation: identity.generation,
-            member_id: identity.member_id,
-            instance_id: identity.instance_id,
+            generation: membership.generation,
+            member_id: membership.member_id,
+            instance_id: membership.instance_id,
         };
-        let link = Arc::clone(&self.link);
-        let done = link
-            .within(async {
-                let connection = link.connection().await?;
-                commit_offsets(&connection, link.group(), &committer, &news).await
+        let coordinator = Arc::clone(&self.coordinator);
+        let result = coordinator
+            .with_request_timeout(async {
+                let connection = coordinator.connection().await?;
+                commit_offsets(&connection, coordinator.group(), &committer, &uncommitted).await
             })
             .await;
-        let results = match done {
+        let results = match result {
             Ok(results) => results,
             Err(error) => {
-                link.heed(&error).await;
+                coordinator.handle_error(&error).await;
                 return Err(error);
             }
         };
-        for (at, result) in results {
+        for (tp, result) in results {
             if let Err(error) = result {
                 match error.code() {
-                    Some(ErrorCode::RebalanceInProgress) => self.standing.must_rejoin(),
+                    Some(ErrorCode::RebalanceInProgress) => self.heartbeat_state.request_rejoin(),
                     Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
-                        self.standing.lose();
+                        self.heartbeat_state.mark_lost();
                     }
-                    Some(ErrorCode::FencedInstanceId) => self.standing.fail(error.clone()),
+                    Some(ErrorCode::FencedInstanceId) => self.heartbeat_state.fail(error.clone()),
                     _ => {}
                 }
                 return Err(error);
             }
-            if let Some(&offset) = positions.get(&at) {
-                self.committed.insert(at, offset);
+            if let Some(&offset) = positions.get(&tp) {
+                self.committed.insert(tp, offset);
             }
         }
         Ok(())
     }
 
-    /// Commits, if that happens by itself, and leaves the group. It takes no longer than one request may.
+    /// Commits if auto-commit is enabled, and leaves the group. Takes at most one request timeout.
     pub async fn close(mut self) -> Result<(), Error> {
         let after = self.client.config().request_timeout;
         let closing = async {
             let committed = match self.config.auto_commit {
-                Some(_) if !self.standing.inner().is_lost => self.commit_at_last().await,
+                Some(_) if !self.heartbeat_state.inner().is_lost => {
+                    self.commit_with_retries().await
+                }
                 _ => Ok(()),
             };
             self.heartbeats.shutdown().await;
             if self.joining.is_empty() {
-                if let Some(identity) = self.identity.take() {
-                    heartbeat::leave(&self.link, &identity, "the consumer is being closed").await?;
+                if let Some(membership) = self.membership.take() {
+                    heartbeat::leave(&self.coordinator, &membership, "consumer closed").await?;
                 }
             } else {
-                // What it asked last may be unanswered for long; its session's end tells the others.
+                // A JoinGroup may block the connection for a long time, so skip LeaveGroup. The
+                // coordinator removes this member when its session expires.
                 self.joining.shutdown().await;
             }
             committed
         };
         timeout(after, closing).await.unwrap_or_else(|_| {
             Err(Error::TimedOut {
-                what: "leaving the group".to_owned(),
+                operation: "leaving the group".to_owned(),
                 after,
             })
         })
     }
 
-    /// Again while the coordinator cannot be reached, as long as its caller waits.
-    async fn commit_at_last(&mut self) -> Result<(), Error> {
+    /// Commits, retrying while the coordinator is unavailable. The caller enforces the timeout.
+    async fn commit_with_retries(&mut self) -> Result<(), Error> {
         for attempt in 0.. {
             match self.commit().await {
                 Err(error)
@@ -297,7 +309,7 @@ impl GroupConsumer {
                 {
                     sleep(self.client.config().backoff(attempt)).await;
                 }
-                done => return done,
+                result => return result,
             }
         }
         Ok(())
@@ -307,164 +319,174 @@ impl GroupConsumer {
         let Some(interval) = self.config.auto_commit else {
             return Ok(());
         };
-        if self.identity.is_none() || self.committed_at.elapsed() < interval {
+        if self.membership.is_none() || self.committed_at.elapsed() < interval {
             return Ok(());
         }
         self.committed_at = Instant::now();
-        self.commit_by_itself().await;
+        self.auto_commit().await;
         Ok(())
     }
 
-    /// What cannot be committed now is committed later, or consumed again: at least once.
-    async fn commit_by_itself(&mut self) {
+    /// Commits and only logs a failure. The offsets are then committed later or the records are
+    /// consumed again, which preserves at-least-once delivery.
+    async fn auto_commit(&mut self) {
         if let Err(error) = self.commit().await {
-            warn!(group = self.link.group(), "cannot commit: {error}");
+            warn!(
+                group = self.coordinator.group(),
+                "cannot commit offsets: {error}"
+            );
         }
     }
 
-    /// The eager protocol: all partitions are given up before the group is joined again.
+    /// Revokes all partitions before rejoining, as the eager rebalance protocol requires.
     async fn leave_generation(&mut self) {
-        let is_lost = self.standing.inner().is_lost;
+        let is_lost = self.heartbeat_state.inner().is_lost;
         if self.config.auto_commit.is_some() && !is_lost {
-            self.commit_by_itself().await;
+            self.auto_commit().await;
         }
         self.heartbeats.abort_all();
-        if let Some(identity) = self.identity.take() {
+        if let Some(membership) = self.membership.take() {
             self.member_id = match is_lost {
                 true => String::new(),
-                false => identity.member_id,
+                false => membership.member_id,
             };
-            self.reason = match is_lost {
+            self.join_reason = match is_lost {
                 true => "the member was removed from the group",
-                false => "group is already rebalancing",
+                false => "the coordinator started a rebalance",
             };
         }
-        self.give_up_partitions();
+        self.revoke_partitions();
     }
 
-    fn give_up_partitions(&mut self) {
+    fn revoke_partitions(&mut self) {
         self.consumer.assign([]);
         self.committed.clear();
     }
 
-    /// Whether it is a member now.
-    async fn join(&mut self, until: Instant) -> Result<bool, Error> {
-        if self.topics.is_empty() && self.looked_at.is_none() {
+    /// Starts or continues joining the group. Returns whether the join completed in time.
+    async fn join(&mut self, deadline: Instant) -> Result<bool, Error> {
+        if self.topics.is_empty() && self.topics_checked_at.is_none() {
             return Ok(false);
         }
         if self.joining.is_empty() {
             self.heartbeats.shutdown().await;
-            let joining = Joining {
+            let joining = JoinTask {
                 client: self.client.clone(),
-                link: Arc::clone(&self.link),
+                coordinator: Arc::clone(&self.coordinator),
                 config: self.config.clone(),
                 topics: self.topics.clone(),
                 member_id: std::mem::take(&mut self.member_id),
-                reason: self.reason,
+                reason: self.join_reason,
             };
             self.joining.spawn(joining.run());
         }
-        let joined = match timeout_at(until, self.joining.join_next()).await {
+        let joined = match timeout_at(deadline, self.joining.join_next()).await {
             Err(_) | Ok(None) => return Ok(false),
             Ok(Some(Ok(joined))) => joined?,
             Ok(Some(Err(error))) => {
-                return Err(Error::Invalid(format!("joining the group ended: {error}")));
+                return Err(Error::Invalid(format!(
+                    "the task joining the group failed: {error}"
+                )));
             }
         };
-        self.take(joined)?;
+        self.handle_joined(joined)?;
         Ok(true)
     }
 
-    fn take(&mut self, joined: Joined) -> Result<(), Error> {
+    fn handle_joined(&mut self, joined: JoinOutcome) -> Result<(), Error> {
         debug!(
-            group = self.link.group(),
-            generation = joined.identity.generation,
+            group = self.coordinator.group(),
+            generation = joined.membership.generation,
             partitions = joined.assignment.len(),
             "joined the group"
         );
         let mut starts = Vec::new();
         self.committed.clear();
-        for (at, committed) in joined.assignment {
+        for (tp, committed) in joined.assignment {
             let start = match (committed, self.reset) {
                 (Some(committed), _) => {
-                    self.committed.insert(at.clone(), committed.offset);
-                    Start::Offset(committed.offset)
+                    self.committed.insert(tp.clone(), committed.offset);
+                    StartPosition::Offset(committed.offset)
                 }
-                (None, Reset::Earliest) => Start::Earliest,
-                (None, Reset::Latest) => Start::Latest,
-                (None, Reset::None) => {
+                (None, OffsetReset::Earliest) => StartPosition::Earliest,
+                (None, OffsetReset::Latest) => StartPosition::Latest,
+                (None, OffsetReset::None) => {
                     return Err(Error::Invalid(format!(
-                        "the group has no offset of {at}, and auto.offset.reset=none"
+                        "the group has no committed offset for {tp}, and auto.offset.reset=none"
                     )));
                 }
             };
-            starts.push((at, start));
+            starts.push((tp, start));
         }
         self.consumer.assign(starts);
-        self.counts = joined.counts;
+        self.assigned_partition_counts = joined.counts;
         self.committed_at = Instant::now();
-        self.standing = Arc::new(Standing::new());
-        let reporting = heartbeat::run(
-            Arc::clone(&self.link),
+        self.heartbeat_state = Arc::new(HeartbeatState::new());
+        let heartbeat_task = heartbeat::run(
+            Arc::clone(&self.coordinator),
             self.config.clone(),
-            joined.identity.clone(),
-            Arc::clone(&self.standing),
+            joined.membership.clone(),
+            Arc::clone(&self.heartbeat_state),
         );
-        self.heartbeats.spawn(reporting);
-        self.identity = Some(joined.identity);
+        self.heartbeats.spawn(heartbeat_task);
+        self.membership = Some(joined.membership);
         Ok(())
     }
 
-    /// Which topics are subscribed to, and for the leader how many partitions those of all members have: when that changes,
-    /// the group is joined again.
-    async fn look_at_topics(&mut self) -> Result<(), Error> {
+    /// Refreshes the set of subscribed topics and, on the group leader, the partition counts of all
+    /// members' topics. Triggers a rejoin if either has changed.
+    async fn check_topics(&mut self) -> Result<(), Error> {
         let max_age = self.client.config().metadata_max_age;
-        if self.looked_at.is_some_and(|at| at.elapsed() < max_age) {
+        if self
+            .topics_checked_at
+            .is_some_and(|at| at.elapsed() < max_age)
+        {
             return Ok(());
         }
-        let mut is_whole = true;
-        let topics: BTreeSet<String> = match &self.following {
-            Following::Nothing => BTreeSet::new(),
-            Following::Named(names) => {
-                let asked: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mut all_topics_exist = true;
+        let topics: BTreeSet<String> = match &self.subscription {
+            TopicSubscription::Manual => BTreeSet::new(),
+            TopicSubscription::Named(names) => {
+                let requested: Vec<&str> = names.iter().map(String::as_str).collect();
                 self.client
-                    .refresh(Topics::Named(&asked), self.allows_creation)
+                    .refresh(TopicSelection::Named(&requested), self.allow_auto_create)
                     .await?;
-                for name in &asked {
+                for name in &requested {
                     match self.client.last_topic_error(name) {
                         Some(error) if !error.is_retriable() => return Err(error),
-                        Some(_) => is_whole = false,
+                        Some(_) => all_topics_exist = false,
                         None => {}
                     }
                 }
                 names.iter().cloned().collect()
             }
-            Following::Matching(matches) => {
-                let metadata = self.client.refresh(Topics::All, false).await?;
-                let shown = metadata
+            TopicSubscription::Matching(matches) => {
+                let metadata = self.client.refresh(TopicSelection::All, false).await?;
+                let visible = metadata
                     .topics
                     .values()
-                    .filter(|topic| !topic.is_internal || !self.excludes_internal);
-                let names = shown.map(|topic| topic.name.clone());
+                    .filter(|topic| !topic.is_internal || !self.exclude_internal);
+                let names = visible.map(|topic| topic.name.clone());
                 names.filter(|name| matches(name)).collect()
             }
         };
-        let mut has_changed = self.identity.is_some() && topics != self.topics;
-        if let Some(counts) = &self.counts {
-            let wanted: Vec<&str> = counts
+        let mut has_changed = self.membership.is_some() && topics != self.topics;
+        if let Some(assigned_partition_counts) = &self.assigned_partition_counts {
+            let group_topics: Vec<&str> = assigned_partition_counts
                 .keys()
                 .map(String::as_str)
                 .chain(topics.iter().map(String::as_str))
                 .collect();
-            has_changed |= partition_counts(&self.client, &wanted).await? != *counts;
+            has_changed |=
+                partition_counts(&self.client, &group_topics).await? != *assigned_partition_counts;
         }
         self.topics = topics;
         if has_changed {
-            self.standing.must_rejoin();
+            self.heartbeat_state.request_rejoin();
         }
-        // A topic that is being made is looked for again soon.
+        // If a topic is still being created, check again soon.
         let soon = self.client.config().retry_backoff_max;
-        self.looked_at = match is_whole {
+        self.topics_checked_at = match all_topics_exist {
             true => Some(Instant::now()),
             false => (Instant::now() + soon).checked_sub(max_age),
         };

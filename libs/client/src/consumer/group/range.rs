@@ -1,5 +1,7 @@
-//! The assignor that Java calls `range`: of each topic, whoever subscribed to it gets consecutive partitions, and the first
-//! ones get one more where they do not divide. Pure.
+//! The `range` assignor, compatible with the Java client's.
+//!
+//! For each topic, every subscriber gets a contiguous range of partitions. If the partitions do not
+//! divide evenly, the first subscribers get one more each.
 
 use crate::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +16,8 @@ pub struct Subscriber {
     pub topics: BTreeSet<String>,
 }
 
-/// Each member's partitions; members are ordered by instance, those without one after the others, by their ids.
+/// Returns each member's partitions. Static members come first, ordered by instance ID, followed by
+/// the others, ordered by member ID.
 pub fn assign(
     subscribers: &[Subscriber],
     partitions: &BTreeMap<String, i32>,
@@ -27,27 +30,27 @@ pub fn assign(
             &member.member_id,
         )
     });
-    let each = members.iter().map(|member| member.member_id.clone());
+    let member_ids = members.iter().map(|member| member.member_id.clone());
     let mut assigned: BTreeMap<String, Vec<TopicPartition>> =
-        each.map(|id| (id, Vec::new())).collect();
+        member_ids.map(|id| (id, Vec::new())).collect();
     for (topic, &count) in partitions {
         let name: Arc<str> = Arc::from(topic.as_str());
         let subscribed: Vec<&&Subscriber> = members
             .iter()
             .filter(|member| member.topics.contains(topic))
             .collect();
-        let Ok(among) = i32::try_from(subscribed.len()) else {
+        let Ok(subscriber_count) = i32::try_from(subscribed.len()) else {
             continue;
         };
-        if among == 0 {
+        if subscriber_count == 0 {
             continue;
         }
         let mut next = 0;
-        for (member, at) in subscribed.iter().zip(0..) {
-            let share = count / among + i32::from(at < count % among);
-            if let Some(own) = assigned.get_mut(&member.member_id) {
+        for (member, index) in subscribed.iter().zip(0..) {
+            let share = count / subscriber_count + i32::from(index < count % subscriber_count);
+            if let Some(member_partitions) = assigned.get_mut(&member.member_id) {
                 let ids = next..next + share;
-                own.extend(ids.map(|id| TopicPartition::new(Arc::clone(&name), id)));
+                member_partitions.extend(ids.map(|id| TopicPartition::new(Arc::clone(&name), id)));
             }
             next += share;
         }
@@ -68,7 +71,7 @@ mod tests {
         }
     }
 
-    fn shown(assigned: &BTreeMap<String, Vec<TopicPartition>>) -> Vec<String> {
+    fn format_assignment(assigned: &BTreeMap<String, Vec<TopicPartition>>) -> Vec<String> {
         let members = assigned.iter().map(|(member, partitions)| {
             let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
             format!("{member}: {}", partitions.join(" "))
@@ -76,37 +79,37 @@ mod tests {
         members.collect()
     }
 
-    /// What Java's leader gave to the same members of the same topics.
+    /// The expected assignment is the one that a Java group leader computed for the same input.
     #[test]
-    fn static_members_come_first_and_the_first_get_more() {
+    fn static_members_sort_first_and_first_members_get_the_remainder() {
         let members = [
             subscriber("console", None, &["t1", "t2"]),
             subscriber("inst-1-x", Some("inst-1"), &["t1"]),
         ];
         let partitions = BTreeMap::from([("t1".to_owned(), 3), ("t2".to_owned(), 1)]);
         assert_eq!(
-            shown(&assign(&members, &partitions)),
+            format_assignment(&assign(&members, &partitions)),
             ["console: t1-2 t2-0", "inst-1-x: t1-0 t1-1"]
         );
     }
 
     #[test]
-    fn whoever_is_too_many_gets_nothing() {
+    fn surplus_members_get_no_partitions() {
         let members = ["a", "b", "c"].map(|id| subscriber(id, None, &["t"]));
         let partitions = BTreeMap::from([("t".to_owned(), 2)]);
         assert_eq!(
-            shown(&assign(&members, &partitions)),
+            format_assignment(&assign(&members, &partitions)),
             ["a: t-0", "b: t-1", "c: "]
         );
     }
 
     proptest! {
         #[test]
-        fn every_partition_that_is_wanted_has_one_owner(
-            wants in proptest::collection::vec(proptest::collection::btree_set("[a-d]", 0..4), 0..6),
+        fn every_subscribed_partition_has_exactly_one_owner(
+            subscriptions in proptest::collection::vec(proptest::collection::btree_set("[a-d]", 0..4), 0..6),
             counts in proptest::collection::btree_map("[a-d]", 0..9i32, 0..4),
         ) {
-            let members: Vec<Subscriber> = wants
+            let members: Vec<Subscriber> = subscriptions
                 .into_iter()
                 .zip(0..)
                 .map(|(topics, id)| Subscriber { member_id: format!("m{id}"), instance_id: None, topics })

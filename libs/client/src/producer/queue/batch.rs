@@ -1,6 +1,6 @@
-//! A batch that waits or is in flight, and what records take in it.
+//! A queued or in-flight batch, and record size estimation.
 
-use crate::producer::{Outcome, ProducerRecord};
+use crate::producer::{BatchOutcome, ProducerRecord};
 use bytes::Bytes;
 use millrace_wire::batch::HEADER_BYTES;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
@@ -8,10 +8,10 @@ use millrace_wire::record::Record;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// More than the fields of a record with small deltas and lengths cost.
+/// An upper bound on a record's encoding overhead, assuming small deltas and lengths.
 const RECORD_OVERHEAD_BYTES: usize = 21;
 
-/// What a record may take in a batch.
+/// Returns an upper bound on a record's encoded size in a batch.
 pub fn record_bytes(record: &ProducerRecord) -> usize {
     let headers = record.headers.iter();
     let headers: usize = headers
@@ -30,21 +30,26 @@ pub enum Payload {
 #[derive(Debug)]
 pub(super) struct QueuedBatch {
     pub key: u64,
-    /// Gone while it is in flight.
+    /// `None` while the batch is in flight.
     pub payload: Option<Payload>,
     pub record_count: u32,
     pub size_bytes: usize,
     pub created: Instant,
-    /// Takes no more records.
+    /// Whether the batch is closed to further records.
     pub is_full: bool,
     pub attempts: u32,
     pub retry_at: Option<Instant>,
     pub sequence: Option<i32>,
-    pub outcome: Arc<Outcome>,
+    pub outcome: Arc<BatchOutcome>,
 }
 
 impl QueuedBatch {
-    pub fn new(key: u64, now: Instant, outcome: Outcome, expected_bytes: usize) -> QueuedBatch {
+    pub fn new(
+        key: u64,
+        now: Instant,
+        outcome: BatchOutcome,
+        expected_bytes: usize,
+    ) -> QueuedBatch {
         let mut records = BatchBuilder::new(BatchSettings::default());
         records.reserve(expected_bytes.saturating_sub(HEADER_BYTES));
         QueuedBatch {
@@ -65,11 +70,11 @@ impl QueuedBatch {
         self.payload.is_none()
     }
 
-    pub fn takes(&self, size_bytes: usize, batch_bytes: usize) -> bool {
+    pub fn has_space_for(&self, size_bytes: usize, batch_bytes: usize) -> bool {
         !self.is_full && !self.is_in_flight() && self.size_bytes + size_bytes <= batch_bytes
     }
 
-    /// Returns the record's index.
+    /// Appends a record and returns its index in the batch.
     pub fn push(
         &mut self,
         timestamp_ms: i64,

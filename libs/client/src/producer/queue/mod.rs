@@ -1,22 +1,26 @@
-//! One partition's batches, oldest first. No clock, no socket: what may be sent, and what an answer means, is decided here.
+//! One partition's queue of batches, oldest first. A pure state machine that decides what can be
+//! sent and how to handle each response.
 //!
-//! Batches carry sequences in the order in which they were first sent. A batch that must be sent again is sent again only when
-//! it is the oldest, and nothing new is sent before it: so the broker never sees a later sequence accepted before an earlier
-//! one was, and what arrives out of order because of a failure is refused by the broker and comes back here.
+//! Batches get sequence numbers in the order in which they are first sent. A failed batch is resent
+//! only once it is the oldest, and no new batch is sent before it. The broker therefore never
+//! accepts a later sequence before an earlier one. A batch that arrives out of order because of a
+//! failure is rejected by the broker and retried here.
 //!
-//! [`batch`]: what waits; [`sequences`]: its numbers; [`settle`]: what becomes of it.
+//! - [`batch`]: a queued batch.
+//! - [`sequences`]: producer epochs and sequence numbers.
+//! - [`completion`]: handling of responses, retries and expiry.
 
 mod batch;
+mod completion;
 mod sequences;
-mod settle;
 #[cfg(test)]
 mod tests;
 
 pub use batch::{Payload, record_bytes};
-pub use sequences::Identity;
-pub use settle::{Patience, Settled};
+pub use completion::{Completion, RetryLimits};
+pub use sequences::ProducerIdentity;
 
-use super::Outcome;
+use super::BatchOutcome;
 use crate::TopicPartition;
 use batch::QueuedBatch;
 use millrace_wire::record::Record;
@@ -27,18 +31,18 @@ use std::time::{Duration, Instant};
 
 /// A batch to be sent.
 #[derive(Debug)]
-pub struct Sending {
+pub struct OutgoingBatch {
     pub key: u64,
     pub payload: Payload,
-    /// `None` without idempotence.
-    pub identity: Option<(Identity, i32)>,
+    /// The producer ID and epoch with the base sequence. `None` without idempotence.
+    pub identity: Option<(ProducerIdentity, i32)>,
     pub size_bytes: usize,
 }
 
-pub struct Pushed {
-    pub outcome: Arc<Outcome>,
+pub struct PushResult {
+    pub outcome: Arc<BatchOutcome>,
     pub index: u32,
-    /// The sender must look again.
+    /// Whether the sender must be woken.
     pub wake: bool,
 }
 
@@ -48,8 +52,8 @@ pub enum Readiness {
         since: Instant,
     },
     At(Instant),
-    /// Nothing to send, or not before an answer.
-    Nothing,
+    /// There is nothing to send, or nothing until a response arrives.
+    NotReady,
 }
 
 #[derive(Debug)]
@@ -77,34 +81,34 @@ impl PartitionQueue {
         size_bytes: usize,
         batch_bytes: usize,
         now: Instant,
-    ) -> Pushed {
-        let takes = |batch: &QueuedBatch| batch.takes(size_bytes, batch_bytes);
+    ) -> PushResult {
+        let has_space = |batch: &QueuedBatch| batch.has_space_for(size_bytes, batch_bytes);
         if let Some(last) = self.batches.back_mut()
-            && !takes(last)
+            && !has_space(last)
         {
             last.is_full = true;
         }
-        let is_new = !self.batches.back().is_some_and(takes);
+        let is_new = !self.batches.back().is_some_and(has_space);
         if is_new {
-            // About as large as the one before, instead of being copied as it grows.
+            // Preallocate the size of the previous batch, to avoid copying as the buffer grows.
             let expected_bytes = self
                 .batches
                 .back()
                 .map_or(0, |last| last.size_bytes.min(batch_bytes));
-            let outcome = Outcome::new(self.partition.clone());
+            let outcome = BatchOutcome::new(self.partition.clone());
             let batch = QueuedBatch::new(self.next_key, now, outcome, expected_bytes);
             self.batches.push_back(batch);
             self.next_key += 1;
         }
-        let at = self.batches.len() - 1;
-        // One that was full before still waits: nothing can be sent now that could not before.
-        let is_behind = at >= 2 && !self.batches[at - 2].is_in_flight();
-        let batch = &mut self.batches[at];
+        let position = self.batches.len() - 1;
+        // If an earlier full batch is still unsent, this push makes nothing new sendable.
+        let has_backlog = position >= 2 && !self.batches[position - 2].is_in_flight();
+        let batch = &mut self.batches[position];
         let index = batch.push(timestamp_ms, record, size_bytes, batch_bytes);
-        Pushed {
+        PushResult {
             outcome: Arc::clone(&batch.outcome),
             index,
-            wake: (is_new || batch.is_full) && !is_behind,
+            wake: (is_new || batch.is_full) && !has_backlog,
         }
     }
 
@@ -112,18 +116,18 @@ impl PartitionQueue {
         self.batches.is_empty()
     }
 
-    pub fn outcomes(&self) -> impl Iterator<Item = Arc<Outcome>> + '_ {
+    pub fn outcomes(&self) -> impl Iterator<Item = Arc<BatchOutcome>> + '_ {
         self.batches.iter().map(|batch| Arc::clone(&batch.outcome))
     }
 
     pub fn readiness(&self, now: Instant, linger: Duration, is_flushing: bool) -> Readiness {
-        let Some(at) = self.batches.iter().position(|batch| !batch.is_in_flight()) else {
-            return Readiness::Nothing;
+        let Some(position) = self.batches.iter().position(|batch| !batch.is_in_flight()) else {
+            return Readiness::NotReady;
         };
-        let batch = &self.batches[at];
-        let must_be_oldest = batch.attempts > 0 || self.sequences.must_go_alone();
-        if must_be_oldest && at > 0 {
-            return Readiness::Nothing;
+        let batch = &self.batches[position];
+        let must_be_oldest = batch.attempts > 0 || self.sequences.requires_single_in_flight();
+        if must_be_oldest && position > 0 {
+            return Readiness::NotReady;
         }
         let due = match batch.retry_at {
             Some(retry_at) => retry_at,
@@ -138,29 +142,32 @@ impl PartitionQueue {
         }
     }
 
-    /// Whether the next epoch would be none: a new producer id is needed.
-    pub fn exhausts(&self, identity: Identity) -> bool {
-        self.sequences.exhausts(identity)
+    /// Returns whether the epoch would overflow, so that a new producer ID is needed.
+    pub fn is_epoch_exhausted(&self, identity: ProducerIdentity) -> bool {
+        self.sequences.is_epoch_exhausted(identity)
     }
 
-    /// The batch that [`PartitionQueue::readiness`] spoke of.
-    pub fn take(&mut self, identity: Option<Identity>) -> Option<Sending> {
-        let at = self
+    /// Takes the batch that [`PartitionQueue::readiness`] reported as ready, marking it in flight.
+    pub fn take(&mut self, identity: Option<ProducerIdentity>) -> Option<OutgoingBatch> {
+        let position = self
             .batches
             .iter()
             .position(|batch| !batch.is_in_flight())?;
-        if identity.is_some_and(|identity| self.sequences.begin(identity, at == 0)) {
+        if identity
+            .is_some_and(|identity| self.sequences.restart_if_needed(identity, position == 0))
+        {
             for batch in &mut self.batches {
                 batch.sequence = None;
             }
         }
-        let batch = &mut self.batches[at];
+        let batch = &mut self.batches[position];
         let payload = batch.payload.take()?;
-        // What is sent is fixed, also for another try: a record that came to it now would be acknowledged and never sent.
+        // Close the batch, also for retries. A record appended now would be acknowledged without
+        // ever being sent.
         batch.is_full = true;
-        let (given, records) = (&mut batch.sequence, batch.record_count);
-        let identity = self.sequences.assign(given, records);
-        Some(Sending {
+        let (sequence, records) = (&mut batch.sequence, batch.record_count);
+        let identity = self.sequences.assign(sequence, records);
+        Some(OutgoingBatch {
             key: batch.key,
             payload,
             identity,

@@ -1,57 +1,66 @@
-//! The sequences of one partition: which number a batch carries, and when numbering begins anew.
+//! Sequence numbers for one partition: assigning them to batches, and restarting them in a new
+//! epoch.
 
-/// A producer's id and epoch, as the broker gave them; the epoch then goes its own way in each partition (KIP-360).
+/// A producer ID and epoch. The broker assigns the initial values, and each partition then bumps
+/// its epoch independently (KIP-360).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct ProducerIdentity {
     pub producer_id: i64,
     pub epoch: i16,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
-    identity: Option<Identity>,
+    identity: Option<ProducerIdentity>,
     next: i32,
-    /// A sequence was lost or its fate is unknown: what follows needs another epoch, once nothing is in flight.
-    needs_epoch: bool,
-    /// The broker has accepted a batch of this identity: it checks the sequences of those that follow.
-    is_known: bool,
+    /// A sequenced batch failed or has an unknown outcome. The epoch must be bumped once nothing is
+    /// in flight.
+    needs_epoch_bump: bool,
+    /// The broker has accepted a batch with this ID and epoch, and so checks the sequences of later
+    /// batches.
+    is_established: bool,
 }
 
 impl Sequences {
-    /// Whether nothing may be sent beside what is in flight.
-    pub fn must_go_alone(&self) -> bool {
-        self.needs_epoch || (self.identity.is_some() && !self.is_known)
+    /// Returns whether at most one batch may be in flight.
+    pub fn requires_single_in_flight(&self) -> bool {
+        self.needs_epoch_bump || (self.identity.is_some() && !self.is_established)
     }
 
-    pub fn needs_epoch(&self) -> bool {
-        self.needs_epoch
+    pub fn needs_epoch_bump(&self) -> bool {
+        self.needs_epoch_bump
     }
 
-    pub fn lost(&mut self) {
-        self.needs_epoch = true;
+    pub fn request_epoch_bump(&mut self) {
+        self.needs_epoch_bump = true;
     }
 
-    pub fn accepted(&mut self) {
-        self.is_known = true;
+    pub fn mark_established(&mut self) {
+        self.is_established = true;
     }
 
-    /// Whether the next epoch would be none: a new producer id is needed.
-    pub fn exhausts(&self, identity: Identity) -> bool {
+    /// Returns whether the epoch would overflow, so that a new producer ID is needed.
+    pub fn is_epoch_exhausted(&self, identity: ProducerIdentity) -> bool {
         let own = self
             .identity
             .filter(|own| own.producer_id == identity.producer_id);
-        self.needs_epoch && own.is_some_and(|own| own.epoch == i16::MAX)
+        self.needs_epoch_bump && own.is_some_and(|own| own.epoch == i16::MAX)
     }
 
-    /// Another epoch, or another producer, starts its sequences at 0. True when it does: what waits is to be numbered anew.
-    pub fn begin(&mut self, current: Identity, nothing_in_flight: bool) -> bool {
+    /// Restarts sequences at 0 if the producer ID has changed or the epoch must be bumped. Returns
+    /// true if it did, in which case queued batches must be renumbered.
+    pub fn restart_if_needed(
+        &mut self,
+        current: ProducerIdentity,
+        nothing_in_flight: bool,
+    ) -> bool {
         let next = match self.identity {
             None => current,
             Some(own) if own.producer_id != current.producer_id => match nothing_in_flight {
                 true => current,
                 false => return false,
             },
-            Some(own) if self.needs_epoch => Identity {
+            Some(own) if self.needs_epoch_bump => ProducerIdentity {
                 epoch: own.epoch.saturating_add(1),
                 ..own
             },
@@ -64,28 +73,33 @@ impl Sequences {
         true
     }
 
-    /// The sequence of a batch, the one that it has already or the next. `None` without idempotence.
-    pub fn assign(&mut self, given: &mut Option<i32>, records: u32) -> Option<(Identity, i32)> {
+    /// Returns a batch's sequence, assigning the next one if it has none yet. Returns `None`
+    /// without idempotence.
+    pub fn assign(
+        &mut self,
+        assigned: &mut Option<i32>,
+        records: u32,
+    ) -> Option<(ProducerIdentity, i32)> {
         let identity = self.identity?;
-        let sequence = *given.get_or_insert(self.next);
+        let sequence = *assigned.get_or_insert(self.next);
         if sequence == self.next {
-            self.next = after(sequence, records);
+            self.next = next_sequence(sequence, records);
         }
         Some((identity, sequence))
     }
 
     #[cfg(test)]
-    pub fn known(identity: Identity) -> Sequences {
+    pub fn established(identity: ProducerIdentity) -> Sequences {
         Sequences {
             identity: Some(identity),
-            is_known: true,
+            is_established: true,
             ..Sequences::default()
         }
     }
 }
 
-/// Sequences wrap from the greatest to 0.
-fn after(sequence: i32, records: u32) -> i32 {
+/// Returns the sequence that follows a batch. Sequences wrap from `i32::MAX` to 0.
+fn next_sequence(sequence: i32, records: u32) -> i32 {
     let sum = i64::from(sequence) + i64::from(records);
     (sum & i64::from(i32::MAX)) as i32
 }
@@ -96,8 +110,8 @@ mod tests {
 
     #[test]
     fn sequences_wrap_to_zero() {
-        assert_eq!(after(i32::MAX - 1, 1), i32::MAX);
-        assert_eq!(after(i32::MAX, 1), 0);
-        assert_eq!(after(i32::MAX - 1, 4), 2);
+        assert_eq!(next_sequence(i32::MAX - 1, 1), i32::MAX);
+        assert_eq!(next_sequence(i32::MAX, 1), 0);
+        assert_eq!(next_sequence(i32::MAX - 1, 4), 2);
     }
 }

@@ -1,4 +1,4 @@
-//! Each message is read and written as Apache Kafka's own classes do.
+//! Tests that every message is encoded and decoded exactly as by Apache Kafka's classes.
 
 use super::{APIS, GOLDEN, bytes, golden};
 use bytes::Bytes;
@@ -6,7 +6,8 @@ use millrace_wire::ApiKey;
 use millrace_wire::frame::{decode_request_header, decode_response_header};
 use std::collections::HashSet;
 
-/// By version: the bytes that Kafka writes, none where it refuses, and nothing where it has no answer.
+/// Parses the expected result for each version: the bytes that Kafka writes, or `None` if Kafka
+/// fails to encode the message. Versions without a known result are omitted.
 fn outcomes(text: &str) -> Vec<(i16, Option<Vec<u8>>)> {
     let mut outcomes = Vec::new();
     for part in text.split(',') {
@@ -23,19 +24,19 @@ fn outcomes(text: &str) -> Vec<(i16, Option<Vec<u8>>)> {
     outcomes
 }
 
-fn report(faults: Vec<String>, checked: usize, at_least: usize) {
+fn report(mismatches: Vec<String>, checked: usize, at_least: usize) {
     assert!(checked >= at_least, "only {checked} were compared");
     assert!(
-        faults.is_empty(),
+        mismatches.is_empty(),
         "{} of {checked}:\n{}",
-        faults.len(),
-        faults.join("\n")
+        mismatches.len(),
+        mismatches.join("\n")
     );
 }
 
 #[test]
-fn every_version_of_every_message_is_read_and_written_as_kafka_does() {
-    let (mut faults, mut checked) = (Vec::new(), 0);
+fn every_message_version_round_trips_kafka_bytes() {
+    let (mut mismatches, mut checked) = (Vec::new(), 0);
     let mut seen = HashSet::new();
     for (kind, line, words) in golden("fill") {
         let version = words[0].parse().unwrap();
@@ -44,37 +45,37 @@ fn every_version_of_every_message_is_read_and_written_as_kafka_does() {
         seen.insert(line.rsplit_once(' ').unwrap().0);
         match (kind.convert)(&golden, version, version) {
             Ok(Some(written)) if written == golden => {}
-            Ok(written) => faults.push(format!("{line}\nwritten as {written:02x?}")),
-            Err(error) => faults.push(format!("{line}\n{error}")),
+            Ok(written) => mismatches.push(format!("{line}\nwritten as {written:02x?}")),
+            Err(error) => mismatches.push(format!("{line}\n{error}")),
         }
     }
     let versions: usize = APIS.iter().map(|api| api.key.versions().count()).sum();
     assert_eq!(
         seen.len(),
         2 * versions,
-        "each version of requests and answers"
+        "every version of every request and response is covered"
     );
-    report(faults, checked, 2000);
+    report(mismatches, checked, 2000);
 }
 
 #[test]
-fn new_messages_have_kafkas_defaults() {
-    let (mut faults, mut checked) = (Vec::new(), 0);
+fn default_messages_match_kafka() {
+    let (mut mismatches, mut checked) = (Vec::new(), 0);
     for (kind, line, words) in golden("default") {
         for (version, golden) in outcomes(words[0]) {
             checked += 1;
             let written = (kind.default)(version);
             if written != golden {
-                faults.push(format!("{line}\nversion {version}: {written:02x?}"));
+                mismatches.push(format!("{line}\nversion {version}: {written:02x?}"));
             }
         }
     }
-    report(faults, checked, 600);
+    report(mismatches, checked, 600);
 }
 
 #[test]
-fn fields_that_a_version_lacks_are_ignored_or_refused_as_kafka_does() {
-    let (mut faults, mut checked, mut dropped) = (Vec::new(), 0, 0);
+fn fields_missing_from_a_version_are_ignored_or_rejected_as_in_kafka() {
+    let (mut mismatches, mut checked, mut dropped) = (Vec::new(), 0, 0);
     for (kind, line, words) in golden("only") {
         let from = words[0].parse().unwrap();
         let is_dropped = DROPS_TAGGED_FIELDS
@@ -86,16 +87,17 @@ fn fields_that_a_version_lacks_are_ignored_or_refused_as_kafka_does() {
             if golden.is_none() && is_dropped && written.is_some() {
                 dropped += 1;
             } else if written != golden {
-                faults.push(format!("{line}\nversion {version}: {written:02x?}"));
+                mismatches.push(format!("{line}\nversion {version}: {written:02x?}"));
             }
         }
     }
-    report(faults, checked, 1000);
-    assert_eq!(dropped, 195, "tagged fields left out by the crate");
+    report(mismatches, checked, 1000);
+    assert_eq!(dropped, 195, "tagged fields dropped by kafka-protocol");
 }
 
-/// Where crate kafka-protocol leaves tagged fields out of versions that lack them, and Kafka refuses to write such a version:
-/// hints to the current leader, which a handler may therefore set without looking at the version, and who a fetching replica is.
+/// The messages for which kafka-protocol silently drops tagged fields that a version lacks, where
+/// Kafka fails to encode. The fields are the current-leader hints, which a handler may therefore
+/// set regardless of the version, and the identity of a fetching replica.
 const DROPS_TAGGED_FIELDS: [&str; 7] = [
     "0 response",
     "1 request",
@@ -107,7 +109,7 @@ const DROPS_TAGGED_FIELDS: [&str; 7] = [
 ];
 
 #[test]
-fn headers_are_kafkas() {
+fn headers_match_kafka() {
     let mut checked = 0;
     for line in GOLDEN.lines().filter(|line| line.starts_with("header ")) {
         let words: Vec<&str> = line.split(' ').collect();

@@ -1,15 +1,16 @@
-//! Kafka's messages, cut and changed at random, and bytes that never were one: neither the checker nor a decoder behind it
-//! panics, and what passes is written and read again without a change of meaning.
+//! Feeds truncated, mutated and random messages to the decoders. Neither the checker nor a decoder
+//! may panic, and any accepted message must round-trip without changing.
 
 use super::{APIS, Kind, bytes, golden};
 use millrace_wire::Error;
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
 
-/// Reads the bytes, writes what was read, and reads that again. An error of the decoder instead of the checker is a fault.
+/// Decodes the bytes, encodes the result, and decodes that again. Panics if a decoder rejects input
+/// that the checker accepted.
 fn read_write_read(kind: &Kind, version: i16, bytes: &[u8]) -> Result<(), Error> {
     let convert = |bytes: &[u8]| match (kind.convert)(bytes, version, version) {
-        Ok(None) => panic!("read and not written again: {bytes:02x?}"),
+        Ok(None) => panic!("decoded, but cannot be encoded again: {bytes:02x?}"),
         Err(error @ Error::Unreadable { .. }) => panic!("{error}: {bytes:02x?}"),
         Err(error) => Err(error),
         Ok(Some(written)) => Ok(written),
@@ -20,7 +21,7 @@ fn read_write_read(kind: &Kind, version: i16, bytes: &[u8]) -> Result<(), Error>
     Ok(())
 }
 
-/// The filled messages, with their lines.
+/// Returns the golden messages that have every field set, with their source lines.
 fn filled() -> Vec<(&'static Kind, &'static str, i16, Vec<u8>)> {
     let filled: Vec<_> = golden("fill")
         .map(|(kind, line, words)| (kind, line, words[0].parse().unwrap(), bytes(words[1])))
@@ -31,7 +32,7 @@ fn filled() -> Vec<(&'static Kind, &'static str, i16, Vec<u8>)> {
 }
 
 #[test]
-fn a_message_that_is_cut_anywhere_is_refused() {
+fn truncated_message_is_rejected() {
     for (kind, line, version, bytes) in filled() {
         for end in 0..bytes.len() {
             let result = read_write_read(kind, version, &bytes[..end]);
@@ -44,30 +45,30 @@ fn a_message_that_is_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn what_follows_a_message_is_passed_over_in_a_request_and_refused_in_an_answer() {
+fn trailing_bytes_are_ignored_in_requests_and_rejected_in_responses() {
     for (kind, line, version, mut bytes) in filled() {
         bytes.push(0);
         let result = read_write_read(kind, version, &bytes);
-        let is_right = match line.contains(" request ") {
+        let is_expected = match line.contains(" request ") {
             true => result.is_ok(),
             false => matches!(result, Err(Error::Malformed { .. })),
         };
-        assert!(is_right, "{line}\n{result:?}");
+        assert!(is_expected, "{line}\n{result:?}");
     }
 }
 
-/// Bytes that mean something: ends of ranges of lengths and of compact lengths.
-const NASTY: [u8; 8] = [0x00, 0x01, 0x02, 0x0f, 0x7f, 0x80, 0xfe, 0xff];
+/// Boundary values for normal and compact lengths.
+const BOUNDARY_BYTES: [u8; 8] = [0x00, 0x01, 0x02, 0x0f, 0x7f, 0x80, 0xfe, 0xff];
 
 #[test]
-fn changed_messages_are_refused_or_read_as_what_they_say() {
+fn mutated_messages_are_rejected_or_round_trip() {
     let mut random = StdRng::seed_from_u64(4);
     let rounds = if std::env::var_os("MILLRACE_TEST_FULL").is_some() {
         200
     } else {
         10
     };
-    let (mut passed, mut refused) = (0, 0);
+    let (mut accepted, mut rejected) = (0, 0);
     for (kind, _, version, bytes) in filled() {
         for _ in 0..rounds {
             let mut changed = bytes.clone();
@@ -76,26 +77,30 @@ fn changed_messages_are_refused_or_read_as_what_they_say() {
                 match random.random_range(0..5) {
                     0 => changed[at] = random.random(),
                     1 => changed[at] = changed[at].wrapping_add(1),
-                    2 => changed.insert(at, NASTY[random.random_range(0..NASTY.len())]),
+                    2 => changed.insert(
+                        at,
+                        BOUNDARY_BYTES[random.random_range(0..BOUNDARY_BYTES.len())],
+                    ),
                     3 if changed.len() > 1 => drop(changed.remove(at)),
-                    _ => changed[at] = NASTY[random.random_range(0..NASTY.len())],
+                    _ => changed[at] = BOUNDARY_BYTES[random.random_range(0..BOUNDARY_BYTES.len())],
                 }
             }
             match read_write_read(kind, version, &changed) {
-                Ok(()) => passed += 1,
-                Err(_) => refused += 1,
+                Ok(()) => accepted += 1,
+                Err(_) => rejected += 1,
             }
         }
     }
-    // A change of a number passes, a change of a length does not: if either never happened, this would test nothing.
+    // Mutating a number should be accepted and mutating a length rejected. Unless both happen
+    // often, the test proves nothing.
     assert!(
-        passed > 1000 && refused > 1000,
-        "{passed} passed, {refused} refused"
+        accepted > 1000 && rejected > 1000,
+        "{accepted} accepted, {rejected} rejected"
     );
 }
 
 #[test]
-fn random_bytes_are_survived() {
+fn random_bytes_never_panic() {
     let mut random = StdRng::seed_from_u64(5);
     let mut bytes = [0; 64];
     for api in APIS {
@@ -104,7 +109,7 @@ fn random_bytes_are_survived() {
                 for _ in 0..50 {
                     let length = random.random_range(0..bytes.len());
                     random.fill_bytes(&mut bytes[..length]);
-                    // Small counts and lengths come further than large ones.
+                    // Small counts and lengths get deeper into a message than large ones.
                     let mask = if random.random() { 0x03 } else { 0xff };
                     bytes.iter_mut().for_each(|byte| *byte &= mask);
                     let _ = read_write_read(kind, version, &bytes[..length]);

@@ -1,7 +1,8 @@
-//! Every message of Kafka 4.4 in every version: as Kafka writes it ([`golden`]), and as nobody should ([`hostile`]).
+//! Tests every version of every Kafka 4.4 message, with Kafka's own bytes ([`golden`]) and with
+//! malformed input ([`hostile`]).
 //!
-//! `golden/messages.txt` was written by the classes of kafka-clients 4.4.0 (`golden/Messages.java`, which also explains its
-//! lines).
+//! `golden/Messages.java` generated `golden/messages.txt` with kafka-clients 4.4.0, and documents
+//! its line format.
 
 #![allow(clippy::unwrap_used)]
 
@@ -20,11 +21,12 @@ struct Api {
     response: Kind,
 }
 
-/// What can be done with a message of any type.
+/// Type-erased operations on one message type.
 struct Kind {
-    /// Reads bytes of the first version, and writes the message in the second, if that can be.
+    /// Decodes bytes in the first version and encodes the message in the second. Yields `None` if
+    /// encoding fails.
     convert: fn(&[u8], i16, i16) -> Result<Option<Vec<u8>>, Error>,
-    /// Writes a new message, if that can be.
+    /// Encodes a default message. Yields `None` if encoding fails.
     default: fn(i16) -> Option<Vec<u8>>,
 }
 
@@ -92,12 +94,13 @@ fn bytes(hex: &str) -> Vec<u8> {
         .collect()
 }
 
-/// The lines of this sort: what stands before and after its name.
+/// Returns the golden lines of one category, each as the message type, the whole line, and the
+/// words after the category.
 fn golden(
-    sort: &'static str,
+    category: &'static str,
 ) -> impl Iterator<Item = (&'static Kind, &'static str, Vec<&'static str>)> {
     GOLDEN.lines().filter_map(move |line| {
         let words: Vec<&str> = line.split(' ').collect();
-        (words[2] == sort).then(|| (kind(words[0], words[1]), line, words[3..].to_vec()))
+        (words[2] == category).then(|| (kind(words[0], words[1]), line, words[3..].to_vec()))
     })
 }

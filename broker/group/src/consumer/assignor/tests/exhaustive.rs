@@ -1,4 +1,4 @@
-//! Groups so small that all their assignments can be tried.
+//! Compares the uniform assignor with a brute-force search on small groups.
 
 use super::{Group, Member, id, topic};
 use crate::consumer::assignor::Assignor;
@@ -8,33 +8,33 @@ use uuid::Uuid;
 
 const TOPICS: [&str; 4] = ["t", "u", "v", "w"];
 
-/// Three who want different things, and had anything.
+/// Generates three members with arbitrary subscriptions and previous assignments.
 fn small_group() -> impl Strategy<Value = Group> {
     let topics = prop::collection::vec(prop::sample::subsequence(TOPICS.to_vec(), 1..=4), 3);
-    let had = prop::collection::vec((0..4_usize, prop::sample::select(TOPICS.to_vec())), 9);
-    (topics, had).prop_map(|(topics, had)| {
+    let previous = prop::collection::vec((0..4_usize, prop::sample::select(TOPICS.to_vec())), 9);
+    (topics, previous).prop_map(|(topics, previous)| {
         let mut owners: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (owner, topic) in had {
+        for (owner, topic) in previous {
             owners.entry(topic).or_default().push(owner);
         }
         let lengths = owners
             .iter()
             .map(|(name, owners)| topic(name, &vec![""; owners.len()]));
         let mut group = Group::in_racks(Assignor::Uniform, lengths);
-        for (at, topics) in topics.into_iter().enumerate() {
-            let mine = |owners: &Vec<usize>| {
+        for (index, topics) in topics.into_iter().enumerate() {
+            let owned = |owners: &Vec<usize>| {
                 (0..)
                     .zip(owners)
-                    .filter(|(_, owner)| **owner == at)
+                    .filter(|(_, owner)| **owner == index)
                     .map(|(number, _)| number)
                     .collect()
             };
             group.members.push(Member {
-                id: format!("m{at}").into(),
+                id: format!("m{index}").into(),
                 topics: topics.into_iter().map(id).collect(),
-                had: owners
+                previous: owners
                     .iter()
-                    .map(|(topic, owners)| (id(topic), mine(owners)))
+                    .map(|(topic, owners)| (id(topic), owned(owners)))
                     .collect(),
                 ..Member::default()
             });
@@ -43,7 +43,7 @@ fn small_group() -> impl Strategy<Value = Group> {
     })
 }
 
-/// The least squares of the loads, and with them the least moves, of all assignments there are.
+/// Returns the minimum of (sum of squared loads, partitions moved) over all possible assignments.
 fn best(group: &Group) -> (usize, usize) {
     let topics = group.catalog.topics();
     let partitions: Vec<(Uuid, i32)> = topics
@@ -71,23 +71,23 @@ fn try_all(
         *best = (*best).min((squares(loads), moved));
         return;
     };
-    let mut is_wanted = false;
-    for (at, member) in group
+    let mut is_subscribed = false;
+    for (index, member) in group
         .members
         .iter()
         .enumerate()
         .filter(|(_, member)| member.topics.contains(topic))
     {
         let stays = member
-            .had
+            .previous
             .get(topic)
-            .is_some_and(|had| had.contains(partition));
-        loads[at] += 1;
+            .is_some_and(|previous| previous.contains(partition));
+        loads[index] += 1;
         try_all(group, rest, loads, moved + usize::from(!stays), best);
-        loads[at] -= 1;
-        is_wanted = true;
+        loads[index] -= 1;
+        is_subscribed = true;
     }
-    if !is_wanted {
+    if !is_subscribed {
         try_all(group, rest, loads, moved, best);
     }
 }
@@ -98,8 +98,8 @@ fn squares(loads: &[usize]) -> usize {
 
 proptest! {
     #[test]
-    fn nothing_is_more_even_and_of_that_nothing_moves_less(group in small_group()) {
-        let after = group.clone().settled();
+    fn uniform_is_optimal_in_balance_then_in_moves(group in small_group()) {
+        let after = group.clone().assigned();
         prop_assert_eq!((squares(&after.loads()), after.moved_from(&group)), best(&group));
     }
 }

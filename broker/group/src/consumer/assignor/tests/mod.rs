@@ -1,4 +1,4 @@
-//! Groups in a few words, and what is said of their assignments.
+//! Helpers for describing groups and their expected assignments in a compact text form.
 
 mod exhaustive;
 mod properties;
@@ -7,7 +7,7 @@ mod uniform;
 
 use super::{Assignor, Subscriber};
 use crate::Name;
-use crate::catalog::{Catalog, Topic};
+use crate::catalog::{TopicCatalog, TopicInfo};
 use crate::consumer::Partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -18,14 +18,14 @@ struct Member {
     instance_id: Option<Name>,
     rack: Option<Name>,
     topics: BTreeSet<Uuid>,
-    had: Partitions,
+    previous: Partitions,
 }
 
-/// A group between two assignments.
+/// A test group, with each member's previous assignment.
 #[derive(Clone, Debug)]
 struct Group {
     assignor: Assignor,
-    catalog: Catalog,
+    catalog: TopicCatalog,
     members: Vec<Member>,
 }
 
@@ -35,17 +35,17 @@ fn id(topic: &str) -> Uuid {
     Uuid::from_bytes(bytes)
 }
 
-/// For each partition the racks of its replicas, one letter each.
-fn topic(name: &str, racks: &[&str]) -> Topic {
+/// Builds a topic. Each string lists the replica racks of one partition, one letter per rack.
+fn topic(name: &str, racks: &[&str]) -> TopicInfo {
     let replicas = |racks: &&str| racks.chars().map(|rack| rack.to_string().into()).collect();
-    Topic {
+    TopicInfo {
         id: id(name),
         name: name.into(),
         racks: racks.iter().map(replicas).collect(),
     }
 }
 
-/// `t 0 1 2, u 5`
+/// Parses partitions written as `t 0 1 2, u 5`.
 fn partitions(text: &str) -> Partitions {
     let topics = text.split(',').filter(|topic| !topic.trim().is_empty());
     let topics = topics.map(|topic| {
@@ -76,10 +76,10 @@ fn text(partitions: &Partitions) -> String {
 }
 
 impl Group {
-    /// Topics as `t 3, u 1`: with no racks.
+    /// Creates a group without racks from topics and partition counts, written as `t 3, u 1`.
     fn new(assignor: Assignor, topics: &str) -> Group {
-        let topics = topics.split(',').map(|one| {
-            let mut words = one.split_whitespace();
+        let topics = topics.split(',').map(|entry| {
+            let mut words = entry.split_whitespace();
             let name = words.next().expect("a topic's name");
             let len = words.next().expect("a number of partitions");
             topic(name, &vec![""; len.parse().expect("a number")])
@@ -91,7 +91,7 @@ impl Group {
         }
     }
 
-    fn in_racks(assignor: Assignor, topics: impl IntoIterator<Item = Topic>) -> Group {
+    fn in_racks(assignor: Assignor, topics: impl IntoIterator<Item = TopicInfo>) -> Group {
         Group {
             assignor,
             catalog: topics.into_iter().collect(),
@@ -99,17 +99,17 @@ impl Group {
         }
     }
 
-    fn member(mut self, id_: &str, topics: &str, had: &str) -> Group {
+    fn member(mut self, id_: &str, topics: &str, previous: &str) -> Group {
         self.members.push(Member {
             id: id_.into(),
             topics: topics.split_whitespace().map(id).collect(),
-            had: partitions(had),
+            previous: partitions(previous),
             ..Member::default()
         });
         self
     }
 
-    /// Of the member that came last.
+    /// Sets the rack of the most recently added member.
     fn rack(mut self, rack: &str) -> Group {
         self.members.last_mut().expect("a member").rack = Some(rack.into());
         self
@@ -134,22 +134,22 @@ impl Group {
                 instance_id: member.instance_id.as_ref(),
                 rack: member.rack.as_ref(),
                 topics: member.topics.clone(),
-                had: &member.had,
+                previous: &member.previous,
             })
             .collect();
         self.assignor.assign(&subscribers, &self.catalog)
     }
 
-    /// After the assignment.
-    fn settled(mut self) -> Group {
+    /// Runs the assignor and stores the result as each member's previous assignment.
+    fn assigned(mut self) -> Group {
         let assigned = self.assign();
         for (member, assigned) in self.members.iter_mut().zip(assigned) {
-            member.had = assigned;
+            member.previous = assigned;
         }
         self
     }
 
-    /// `a: t 0 1; b: t 2`
+    /// Asserts the assignment, written as `a: t 0 1; b: t 2`.
     fn check(&self, expected: &str) {
         let assigned = self.assign();
         let members = self.members.iter().zip(&assigned);
@@ -164,23 +164,29 @@ impl Group {
     fn loads(&self) -> Vec<usize> {
         self.members
             .iter()
-            .map(|member| load(&member.had))
+            .map(|member| load(&member.previous))
             .collect()
     }
 
-    /// How many partitions are somewhere else now, or new to somebody.
+    /// Counts the partitions that are assigned to a member that did not have them in `before`.
     fn moved_from(&self, before: &Group) -> usize {
-        let had: BTreeMap<&Name, &Partitions> = before
+        let previous: BTreeMap<&Name, &Partitions> = before
             .members
             .iter()
-            .map(|member| (&member.id, &member.had))
+            .map(|member| (&member.id, &member.previous))
             .collect();
         let arrived = self.members.iter().map(|member| {
-            let had = had.get(&member.id);
+            let previous = previous.get(&member.id);
             let stayed = |(topic, partition): &(Uuid, i32)| {
-                had.is_some_and(|had| had.get(topic).is_some_and(|had| had.contains(partition)))
+                previous.is_some_and(|previous| {
+                    previous
+                        .get(topic)
+                        .is_some_and(|previous| previous.contains(partition))
+                })
             };
-            each(&member.had).filter(|one| !stayed(one)).count()
+            topic_partitions(&member.previous)
+                .filter(|entry| !stayed(entry))
+                .count()
         });
         arrived.sum()
     }
@@ -190,7 +196,7 @@ fn load(partitions: &Partitions) -> usize {
     partitions.values().map(BTreeSet::len).sum()
 }
 
-fn each(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> {
+fn topic_partitions(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> {
     let topics = partitions.iter();
     topics.flat_map(|(topic, partitions)| partitions.iter().map(|partition| (*topic, *partition)))
 }

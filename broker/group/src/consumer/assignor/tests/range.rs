@@ -6,7 +6,7 @@ fn range(topics: &str) -> Group {
 }
 
 #[test]
-fn everybody_gets_a_run_and_the_first_ones_one_more() {
+fn first_members_get_the_extra_partitions() {
     let group = range("t 8")
         .member("b", "t", "")
         .member("c", "t", "")
@@ -15,7 +15,7 @@ fn everybody_gets_a_run_and_the_first_ones_one_more() {
 }
 
 #[test]
-fn topics_alike_are_laid_out_alike() {
+fn topics_of_equal_size_are_copartitioned() {
     let group = range("t 5, u 5, v 2")
         .member("a", "t u v", "")
         .member("b", "t u v", "");
@@ -23,7 +23,7 @@ fn topics_alike_are_laid_out_alike() {
 }
 
 #[test]
-fn a_new_topic_is_laid_out_as_the_others_are() {
+fn new_topic_follows_the_existing_layout() {
     let group = range("t 4, u 4")
         .member("a", "t u", "t 2 3")
         .member("b", "t u", "t 0 1");
@@ -31,7 +31,7 @@ fn a_new_topic_is_laid_out_as_the_others_are() {
 }
 
 #[test]
-fn topics_with_other_subscribers_are_shared_by_those() {
+fn each_topic_is_split_among_its_own_subscribers() {
     let group = range("t 4, u 4")
         .member("a", "t", "")
         .member("b", "t u", "");
@@ -39,7 +39,7 @@ fn topics_with_other_subscribers_are_shared_by_those() {
 }
 
 #[test]
-fn static_members_come_first_and_by_their_instances() {
+fn static_members_come_first_in_instance_id_order() {
     let group = range("t 3")
         .member("a", "t", "")
         .member("b", "t", "")
@@ -50,48 +50,48 @@ fn static_members_come_first_and_by_their_instances() {
 }
 
 #[test]
-fn a_static_member_comes_back_to_its_place() {
+fn returning_static_member_gets_its_old_range() {
     let before = range("t 6")
         .member("a", "t", "")
         .instance("1")
         .member("b", "t", "")
         .instance("2")
         .member("c", "t", "");
-    let group = before.clone().settled();
-    let back = group
+    let group = before.clone().assigned();
+    let rejoined = group
         .clone()
         .without("a")
         .member("z", "t", "")
         .instance("1");
-    back.check("b: t 2 3; c: t 4 5; z: t 0 1");
-    let back = group.without("b").member("z", "t", "").instance("2");
-    back.check("a: t 0 1; c: t 4 5; z: t 2 3");
+    rejoined.check("b: t 2 3; c: t 4 5; z: t 0 1");
+    let rejoined = group.without("b").member("z", "t", "").instance("2");
+    rejoined.check("a: t 0 1; c: t 4 5; z: t 2 3");
 }
 
 #[test]
-fn who_replaces_somebody_gets_what_that_one_had() {
+fn replacement_member_gets_the_vacated_range() {
     let group = range("t 7")
         .member("b", "t", "")
         .member("c", "t", "")
         .member("d", "t", "")
-        .settled();
+        .assigned();
     let group = group.without("c").member("a", "t", "");
     group.check("b: t 0 1 2; d: t 5 6; a: t 3 4");
 }
 
 #[test]
-fn who_joins_pushes_the_middle_apart() {
+fn new_member_is_inserted_in_the_middle() {
     let group = range("t 12")
         .member("b", "t", "")
         .member("c", "t", "")
-        .settled();
+        .assigned();
     group
         .member("a", "t", "")
         .check("b: t 0 1 2 3; c: t 8 9 10 11; a: t 4 5 6 7");
 }
 
 #[test]
-fn who_has_one_more_keeps_it() {
+fn extra_partition_stays_with_its_owner() {
     let group = range("t 5")
         .member("a", "t", "t 0 1")
         .member("b", "t", "t 2 3 4");
@@ -108,7 +108,7 @@ fn more_members_than_partitions_leave_some_with_nothing() {
 }
 
 #[test]
-fn what_is_no_more_wanted_or_is_no_more_there_is_dropped() {
+fn unsubscribed_and_missing_partitions_are_dropped() {
     let group = range("t 2, u 1, w 0")
         .member("a", "t w", "t 1 5, u 0")
         .member("b", "u w", "t 0, v 1");
@@ -116,7 +116,7 @@ fn what_is_no_more_wanted_or_is_no_more_there_is_dropped() {
 }
 
 #[test]
-fn newcomers_get_runs_that_their_racks_hold() {
+fn new_members_get_rack_local_ranges() {
     let replicas = ["y", "y", "x", "x"];
     let group = Group::in_racks(
         Assignor::Range,
@@ -131,7 +131,7 @@ fn newcomers_get_runs_that_their_racks_hold() {
 }
 
 #[test]
-fn runs_move_if_that_matches_more_than_half_of_what_moves() {
+fn ranges_move_only_if_rack_matches_gained_exceed_half_the_moves() {
     let members = |racks: [&str; 4]| {
         let group = Group::in_racks(Assignor::Range, [topic("t", &racks)]);
         let group = group.member("a", "t", "t 0 1").rack("x");

@@ -6,7 +6,7 @@ fn uniform(topics: &str) -> Group {
 }
 
 #[test]
-fn everybody_gets_as_much_and_something_of_each_topic() {
+fn members_get_equal_shares_spread_across_topics() {
     let group = uniform("t 4, u 3")
         .member("a", "t u", "")
         .member("b", "t u", "");
@@ -14,7 +14,7 @@ fn everybody_gets_as_much_and_something_of_each_topic() {
 }
 
 #[test]
-fn who_joins_takes_no_more_than_balance_demands() {
+fn new_member_takes_only_what_balance_requires() {
     let group = uniform("t 7")
         .member("a", "t", "t 0 1 2 3")
         .member("b", "t", "t 4 5 6");
@@ -24,7 +24,7 @@ fn who_joins_takes_no_more_than_balance_demands() {
 }
 
 #[test]
-fn what_a_leaver_had_is_all_that_moves() {
+fn only_the_departed_members_partitions_move() {
     let group = uniform("t 7")
         .member("a", "t", "t 0 1")
         .member("c", "t", "t 5 6");
@@ -32,7 +32,7 @@ fn what_a_leaver_had_is_all_that_moves() {
 }
 
 #[test]
-fn what_is_no_more_wanted_or_is_no_more_there_is_dropped() {
+fn unsubscribed_and_missing_partitions_are_dropped() {
     let group = uniform("t 2, u 2")
         .member("a", "t", "t 0 7, u 0 1, v 3")
         .member("b", "t u w", "t 1 -1");
@@ -40,7 +40,7 @@ fn what_is_no_more_wanted_or_is_no_more_there_is_dropped() {
 }
 
 #[test]
-fn a_partition_that_two_had_stays_with_one() {
+fn doubly_assigned_partition_keeps_one_owner() {
     let group = uniform("t 2")
         .member("b", "t", "t 0")
         .member("a", "t", "t 0");
@@ -66,7 +66,7 @@ fn differing_subscriptions_are_balanced_as_far_as_they_permit() {
     group.check("a: t 0 2 4; b: t 1 3 5; c: u 0 1");
 }
 
-/// a and c want nothing in common; b stands between them.
+/// Members a and c share no topic, but b shares one with each.
 #[test]
 fn a_partition_is_pulled_through_a_third_member() {
     let group = uniform("t 5, u 3")
@@ -79,21 +79,25 @@ fn a_partition_is_pulled_through_a_third_member() {
 #[test]
 fn long_chains_are_found() {
     let mut group = uniform("t0 3, t1 2, t2 2, t3 2, t4 0").member("m0", "t0", "t0 0 1 2");
-    for at in 0..4 {
-        let (mine, next) = (format!("t{at}"), format!("t{}", at + 1));
-        let had = if at == 3 {
+    for index in 0..4 {
+        let (topic_name, next) = (format!("t{index}"), format!("t{}", index + 1));
+        let previous = if index == 3 {
             "t3 1".into()
         } else {
             format!("{next} 0 1")
         };
-        group = group.member(&format!("m{}", at + 1), &format!("{mine} {next}"), &had);
+        group = group.member(
+            &format!("m{}", index + 1),
+            &format!("{topic_name} {next}"),
+            &previous,
+        );
     }
-    let group = group.settled();
+    let group = group.assigned();
     assert_eq!(group.loads(), [2, 2, 2, 2, 1]);
 }
 
 #[test]
-fn among_those_who_have_the_least_the_right_rack_comes_first() {
+fn rack_match_breaks_ties_between_least_loaded_members() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["y"]), topic("u", &["x"])]);
     let group = group
         .member("a", "t", "")
@@ -105,21 +109,21 @@ fn among_those_who_have_the_least_the_right_rack_comes_first() {
     group.check("a:; b: t 0; c: u 0");
 }
 
-/// Levelled pool by pool, one more than this moves.
+/// Balancing each pool separately would move one more partition than this.
 #[test]
-fn what_moved_out_for_nothing_comes_back() {
+fn unnecessary_moves_are_undone() {
     let before = uniform("t 11, u 13, v 3, w 11, x 3")
         .member("a", "u v w x", "u 0 2 4 5 6 7 8 9 10 11 12, v 0 1 2")
         .member("b", "w x", "w 0 1 2 3 4 5 6 7 8 9 10, x 1 2")
         .member("c", "t u x", "t 0 1 2 3 4 5 6 7 8 9 10, u 1 3, x 0")
         .member("d", "t u v w x", "");
-    let after = before.clone().settled();
+    let after = before.clone().assigned();
     assert_eq!(sorted(after.loads()), [10, 10, 10, 11]);
     assert_eq!(after.moved_from(&before), 10);
 }
 
 #[test]
-fn a_member_gets_what_its_rack_holds() {
+fn members_get_rack_local_partitions() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["y", "y", "x", "x"])]);
     let group = group
         .member("a", "t", "")
@@ -130,7 +134,7 @@ fn a_member_gets_what_its_rack_holds() {
 }
 
 #[test]
-fn a_better_rack_is_worth_a_move() {
+fn partitions_move_to_gain_rack_matches() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["y", "xy", "x", "xz"])]);
     let group = group
         .member("a", "t", "t 0 1")
@@ -141,7 +145,7 @@ fn a_better_rack_is_worth_a_move() {
 }
 
 #[test]
-fn a_rack_that_is_no_better_is_not_worth_a_move() {
+fn partitions_stay_if_no_rack_match_is_gained() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["xy", "xy", "z", "z"])]);
     let group = group
         .member("a", "t", "t 1 2")
@@ -152,7 +156,7 @@ fn a_rack_that_is_no_better_is_not_worth_a_move() {
 }
 
 #[test]
-fn balance_is_worth_more_than_racks() {
+fn balance_takes_priority_over_racks() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["x", "x", "x", "x"])]);
     let group = group
         .member("a", "t", "t 0 1 2 3")
@@ -163,7 +167,7 @@ fn balance_is_worth_more_than_racks() {
 }
 
 #[test]
-fn the_odd_partition_goes_where_it_is_held() {
+fn extra_partition_goes_to_a_matching_rack() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["z"])]);
     let group = group
         .member("a", "t", "t 0")
@@ -176,7 +180,7 @@ fn the_odd_partition_goes_where_it_is_held() {
 }
 
 #[test]
-fn of_what_must_go_a_member_keeps_what_its_rack_holds() {
+fn overloaded_member_keeps_its_rack_local_partitions() {
     let group = Group::in_racks(Assignor::Uniform, [topic("t", &["y", "x", "y", "x"])]);
     let group = group
         .member("a", "t", "t 0 1 2 3")

@@ -1,162 +1,178 @@
-//! Makes shares exact where subscriptions differ.
+//! Makes the balance optimal when subscriptions differ.
 //!
-//! Who has too much may want nothing that who has too little wants, and yet a third member, who wants both, can take from the
-//! one and give to the other. Partitions are pulled along such chains, always the shortest, until there is no chain from any
-//! member to one with two or more fewer. Then the sorted list of loads is the best there is (an optimal semi-matching: no other
-//! assignment has a smaller greatest or a greater smallest load).
+//! An overloaded member may share no topic with an underloaded one, yet a third member that shares
+//! topics with both can take a partition from the first and pass one to the second. Partitions move
+//! along the shortest such chains (augmenting paths) until no chain leads from any member to a
+//! member whose load is at least two lower. The result is an optimal semi-matching: no assignment
+//! has a lower maximum or a higher minimum load.
 //!
-//! It is Dinic's algorithm, run for one load after the other, the greatest first. A run costs what there are subscriptions, and there
-//! are about as many runs as there are different loads.
+//! This is Dinic's algorithm, run once for each load level from the highest down. A phase takes
+//! time linear in the number of subscriptions, and there are about as many phases as distinct
+//! loads.
 
 use super::shares::Shares;
 
-const FAR: usize = usize::MAX;
+const UNREACHABLE: usize = usize::MAX;
 
-struct Step {
+/// One link of a chain: a partition of `pool` moves between two subscriber indexes.
+struct Transfer {
     pool: usize,
-    giver: usize,
-    taker: usize,
+    donor: usize,
+    receiver: usize,
 }
 
-struct Chains<'s, 'a> {
+struct ChainSearch<'s, 'a> {
     shares: &'s mut Shares<'a>,
-    /// Of each member, the pools it takes part in, and its seat there.
-    seats: Vec<Vec<(usize, usize)>>,
-    /// The load of those who are to give. Whoever has two or more fewer may take.
+    /// For each member, the pools it subscribes to and its subscriber index in each.
+    memberships: Vec<Vec<(usize, usize)>>,
+    /// The load of the source members. A member whose load is at least two lower is a sink.
     load: usize,
-    /// How many pools are between a member, or a pool, and somebody who may take.
-    members_away: Vec<usize>,
-    pools_away: Vec<usize>,
-    /// What of `seats`, and of a pool's subscribers, has been tried.
-    members_tried: Vec<usize>,
-    pools_tried: Vec<usize>,
+    /// The distance from each member, and from each pool, to the nearest sink, counted in pools.
+    member_distance: Vec<usize>,
+    pool_distance: Vec<usize>,
+    /// Search cursors into each member's `memberships` and each pool's subscribers.
+    member_cursor: Vec<usize>,
+    pool_cursor: Vec<usize>,
 }
 
-pub fn pull(shares: &mut Shares<'_>) {
-    let least = shares.load.iter().min().copied().unwrap_or(0);
-    let most = shares.load.iter().max().copied().unwrap_or(0);
-    if most < least + 2 {
+pub fn balance(shares: &mut Shares<'_>) {
+    let min_load = shares.load.iter().min().copied().unwrap_or(0);
+    let max_load = shares.load.iter().max().copied().unwrap_or(0);
+    if max_load < min_load + 2 {
         return;
     }
-    let mut seats = vec![Vec::new(); shares.load.len()];
-    for (pool, at) in shares.demand.pools.iter().zip(0..) {
-        for (seat, member) in pool.subscribers.iter().enumerate() {
-            seats[*member].push((at, seat));
+    let mut memberships = vec![Vec::new(); shares.load.len()];
+    for (pool, index) in shares.subscriptions.pools.iter().zip(0..) {
+        for (subscriber, member) in pool.subscribers.iter().enumerate() {
+            memberships[*member].push((index, subscriber));
         }
     }
-    let mut chains = Chains {
-        members_away: vec![FAR; shares.load.len()],
-        pools_away: vec![FAR; shares.held.len()],
-        members_tried: Vec::new(),
-        pools_tried: Vec::new(),
-        seats,
-        load: most,
+    let mut chains = ChainSearch {
+        member_distance: vec![UNREACHABLE; shares.load.len()],
+        pool_distance: vec![UNREACHABLE; shares.counts.len()],
+        member_cursor: Vec::new(),
+        pool_cursor: Vec::new(),
+        memberships,
+        load: max_load,
         shares,
     };
     loop {
-        while chains.run() {}
-        // The least load only grows, so that what does not pay now never will.
+        while chains.run_phase() {}
+        // The minimum load only grows, so a load level that cannot be improved now never can be.
         let lower = chains
             .shares
             .load
             .iter()
             .filter(|load| **load < chains.load);
         match lower.max() {
-            Some(load) if *load >= least + 2 => chains.load = *load,
+            Some(load) if *load >= min_load + 2 => chains.load = *load,
             _ => return,
         }
     }
 }
 
-impl Chains<'_, '_> {
-    /// Whether anything moved.
-    fn run(&mut self) -> bool {
-        self.measure();
-        self.members_tried = vec![0; self.members_away.len()];
-        self.pools_tried = vec![0; self.pools_away.len()];
+impl ChainSearch<'_, '_> {
+    /// Runs one phase of Dinic's algorithm. Returns true if any partition moved.
+    fn run_phase(&mut self) -> bool {
+        self.compute_distances();
+        self.member_cursor = vec![0; self.member_distance.len()];
+        self.pool_cursor = vec![0; self.pool_distance.len()];
         let mut moved = false;
-        for member in 0..self.members_away.len() {
-            if self.shares.load[member] == self.load && self.members_away[member] != FAR {
-                moved |= self.pull_from(member);
+        for member in 0..self.member_distance.len() {
+            if self.shares.load[member] == self.load && self.member_distance[member] != UNREACHABLE
+            {
+                moved |= self.augment_from(member);
             }
         }
         moved
     }
 
-    /// How far everybody is from who may take.
-    fn measure(&mut self) {
-        self.members_away.fill(FAR);
-        self.pools_away.fill(FAR);
-        let takers =
-            (0..self.members_away.len()).filter(|at| self.shares.load[*at] + 2 <= self.load);
-        let mut reached: Vec<usize> = takers.collect();
-        for taker in &reached {
-            self.members_away[*taker] = 0;
+    /// Computes the distances to the nearest sink by breadth-first search.
+    fn compute_distances(&mut self) {
+        self.member_distance.fill(UNREACHABLE);
+        self.pool_distance.fill(UNREACHABLE);
+        let sinks = (0..self.member_distance.len())
+            .filter(|index| self.shares.load[*index] + 2 <= self.load);
+        let mut reached: Vec<usize> = sinks.collect();
+        for receiver in &reached {
+            self.member_distance[*receiver] = 0;
         }
         let mut next = 0;
         while let Some(member) = reached.get(next).copied() {
             next += 1;
-            let away = self.members_away[member] + 1;
-            for (pool, _) in &self.seats[member] {
-                if self.pools_away[*pool] != FAR {
+            let distance = self.member_distance[member] + 1;
+            for (pool, _) in &self.memberships[member] {
+                if self.pool_distance[*pool] != UNREACHABLE {
                     continue;
                 }
-                self.pools_away[*pool] = away;
-                let subscribers = &self.shares.demand.pools[*pool].subscribers;
-                for (giver, held) in subscribers.iter().zip(&self.shares.held[*pool]) {
-                    if *held > 0 && self.members_away[*giver] == FAR {
-                        self.members_away[*giver] = away;
-                        reached.push(*giver);
+                self.pool_distance[*pool] = distance;
+                let subscribers = &self.shares.subscriptions.pools[*pool].subscribers;
+                for (donor, count) in subscribers.iter().zip(&self.shares.counts[*pool]) {
+                    if *count > 0 && self.member_distance[*donor] == UNREACHABLE {
+                        self.member_distance[*donor] = distance;
+                        reached.push(*donor);
                     }
                 }
             }
         }
     }
 
-    fn pull_from(&mut self, source: usize) -> bool {
-        let mut chain: Vec<Step> = Vec::new();
+    fn augment_from(&mut self, source: usize) -> bool {
+        let mut chain: Vec<Transfer> = Vec::new();
         let mut member = source;
-        while self.members_away[member] > 0 {
-            if let Some((step, taker)) = self.step(member) {
-                chain.push(step);
-                member = taker;
+        while self.member_distance[member] > 0 {
+            if let Some((transfer, receiver)) = self.next_transfer(member) {
+                chain.push(transfer);
+                member = receiver;
                 continue;
             }
-            self.members_away[member] = FAR;
+            self.member_distance[member] = UNREACHABLE;
             match chain.pop() {
-                Some(step) => member = self.shares.demand.pools[step.pool].subscribers[step.giver],
+                Some(transfer) => {
+                    member =
+                        self.shares.subscriptions.pools[transfer.pool].subscribers[transfer.donor]
+                }
                 None => return false,
             }
         }
-        for step in chain {
-            self.shares.held[step.pool][step.giver] -= 1;
-            self.shares.held[step.pool][step.taker] += 1;
+        for transfer in chain {
+            self.shares.counts[transfer.pool][transfer.donor] -= 1;
+            self.shares.counts[transfer.pool][transfer.receiver] += 1;
         }
         self.shares.load[source] -= 1;
         self.shares.load[member] += 1;
         true
     }
 
-    /// A step from this member towards one that may take.
-    fn step(&mut self, member: usize) -> Option<(Step, usize)> {
-        while let Some((pool, giver)) = self.seats[member].get(self.members_tried[member]).copied()
+    /// Returns the next transfer from this member toward a sink, and the member that receives it.
+    fn next_transfer(&mut self, member: usize) -> Option<(Transfer, usize)> {
+        while let Some((pool, donor)) = self.memberships[member]
+            .get(self.member_cursor[member])
+            .copied()
         {
-            let away = self.pools_away[pool];
-            if away == self.members_away[member] && self.shares.held[pool][giver] > 0 {
-                let subscribers = &self.shares.demand.pools[pool].subscribers;
-                while let Some(to) = subscribers.get(self.pools_tried[pool]).copied() {
-                    let is_nearer =
-                        self.members_away[to] != FAR && self.members_away[to] + 1 == away;
+            let distance = self.pool_distance[pool];
+            if distance == self.member_distance[member] && self.shares.counts[pool][donor] > 0 {
+                let subscribers = &self.shares.subscriptions.pools[pool].subscribers;
+                while let Some(to) = subscribers.get(self.pool_cursor[pool]).copied() {
+                    let is_nearer = self.member_distance[to] != UNREACHABLE
+                        && self.member_distance[to] + 1 == distance;
                     let is_full =
-                        self.members_away[to] == 0 && self.shares.load[to] + 2 > self.load;
+                        self.member_distance[to] == 0 && self.shares.load[to] + 2 > self.load;
                     if is_nearer && !is_full {
-                        let taker = self.pools_tried[pool];
-                        return Some((Step { pool, giver, taker }, to));
+                        let receiver = self.pool_cursor[pool];
+                        return Some((
+                            Transfer {
+                                pool,
+                                donor,
+                                receiver,
+                            },
+                            to,
+                        ));
                     }
-                    self.pools_tried[pool] += 1;
+                    self.pool_cursor[pool] += 1;
                 }
             }
-            self.members_tried[member] += 1;
+            self.member_cursor[member] += 1;
         }
         None
     }

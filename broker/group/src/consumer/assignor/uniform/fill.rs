@@ -1,100 +1,112 @@
-//! What nobody has goes to those who have the least, and of those to one in a rack that holds it.
+//! Distributes unassigned partitions to the least loaded members, preferring a rack with a replica.
 
-use super::Replicas;
+use super::ReplicaRacks;
 use super::shares::Shares;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-/// The loads of seats, the least first. A load may have grown since.
-type Poorest = BinaryHeap<Reverse<(usize, usize)>>;
+/// A min-heap of (load, subscriber index). An entry's load may be lower than the current load.
+type LoadHeap = BinaryHeap<Reverse<(usize, usize)>>;
 
-struct Pool<'f> {
+struct PoolFiller<'f> {
     subscribers: &'f [usize],
     load: &'f mut [usize],
-    held: &'f mut [usize],
-    all: Poorest,
-    by_rack: HashMap<usize, Poorest>,
+    counts: &'f mut [usize],
+    all: LoadHeap,
+    by_rack: HashMap<usize, LoadHeap>,
 }
 
-/// `before` is who had which partition.
-pub fn all(shares: &mut Shares<'_>, before: &[Vec<Option<usize>>], replicas: &Replicas) {
-    for (at, pool) in shares.demand.pools.iter().enumerate() {
-        let free = before[at]
+/// Distributes the unassigned partitions of all pools. `previous_owners` holds each partition's
+/// previous owner.
+pub fn assign_unowned(
+    shares: &mut Shares<'_>,
+    previous_owners: &[Vec<Option<usize>>],
+    replicas: &ReplicaRacks,
+) {
+    for (index, pool) in shares.subscriptions.pools.iter().enumerate() {
+        let free = previous_owners[index]
             .iter()
-            .zip(&replicas[at])
-            .filter(|(seat, _)| seat.is_none());
+            .zip(&replicas[index])
+            .filter(|(subscriber, _)| subscriber.is_none());
         let mut free: Vec<&[usize]> = free.map(|(_, racks)| racks.as_slice()).collect();
         if free.is_empty() {
             continue;
         }
-        let mut by_rack: HashMap<usize, Poorest> = HashMap::new();
+        let mut by_rack: HashMap<usize, LoadHeap> = HashMap::new();
         let mut all = Vec::with_capacity(pool.subscribers.len());
-        for (seat, member) in pool.subscribers.iter().enumerate() {
-            let entry = Reverse((shares.load[*member], seat));
+        for (subscriber, member) in pool.subscribers.iter().enumerate() {
+            let entry = Reverse((shares.load[*member], subscriber));
             all.push(entry);
-            if let Some(rack) = shares.demand.racks[*member] {
+            if let Some(rack) = shares.subscriptions.racks[*member] {
                 by_rack.entry(rack).or_default().push(entry);
             }
         }
-        let mut pool = Pool {
+        let mut pool = PoolFiller {
             subscribers: &pool.subscribers,
             load: &mut shares.load,
-            held: &mut shares.held[at],
+            counts: &mut shares.counts[index],
             all: all.into(),
             by_rack,
         };
-        // What matches comes first, or its place would be somebody's to whom any place is as good.
-        free.retain(|racks| !pool.give(racks));
+        // Assign rack matches first, so that partitions without a match do not use up their
+        // members.
+        free.retain(|racks| !pool.assign_in_racks(racks));
         for racks in free {
-            if !pool.give(racks) {
-                pool.give_anybody();
+            if !pool.assign_in_racks(racks) {
+                pool.assign_to_least_loaded();
             }
         }
     }
 }
 
-impl Pool<'_> {
-    /// Whether there is one in these racks who has as little as anybody.
-    fn give(&mut self, racks: &[usize]) -> bool {
+impl PoolFiller<'_> {
+    /// Assigns a partition to a least loaded member in one of these racks. Returns false if there
+    /// is none.
+    fn assign_in_racks(&mut self, racks: &[usize]) -> bool {
         if racks.is_empty() {
             return false;
         }
-        let Some((least, _)) = first(&mut self.all, self.subscribers, self.load) else {
+        let Some((min_load, _)) = least_loaded(&mut self.all, self.subscribers, self.load) else {
             return false;
         };
         for rack in racks {
-            let seats = self.by_rack.get_mut(rack);
-            let seat = seats.and_then(|seats| first(seats, self.subscribers, self.load));
-            if let Some((load, seat)) = seat
-                && load == least
+            let rack_heap = self.by_rack.get_mut(rack);
+            let subscriber = rack_heap
+                .and_then(|rack_heap| least_loaded(rack_heap, self.subscribers, self.load));
+            if let Some((load, subscriber)) = subscriber
+                && load == min_load
             {
-                self.give_to(seat);
+                self.assign_to(subscriber);
                 return true;
             }
         }
         false
     }
 
-    fn give_anybody(&mut self) {
-        if let Some((_, seat)) = first(&mut self.all, self.subscribers, self.load) {
-            self.give_to(seat);
+    fn assign_to_least_loaded(&mut self) {
+        if let Some((_, subscriber)) = least_loaded(&mut self.all, self.subscribers, self.load) {
+            self.assign_to(subscriber);
         }
     }
 
-    fn give_to(&mut self, seat: usize) {
-        self.held[seat] += 1;
-        self.load[self.subscribers[seat]] += 1;
+    fn assign_to(&mut self, subscriber: usize) {
+        self.counts[subscriber] += 1;
+        self.load[self.subscribers[subscriber]] += 1;
     }
 }
 
-/// Who has the least, and how much.
-fn first(poorest: &mut Poorest, subscribers: &[usize], load: &[usize]) -> Option<(usize, usize)> {
+/// Returns the load and index of the least loaded subscriber, refreshing stale heap entries.
+fn least_loaded(
+    heap: &mut LoadHeap,
+    subscribers: &[usize],
+    load: &[usize],
+) -> Option<(usize, usize)> {
     loop {
-        let mut first = poorest.peek_mut()?;
-        let now = load[subscribers[first.0.1]];
-        if first.0.0 == now {
+        let mut first = heap.peek_mut()?;
+        let current_load = load[subscribers[first.0.1]];
+        if first.0.0 == current_load {
             return Some(first.0);
         }
-        first.0.0 = now;
+        first.0.0 = current_load;
     }
 }

@@ -1,52 +1,66 @@
-//! Everybody gets as much as everybody else, as far as the subscriptions permit it, and keeps what it has.
+//! The uniform assignor: balances partition counts as evenly as the subscriptions allow, while
+//! moving as few partitions as possible. A member's load is its total partition count.
 //!
-//! First it is settled how *many* partitions of each pool each member gets: [`shares`] keeps what was, [`fill`] hands out what is
-//! free, [`shares`] levels, [`chains`] makes that exact, and [`stay`] finds, of all that is as even, what moves the least. Which
-//! partitions they are is settled next ([`settle`]): as many of the old ones as the count permits. Last, partitions change places
-//! where that brings them to a rack that holds them ([`trade`]).
+//! It works in three phases:
 //!
-//! A move costs a pause once, a fetch across racks costs something for each byte that is ever read: so a partition moves for
-//! a rack's sake, but only if there are more matches after it than before. Balance never pays.
+//! 1. Decide how *many* partitions of each pool each member gets. [`shares`] starts from the
+//!    previous assignment, [`fill`] distributes unassigned partitions, [`shares`] balances each
+//!    pool, [`chains`] makes the balance optimal across pools, and [`stickiness`] picks the equally
+//!    balanced solution with the fewest moves.
+//! 2. Decide *which* partitions each member gets, keeping as many previous ones as its count allows
+//!    ([`select`]).
+//! 3. Swap partitions between members where that puts them in a rack with a replica
+//!    ([`rack_swaps`]).
+//!
+//! A move pauses consumption once, whereas a cross-rack fetch has a cost for every byte read. A
+//! partition therefore moves for rack locality, but only if the number of rack matches increases.
+//! Balance is never sacrificed.
 
 mod chains;
 mod fill;
-mod settle;
+mod rack_swaps;
+mod select;
 mod shares;
-mod stay;
-mod trade;
+mod stickiness;
 
 use super::Subscriber;
-use super::demand::Demand;
-use crate::catalog::Catalog;
+use super::subscriptions::Subscriptions;
+use crate::catalog::TopicCatalog;
 use crate::consumer::Partitions;
 use shares::Shares;
 
-/// For each pool and partition, the racks that hold it and have members.
-type Replicas = Vec<Vec<Vec<usize>>>;
+/// For each pool and partition, the racks that have both a replica and a member.
+type ReplicaRacks = Vec<Vec<Vec<usize>>>;
 
-pub fn assign(members: &[Subscriber<'_>], catalog: &Catalog) -> Vec<Partitions> {
-    let demand = Demand::new(members, catalog);
-    let replicas: Replicas = demand
+pub fn assign(members: &[Subscriber<'_>], catalog: &TopicCatalog) -> Vec<Partitions> {
+    let subscriptions = Subscriptions::new(members, catalog);
+    let replicas: ReplicaRacks = subscriptions
         .pools
         .iter()
-        .map(|pool| settle::replicas(&demand, pool))
+        .map(|pool| select::replica_racks(&subscriptions, pool))
         .collect();
-    let before = settle::before(&demand);
-    let mut shares = Shares::kept(&demand, &before);
-    let had = shares.held.clone();
-    fill::all(&mut shares, &before, &replicas);
-    shares.level();
-    chains::pull(&mut shares);
-    stay::prefer(&mut shares, &had);
-    let mut owners: Vec<Vec<usize>> = before
+    let previous_owners = select::previous_owners(&subscriptions);
+    let mut shares = Shares::from_previous(&subscriptions, &previous_owners);
+    let previous_counts = shares.counts.clone();
+    fill::assign_unowned(&mut shares, &previous_owners, &replicas);
+    shares.balance_pools();
+    chains::balance(&mut shares);
+    stickiness::minimize_moves(&mut shares, &previous_counts);
+    let mut owners: Vec<Vec<usize>> = previous_owners
         .iter()
         .enumerate()
-        .map(|(pool, before)| {
-            settle::pool(&demand, pool, before, &replicas[pool], &shares.held[pool])
+        .map(|(pool, previous_owners)| {
+            select::pool_owners(
+                &subscriptions,
+                pool,
+                previous_owners,
+                &replicas[pool],
+                &shares.counts[pool],
+            )
         })
         .collect();
-    if demand.has_racks() {
-        trade::all(&mut shares, &mut owners, &replicas);
+    if subscriptions.has_racks() {
+        rack_swaps::improve_rack_matches(&mut shares, &mut owners, &replicas);
     }
-    demand.answer(settle::partitions(&demand, &owners))
+    subscriptions.in_input_order(select::to_assignments(&subscriptions, &owners))
 }

@@ -1,42 +1,50 @@
-//! How many partitions of each pool each member gets.
+//! Shares: the number of partitions that each member gets from each pool.
 
-use crate::consumer::assignor::demand::Demand;
+use crate::consumer::assignor::subscriptions::Subscriptions;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// How often all pools are levelled, one by one: the bulk, at little cost. What is left to do then is left to the chains.
-const ROUNDS: usize = 8;
+/// Maximum number of passes that balance each pool separately. These cheap passes do most of the
+/// work, and the chain search does the rest.
+const MAX_BALANCE_ROUNDS: usize = 8;
 
 pub struct Shares<'a> {
-    pub demand: &'a Demand<'a>,
-    /// Of each pool, by its seats.
-    pub held: Vec<Vec<usize>>,
-    /// Of each member, from all pools.
+    pub subscriptions: &'a Subscriptions<'a>,
+    /// The partition counts, by pool and subscriber index.
+    pub counts: Vec<Vec<usize>>,
+    /// Each member's total count across all pools.
     pub load: Vec<usize>,
 }
 
 impl<'a> Shares<'a> {
-    /// What the members had, and may keep for all that is known yet.
-    pub fn kept(demand: &'a Demand<'a>, before: &[Vec<Option<usize>>]) -> Shares<'a> {
-        let mut load = vec![0; demand.members.len()];
-        let mut held = Vec::with_capacity(demand.pools.len());
-        for (pool, before) in demand.pools.iter().zip(before) {
-            let mut seats = vec![0; pool.subscribers.len()];
-            for seat in before.iter().flatten() {
-                seats[*seat] += 1;
-                load[pool.subscribers[*seat]] += 1;
+    /// Initializes the shares from the partitions that members previously had and may keep.
+    pub fn from_previous(
+        subscriptions: &'a Subscriptions<'a>,
+        previous_owners: &[Vec<Option<usize>>],
+    ) -> Shares<'a> {
+        let mut load = vec![0; subscriptions.members.len()];
+        let mut counts = Vec::with_capacity(subscriptions.pools.len());
+        for (pool, previous_owners) in subscriptions.pools.iter().zip(previous_owners) {
+            let mut pool_counts = vec![0; pool.subscribers.len()];
+            for subscriber in previous_owners.iter().flatten() {
+                pool_counts[*subscriber] += 1;
+                load[pool.subscribers[*subscriber]] += 1;
             }
-            held.push(seats);
+            counts.push(pool_counts);
         }
-        Shares { demand, held, load }
+        Shares {
+            subscriptions,
+            counts,
+            load,
+        }
     }
 
-    /// Within each pool, those with the most give to those with the least.
-    pub fn level(&mut self) {
-        for _ in 0..ROUNDS {
+    /// Within each pool, moves partitions from the most loaded to the least loaded members.
+    pub fn balance_pools(&mut self) {
+        for _ in 0..MAX_BALANCE_ROUNDS {
             let mut changed = false;
-            for pool in 0..self.held.len() {
-                changed |= self.level_pool(pool);
+            for pool in 0..self.counts.len() {
+                changed |= self.balance_pool(pool);
             }
             if !changed {
                 break;
@@ -44,36 +52,43 @@ impl<'a> Shares<'a> {
         }
     }
 
-    /// A heap may hold a load that has changed since, of who gave or took. It does no harm: who gave had the most, and is at
-    /// most one below the richest ever after; who took had the least, and is at most one above the poorest.
-    fn level_pool(&mut self, pool: usize) -> bool {
-        let subscribers = &self.demand.pools[pool].subscribers;
-        let held = &mut self.held[pool];
-        let load = |seat: usize| self.load[subscribers[seat]];
-        let givers = (0..held.len()).filter(|seat| held[*seat] > 0);
-        let most = givers.clone().map(load).max().unwrap_or(0);
-        let least = (0..held.len()).map(load).min().unwrap_or(0);
-        if most < least + 2 {
+    /// Balances one pool, and returns true if anything moved.
+    ///
+    /// Each heap may hold a stale load for a member that was updated through the other heap. This
+    /// is harmless: a donor had the highest load and stays within one of the maximum, and a
+    /// receiver had the lowest load and stays within one of the minimum.
+    fn balance_pool(&mut self, pool: usize) -> bool {
+        let subscribers = &self.subscriptions.pools[pool].subscribers;
+        let counts = &mut self.counts[pool];
+        let load = |subscriber: usize| self.load[subscribers[subscriber]];
+        let donors = (0..counts.len()).filter(|subscriber| counts[*subscriber] > 0);
+        let max_load = donors.clone().map(load).max().unwrap_or(0);
+        let min_load = (0..counts.len()).map(load).min().unwrap_or(0);
+        if max_load < min_load + 2 {
             return false;
         }
-        let mut richest: BinaryHeap<_> = givers.map(|seat| (load(seat), Reverse(seat))).collect();
-        let mut poorest: BinaryHeap<_> = (0..held.len())
-            .map(|seat| Reverse((load(seat), seat)))
+        let mut most_loaded: BinaryHeap<_> = donors
+            .map(|subscriber| (load(subscriber), Reverse(subscriber)))
             .collect();
-        while let (Some(mut rich), Some(mut poor)) = (richest.peek_mut(), poorest.peek_mut()) {
-            if rich.0 < poor.0.0 + 2 {
+        let mut least_loaded: BinaryHeap<_> = (0..counts.len())
+            .map(|subscriber| Reverse((load(subscriber), subscriber)))
+            .collect();
+        while let (Some(mut highest), Some(mut lowest)) =
+            (most_loaded.peek_mut(), least_loaded.peek_mut())
+        {
+            if highest.0 < lowest.0.0 + 2 {
                 break;
             }
-            let (giver, taker) = (rich.1.0, poor.0.1);
-            held[giver] -= 1;
-            held[taker] += 1;
-            self.load[subscribers[giver]] -= 1;
-            self.load[subscribers[taker]] += 1;
-            poor.0.0 += 1;
-            if held[giver] == 0 {
-                std::collections::binary_heap::PeekMut::pop(rich);
+            let (donor, receiver) = (highest.1.0, lowest.0.1);
+            counts[donor] -= 1;
+            counts[receiver] += 1;
+            self.load[subscribers[donor]] -= 1;
+            self.load[subscribers[receiver]] += 1;
+            lowest.0.0 += 1;
+            if counts[donor] == 0 {
+                std::collections::binary_heap::PeekMut::pop(highest);
             } else {
-                rich.0 -= 1;
+                highest.0 -= 1;
             }
         }
         true

@@ -1,5 +1,5 @@
-//! The bytes of a backup: two lines that people can read (`head -2`), and behind them the metadata's snapshot, which later releases read by the rules of
-//! the metadata itself.
+//! The backup file format: two human-readable lines (see `head -2`), followed by the metadata
+//! snapshot. The snapshot has the same compatibility rules across releases as the metadata itself.
 //!
 //! ```text
 //! millrace-metadata 1
@@ -8,7 +8,7 @@
 //! ```
 
 use bytes::Bytes;
-use millrace_metadata::{BrokerId, Machine};
+use millrace_metadata::{BrokerId, MetadataStateMachine};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -18,38 +18,39 @@ const MAGIC: &str = "millrace-metadata 1";
 
 const MAX_HEADER_BYTES: usize = 4096;
 
-/// Of 500,000 partitions it has some hundred MiB.
+/// A backup of 500,000 partitions takes a few hundred MiB.
 const MAX_FILE_BYTES: u64 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    pub about: About,
-    /// The metadata's snapshot.
+    pub header: BackupHeader,
+    /// The serialized metadata state machine.
     pub snapshot: Bytes,
 }
 
+/// The JSON line that describes a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub struct BackupHeader {
     pub cluster_id: String,
-    /// Who had it.
+    /// The broker that the backup was taken from.
     pub broker: BrokerId,
-    /// The last entry of the metadata's log that is in it.
+    /// The index of the last metadata log entry that the backup includes.
     pub index: u64,
     pub term: u64,
-    /// Seconds since 1970.
+    /// Seconds since the Unix epoch.
     pub taken_at_s: u64,
     bytes: u64,
     crc32c: u32,
 }
 
-impl About {
+impl BackupHeader {
     pub fn new(
         cluster_id: String,
         broker: BrokerId,
         (term, index): (u64, u64),
         at_s: u64,
-    ) -> About {
-        About {
+    ) -> BackupHeader {
+        BackupHeader {
             cluster_id,
             broker,
             index,
@@ -63,46 +64,48 @@ impl About {
 
 impl Backup {
     pub fn encode(&self) -> Result<Vec<u8>, String> {
-        let about = About {
+        let header = BackupHeader {
             bytes: self.snapshot.len() as u64,
             crc32c: crc32c::crc32c(&self.snapshot),
-            ..self.about.clone()
+            ..self.header.clone()
         };
-        let header = serde_json::to_string(&about).map_err(|error| error.to_string())?;
-        let mut out = format!("{MAGIC}\n{header}\n").into_bytes();
+        let header_line = serde_json::to_string(&header).map_err(|error| error.to_string())?;
+        let mut out = format!("{MAGIC}\n{header_line}\n").into_bytes();
         out.extend_from_slice(&self.snapshot);
         Ok(out)
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Backup, String> {
-        let (magic, rest) = line(bytes).ok_or("it is no backup of metadata")?;
+        let (magic, rest) = split_line(bytes).ok_or("not a metadata backup")?;
         if magic != MAGIC {
             return Err(match magic.starts_with("millrace-metadata ") {
-                true => format!("its format is \"{magic}\", this release reads \"{MAGIC}\""),
-                false => "it is no backup of metadata".to_owned(),
+                true => {
+                    format!("the backup has format \"{magic}\", but this release reads \"{MAGIC}\"")
+                }
+                false => "not a metadata backup".to_owned(),
             });
         }
-        let (header, body) = line(rest).ok_or("its second line is missing")?;
-        let about: About =
-            serde_json::from_str(header).map_err(|error| format!("its second line: {error}"))?;
-        if about.bytes != body.len() as u64 {
+        let (header_line, body) = split_line(rest).ok_or("the backup's header line is missing")?;
+        let header: BackupHeader = serde_json::from_str(header_line)
+            .map_err(|error| format!("the backup's header line is invalid: {error}"))?;
+        if header.bytes != body.len() as u64 {
             return Err(format!(
-                "it is cut or has grown: it should hold {} bytes behind its second line, and holds {}",
-                about.bytes,
+                "the backup is truncated or has trailing data: expected {} bytes after the header, found {}",
+                header.bytes,
                 body.len()
             ));
         }
-        if about.crc32c != crc32c::crc32c(body) {
-            return Err("it is damaged: its checksum does not match".to_owned());
+        if header.crc32c != crc32c::crc32c(body) {
+            return Err("the backup is corrupt: checksum mismatch".to_owned());
         }
         Ok(Backup {
-            about,
+            header,
             snapshot: Bytes::copy_from_slice(body),
         })
     }
 
-    pub fn machine(&self) -> Result<Machine, String> {
-        Machine::from_snapshot_row(&self.snapshot).map_err(|fault| fault.to_string())
+    pub fn state_machine(&self) -> Result<MetadataStateMachine, String> {
+        MetadataStateMachine::from_snapshot_row(&self.snapshot).map_err(|fault| fault.to_string())
     }
 
     pub fn read(path: &Path) -> Result<Backup, String> {
@@ -115,8 +118,8 @@ impl Backup {
     }
 }
 
-/// Whole or not at all.
-pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), String> {
+/// Writes a file atomically and durably.
+pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), String> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
     let temporary = path.with_file_name(name);
@@ -133,7 +136,7 @@ pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), String> {
     save().map_err(|error: std::io::Error| format!("{}: {error}", path.display()))
 }
 
-fn line(bytes: &[u8]) -> Option<(&str, &[u8])> {
+fn split_line(bytes: &[u8]) -> Option<(&str, &[u8])> {
     let end = bytes
         .iter()
         .take(MAX_HEADER_BYTES)
@@ -148,35 +151,35 @@ mod tests {
     use proptest::prelude::*;
 
     fn backup(cluster_id: String, body: Vec<u8>) -> Backup {
-        let mut about = About::new(cluster_id, 3, (4, 50), 1_700_000_000);
-        about.bytes = body.len() as u64;
-        about.crc32c = crc32c::crc32c(&body);
+        let mut header = BackupHeader::new(cluster_id, 3, (4, 50), 1_700_000_000);
+        header.bytes = body.len() as u64;
+        header.crc32c = crc32c::crc32c(&body);
         Backup {
-            about,
+            header,
             snapshot: body.into(),
         }
     }
 
     proptest! {
         #[test]
-        fn it_is_read_as_it_was_written(cluster_id in "[a-zA-Z0-9_-]{0,40}", body: Vec<u8>) {
+        fn backup_round_trips(cluster_id in "[a-zA-Z0-9_-]{0,40}", body: Vec<u8>) {
             let backup = backup(cluster_id, body);
             prop_assert_eq!(Backup::decode(&backup.encode().unwrap()), Ok(backup));
         }
 
         #[test]
-        fn a_flipped_bit_or_a_cut_is_refused(body in prop::collection::vec(any::<u8>(), 1..200), at: prop::sample::Index, bit in 0..8) {
+        fn bit_flip_or_truncation_is_rejected(body in prop::collection::vec(any::<u8>(), 1..200), at: prop::sample::Index, bit in 0..8) {
             let backup = backup("c".to_owned(), body.clone());
             let mut bytes = backup.encode().unwrap();
             let end = bytes.len() - 1 - at.index(body.len());
             bytes[end] ^= 1_u8 << bit;
             prop_assert!(Backup::decode(&bytes).unwrap_err().contains("checksum"));
             bytes.truncate(end);
-            prop_assert!(Backup::decode(&bytes).unwrap_err().contains("cut"));
+            prop_assert!(Backup::decode(&bytes).unwrap_err().contains("truncated"));
         }
 
         #[test]
-        fn arbitrary_bytes_are_refused_without_a_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_are_rejected_without_panic(bytes: Vec<u8>) {
             prop_assert!(Backup::decode(&bytes).is_err());
             let known = [MAGIC.as_bytes(), b"\n", &bytes].concat();
             prop_assert!(Backup::decode(&known).is_err());
@@ -184,10 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn another_format_is_named() {
+    fn unknown_format_is_reported() {
         let later = Backup::decode(b"millrace-metadata 2\n{}\n").unwrap_err();
         assert!(later.contains("this release reads"), "{later}");
         let foreign = Backup::decode(b"PK\x03\x04\n").unwrap_err();
-        assert_eq!(foreign, "it is no backup of metadata");
+        assert_eq!(foreign, "not a metadata backup");
     }
 }

@@ -1,83 +1,85 @@
-//! `millrace metadata`: a copy of what all brokers agree on, topics, settings, quotas, in one file; a cluster that begins from such a file; a
-//! broker that has lost its own.
+//! `millrace metadata`: backs up the cluster metadata (topics, configs and quotas) to a file,
+//! restores a cluster from such a file, or lets a broker that lost its metadata rejoin.
 //!
-//! `file.rs` is the file, `take.rs` reads it out of a directory, `restore.rs` makes a directory of it. Records are not in it.
+//! [`mod@file`] defines the file format, [`mod@take`] reads the metadata from a log directory, and
+//! [`mod@restore`] writes it back. A backup contains no records.
 
 mod file;
 mod restore;
 mod take;
 
-use crate::recover::Opened;
-use file::{Backup, write_whole};
+use crate::recover::OfflineLogDirs;
+use file::{Backup, write_atomically};
 use millrace_config::BrokerConfig;
-use restore::Partitions;
+use restore::RestoreMode;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(clap::Args)]
-pub struct Options {
+pub struct MetadataOptions {
     #[command(subcommand)]
-    command: Command,
+    command: MetadataCommand,
 }
 
 #[derive(clap::Subcommand)]
-enum Command {
-    /// Writes the metadata of a broker, which may run, to a file
+enum MetadataCommand {
+    /// Back up a broker's metadata to a file. The broker may be running
     Backup {
         #[command(flatten)]
-        broker: Broker,
-        /// Where to; what is there is replaced. `-` is standard output
+        broker: BrokerArgs,
+        /// The file to write, replacing any existing one. Use `-` for standard output
         file: PathBuf,
     },
-    /// Begins the metadata of a cluster that has none left from a backup: on one broker, which does not run and whose directories are formatted
+    /// Restore a cluster that has lost all its metadata from a backup. Run it on one stopped broker
+    /// with formatted directories
     Restore {
         #[command(flatten)]
-        broker: Broker,
-        /// What `millrace metadata backup` wrote
+        broker: BrokerArgs,
+        /// A file written by `millrace metadata backup`
         file: PathBuf,
-        /// Begin all partitions anew, empty: the directories of their records are lost, too
+        /// Recreate all partitions empty, for when their log directories were lost too
         #[arg(long)]
         without_records: bool,
     },
-    /// Lets a broker that does not run, whose first directory was lost and is formatted anew, get the metadata from the others and keep the partitions
-    /// of its other directories
+    /// Let a stopped broker whose first log directory was lost and reformatted fetch the metadata
+    /// from the other brokers, keeping the partitions in its other directories
     Join {
         #[command(flatten)]
-        broker: Broker,
+        broker: BrokerArgs,
     },
 }
 
 #[derive(clap::Args)]
-struct Broker {
-    /// The settings of this broker, in Kafka's server.properties format
+struct BrokerArgs {
+    /// The broker's config file, in Kafka's server.properties format
     settings: PathBuf,
-    /// A setting that goes before the file's, as name=value; may be given more than once
+    /// Override a setting from the file, as name=value. Can be repeated
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
 }
 
 pub fn run(
-    options: &Options,
+    options: &MetadataOptions,
     load: impl Fn(&Path, &[String]) -> Result<BrokerConfig, String>,
 ) -> Result<(), String> {
-    let load = |broker: &Broker| load(&broker.settings, &broker.overrides);
+    let load = |broker: &BrokerArgs| load(&broker.settings, &broker.overrides);
     match &options.command {
-        Command::Backup { broker, file } => {
+        MetadataCommand::Backup { broker, file } => {
             let config = load(broker)?;
             let directory = config
                 .log_dirs
                 .first()
-                .ok_or("log.dirs names no directory")?;
+                .ok_or("log.dirs is empty; it must list at least one directory")?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let backup = take::take(directory, now.map_err(|error| error.to_string())?.as_secs())?;
-            // What cannot be read back is no backup.
+            // Verify that the backup can be read back.
             let bytes = backup.encode()?;
-            let image = Backup::decode(&bytes)?.machine()?.image();
-            let told = format!(
-                "The metadata of cluster {} as of entry {} is in {}: {} topics, {} brokers.",
-                backup.about.cluster_id,
-                backup.about.index,
+            let image = Backup::decode(&bytes)?.state_machine()?.image();
+            let summary = format!(
+                "Backed up the metadata of cluster {} as of entry {} to {}: {} topics, {} brokers.",
+                backup.header.cluster_id,
+                backup.header.index,
                 file.display(),
                 image.topics.len(),
                 image.brokers.len()
@@ -86,31 +88,33 @@ pub fn run(
                 let mut out = std::io::stdout().lock();
                 let written = out.write_all(&bytes).and_then(|()| out.flush());
                 written.map_err(|error| format!("standard output: {error}"))?;
-                eprintln!("{told}");
+                eprintln!("{summary}");
             } else {
-                write_whole(file, &bytes)?;
-                println!("{told}");
+                write_atomically(file, &bytes)?;
+                println!("{summary}");
             }
             Ok(())
         }
-        Command::Restore {
+        MetadataCommand::Restore {
             broker,
             file,
             without_records,
         } => {
             let backup = Backup::read(file)?;
             let partitions = match without_records {
-                true => Partitions::Empty,
-                false => Partitions::Found,
+                true => RestoreMode::RecreateEmpty,
+                false => RestoreMode::KeepRecords,
             };
-            let opened = Opened::open_or_make(&load(broker)?)?;
-            println!("{}", restore::restore(&opened, &backup, partitions)?);
-            println!("Start this broker; the others, formatted and without metadata, join it.");
+            let log_dirs = OfflineLogDirs::open_or_init(&load(broker)?)?;
+            println!("{}", restore::restore(&log_dirs, &backup, partitions)?);
+            println!(
+                "Start this broker, then start the other brokers with formatted directories and no metadata. They will join it."
+            );
             Ok(())
         }
-        Command::Join { broker } => {
-            let opened = Opened::open_or_make(&load(broker)?)?;
-            println!("{}", restore::join(&opened)?);
+        MetadataCommand::Join { broker } => {
+            let log_dirs = OfflineLogDirs::open_or_init(&load(broker)?)?;
+            println!("{}", restore::join(&log_dirs)?);
             Ok(())
         }
     }

@@ -1,32 +1,35 @@
-//! The changes of the metadata as JSON, in the shape of Kafka's `kafka-dump-log --cluster-metadata-decoder`.
+//! Formats metadata changes as JSON, in the style of `kafka-dump-log --cluster-metadata-decoder`.
 
-use millrace_metadata::change::{BrokerRecord, Change, ConfigsChanged, EndpointRecord, Kind, PartitionRecord, ResourceRecord, Snapshot, TopicReplicas};
-use millrace_metadata::{EntityQuotas, QuotaNameRecord};
 use millrace_common::entry::SnapshotHeader;
+use millrace_metadata::change::{
+    BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
+    PartitionRecord, ResourceRecord, TopicReplicas,
+};
+use millrace_metadata::{EntityQuotas, QuotaNameRecord};
 use millrace_wire::uuid::{self, Uuid};
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 use serde_json::{Value, json};
 
-/// The image in the metadata group's row.
-pub fn snapshot(machine: &[u8]) -> Option<Snapshot> {
-    Snapshot::decode(machine.get(SnapshotHeader::LEN..)?).ok()
+/// Decodes the metadata snapshot stored in the metadata group's row.
+pub fn snapshot(state: &[u8]) -> Option<MetadataSnapshot> {
+    MetadataSnapshot::decode(state.get(SnapshotHeader::LEN..)?).ok()
 }
 
-/// The change in an entry of the metadata's log; `None` for what is none.
-pub fn change(entry: &Entry) -> Option<Change> {
+/// Decodes the change in a metadata log entry. Returns `None` if the entry has no valid change.
+pub fn change(entry: &Entry) -> Option<MetadataChange> {
     let is_change = entry.entry_type == EntryType::EntryNormal && !entry.data.is_empty();
-    is_change.then(|| Change::decode(&*entry.data).ok())?
+    is_change.then(|| MetadataChange::decode(&*entry.data).ok())?
 }
 
-/// `{"type":"TopicCreated","data":{...}}`
-pub fn to_json(change: &Change) -> Value {
+/// Formats a change as `{"type":"TopicCreated","data":{...}}`.
+pub fn to_json(change: &MetadataChange) -> Value {
     let Some(kind) = &change.kind else {
         return json!({ "type": "Unknown" });
     };
     let (name, data) = match kind {
-        Kind::BrokerRegistered(record) => ("BrokerRegistered", broker(record)),
-        Kind::TopicCreated(record) => (
+        ChangeKind::BrokerRegistered(record) => ("BrokerRegistered", broker(record)),
+        ChangeKind::TopicCreated(record) => (
             "TopicCreated",
             json!({
                 "name": record.name,
@@ -35,44 +38,46 @@ pub fn to_json(change: &Change) -> Value {
                 "configs": record.configs,
             }),
         ),
-        Kind::TopicDeleted(record) => ("TopicDeleted", json!({ "topicId": id(&record.id) })),
-        Kind::PartitionsAdded(record) => (
+        ChangeKind::TopicDeleted(record) => ("TopicDeleted", json!({ "topicId": id(&record.id) })),
+        ChangeKind::PartitionsAdded(record) => (
             "PartitionsAdded",
             json!({ "topicId": id(&record.id), "partitions": partitions(&record.partitions) }),
         ),
-        Kind::ConfigsChanged(record) => ("ConfigsChanged", configs(record)),
-        Kind::ProducerIdsAllocated(record) => (
+        ChangeKind::ConfigsChanged(record) => ("ConfigsChanged", configs(record)),
+        ChangeKind::ProducerIdsAllocated(record) => (
             "ProducerIdsAllocated",
             json!({ "nextProducerId": record.next }),
         ),
-        Kind::ReplicasMade(record) => (
+        ChangeKind::ReplicasCreated(record) => (
             "ReplicasMade",
             json!({
                 "brokerId": record.broker,
-                "topics": record.topics.iter().map(made).collect::<Vec<_>>(),
+                "topics": record.topics.iter().map(topic_replicas).collect::<Vec<_>>(),
             }),
         ),
-        Kind::ReplicasReplaced(record) => (
+        ChangeKind::ReplicasReplaced(record) => (
             "ReplicasReplaced",
             json!({
                 "brokerId": record.broker,
-                "topics": record.topics.iter().map(made).collect::<Vec<_>>(),
+                "topics": record.topics.iter().map(topic_replicas).collect::<Vec<_>>(),
             }),
         ),
-        Kind::PartitionReassigned(record) => (
+        ChangeKind::PartitionReassigned(record) => (
             "PartitionReassigned",
             json!({
                 "topicId": id(&record.id),
                 "partition": record.partition,
-                "now": partitions(record.now.as_slice()),
+                "now": partitions(record.assignment.as_slice()),
             }),
         ),
-        Kind::QuotasChanged(record) => (
+        ChangeKind::QuotasChanged(record) => (
             "QuotasChanged",
             json!({ "quotas": record.entities.iter().map(quotas).collect::<Vec<_>>() }),
         ),
-        Kind::FeaturesChanged(record) => ("FeaturesChanged", json!({ "levels": record.levels })),
-        Kind::BrokerUnregistered(record) => {
+        ChangeKind::FeaturesChanged(record) => {
+            ("FeaturesChanged", json!({ "levels": record.levels }))
+        }
+        ChangeKind::BrokerUnregistered(record) => {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }
     };
@@ -96,7 +101,7 @@ fn broker(record: &BrokerRecord) -> Value {
 }
 
 fn partitions(records: &[PartitionRecord]) -> Vec<Value> {
-    let partition = |record: &PartitionRecord| json!({ "group": record.group, "replicas": record.replicas, "peers": record.peers, "adding": record.adding, "removing": record.removing, "made": record.made });
+    let partition = |record: &PartitionRecord| json!({ "group": record.group, "replicas": record.replicas, "peers": record.peers, "adding": record.adding, "removing": record.removing, "made": record.created });
     records.iter().map(partition).collect()
 }
 
@@ -126,7 +131,7 @@ fn quotas(record: &EntityQuotas) -> Value {
     json!({ "entity": entity, "set": record.set, "removed": record.removed })
 }
 
-fn made(topic: &TopicReplicas) -> Value {
+fn topic_replicas(topic: &TopicReplicas) -> Value {
     json!({ "topicId": id(&topic.id), "partitions": topic.partitions })
 }
 

@@ -1,24 +1,25 @@
-//! `millrace dump-log`, which `kafka-dump-log` runs: what is in the files of a broker, with Kafka's flags and lines.
+//! `millrace dump-log`, which backs `kafka-dump-log`: prints the contents of a broker's files,
+//! using Kafka's flags and output format.
 //!
-//! A shared log holds many partitions, so what Kafka prints per file is printed per file and partition. Files are opened for
-//! reading only, whether a broker runs on them or not; damage is named with file and position on standard error, and what is
-//! intact behind it is shown.
+//! The shared log holds many partitions, so what Kafka prints per file is printed per file and
+//! partition. Files are opened read-only, so the broker may be running. Corruption is reported on
+//! standard error with its file and position, and intact data after it is still printed.
 
 mod metadata;
 mod names;
 mod print;
 mod sources;
 
-use names::Names;
+use names::PartitionNames;
 use print::{Decoder, Printer};
 use std::io::{BufWriter, Write as _};
 use std::path::PathBuf;
 
-/// Parse a log file and dump its contents to the console, useful for debugging a seemingly corrupt log segment.
+/// Print the record batches in a broker's log files, and report any corruption.
 #[derive(clap::Args)]
-pub struct Options {
-    /// What to dump, with commas between: segments of a shared log (log.dirs/log/*.log), table files
-    /// (log.dirs/families/*.sst), or whole directories of log.dirs, partition by partition
+pub struct DumpLogOptions {
+    /// Comma-separated paths to dump: shared log segments (log.dirs/log/*.log), table files
+    /// (log.dirs/families/*.sst), or whole log directories, which are dumped partition by partition
     #[arg(
         long,
         value_name = "file1, file2, ...",
@@ -26,64 +27,66 @@ pub struct Options {
         required = true
     )]
     files: Vec<PathBuf>,
-    /// Only this partition, as in orders-0; __cluster_metadata-0 is the metadata. May be given more than once, or with commas
+    /// Dump only this partition, such as orders-0, or __cluster_metadata-0 for the metadata. Can be
+    /// repeated or comma-separated
     #[arg(long, value_name = "topic-partition", value_delimiter = ',')]
     topic_partition: Vec<String>,
-    /// Print the messages content
+    /// Print each record's key and value
     #[arg(long)]
     print_data_log: bool,
-    /// Look at every message of a batch; --print-data-log does so too
+    /// Print a line for each record in a batch. Implied by --print-data-log
     #[arg(long)]
     deep_iteration: bool,
-    /// Leave out the metadata of each message
+    /// Omit each record's offset, timestamp, sizes, sequence and header keys
     #[arg(long)]
     skip_record_metadata: bool,
-    /// Show what raft keeps beside the records, too: indexes and terms, votes, log starts
+    /// Also print raft state: indexes, terms, votes and log start changes
     #[arg(long)]
     print_raft: bool,
-    /// Stop after so many bytes of batches
+    /// Stop after this many bytes of batches
     #[arg(long, value_name = "size", default_value_t = u64::MAX, hide_default_value = true)]
     max_bytes: u64,
-    /// Accepted: a batch is as large as the broker let it be
+    /// Ignored. Batches of any size that the broker accepted can be dumped
     #[arg(long, value_name = "size")]
     max_message_size: Option<u64>,
-    /// Print nothing but what is damaged: all checksums are looked at. There are no index files here
+    /// Verify all checksums and print only corruption. Millrace has no index files
     #[arg(long)]
     verify_index_only: bool,
-    /// The same, and say of each file whether it passed
+    /// Like --verify-index-only, and also report each file that passes
     #[arg(long)]
     index_sanity_check: bool,
-    /// How keys are shown: StringDecoder (the default), IntegerDecoder, LongDecoder, DoubleDecoder, or DefaultDecoder for hex
+    /// How to print keys: StringDecoder (the default), IntegerDecoder, LongDecoder, DoubleDecoder,
+    /// or DefaultDecoder for hex
     #[arg(long, value_name = "class", default_value = "StringDecoder")]
     key_decoder_class: Decoder,
-    /// How values are shown
+    /// How to print values. Takes the same classes as --key-decoder-class
     #[arg(long, value_name = "class", default_value = "StringDecoder")]
     value_decoder_class: Decoder,
-    /// Show the metadata's own log, each change as JSON
+    /// Print the metadata log, with each change as JSON
     #[arg(long)]
     cluster_metadata_decoder: bool,
-    /// Refused: there is no __consumer_offsets to decode yet
+    /// Not supported yet: decoding __consumer_offsets
     #[arg(long)]
     offsets_decoder: bool,
-    /// Refused: there is no __transaction_state to decode yet
+    /// Not supported yet: decoding __transaction_state
     #[arg(long)]
     transaction_log_decoder: bool,
-    /// Refused: there is no __share_group_state to decode
+    /// Not supported: decoding __share_group_state
     #[arg(long)]
     share_group_state_decoder: bool,
-    /// Refused: there is no __remote_log_metadata to decode
+    /// Not supported: decoding __remote_log_metadata
     #[arg(long)]
     remote_log_metadata_decoder: bool,
 }
 
-impl Options {
-    /// Whether only damage is of interest.
-    fn is_check(&self) -> bool {
+impl DumpLogOptions {
+    /// Returns whether to verify only, printing nothing but corruption.
+    fn is_verify_only(&self) -> bool {
         self.verify_index_only || self.index_sanity_check
     }
 
-    fn check(&self) -> Result<(), String> {
-        let absent = [
+    fn validate(&self) -> Result<(), String> {
+        let unsupported = [
             (
                 self.offsets_decoder,
                 "offsets-decoder",
@@ -105,10 +108,10 @@ impl Options {
                 "__remote_log_metadata",
             ),
         ];
-        for (is_set, flag, topic) in absent {
+        for (is_set, flag, topic) in unsupported {
             if is_set {
                 return Err(format!(
-                    "--{flag}: this release keeps no {topic}; leave it out"
+                    "--{flag} is not supported: this release cannot decode {topic}; remove the flag"
                 ));
             }
         }
@@ -116,35 +119,40 @@ impl Options {
     }
 }
 
-/// Whether everything that was named could be read whole.
-pub fn run(options: &Options) -> Result<(), String> {
-    options.check()?;
+/// Dumps the files. Fails if any of them could not be read completely.
+pub fn run(options: &DumpLogOptions) -> Result<(), String> {
+    options.validate()?;
     let out = BufWriter::with_capacity(64 << 10, std::io::stdout().lock());
     let mut printer = Printer::new(out, options);
     for path in &options.files {
-        let before = printer.faults();
-        printer.begin();
+        let errors_before = printer.errors();
+        printer.begin_file();
         if let Err(error) = sources::dump(path, &mut printer) {
             match error {
-                // Whoever read our output has seen enough.
-                sources::Error::Output(error) if error.kind() == std::io::ErrorKind::BrokenPipe => {
+                // The reader closed the pipe, as `head` does.
+                sources::DumpError::Output(error)
+                    if error.kind() == std::io::ErrorKind::BrokenPipe =>
+                {
                     return Ok(());
                 }
-                sources::Error::Unknown(why) => {
-                    printer.fault(&format!("Ignoring unknown file {}: {why}", path.display()));
+                sources::DumpError::Unknown(reason) => {
+                    printer.report_error(&format!(
+                        "Ignoring unknown file {}: {reason}",
+                        path.display()
+                    ));
                 }
-                error => printer.fault(&format!("{}: {error}", path.display())),
+                error => printer.report_error(&format!("{}: {error}", path.display())),
             }
         }
-        if options.index_sanity_check && printer.faults() == before {
+        if options.index_sanity_check && printer.errors() == errors_before {
             let passed = writeln!(printer.out, "{} passed sanity check.", path.display());
             passed.map_err(|error| error.to_string())?;
         }
     }
     printer.out.flush().map_err(|error| error.to_string())?;
-    match printer.faults() {
+    match printer.errors() {
         0 => Ok(()),
-        1 => Err("1 fault was found".to_owned()),
-        faults => Err(format!("{faults} faults were found")),
+        1 => Err("found 1 error".to_owned()),
+        errors => Err(format!("found {errors} errors")),
     }
 }

@@ -1,61 +1,63 @@
-//! Which partition a raft group is: what the metadata says, also of topics that are deleted by now.
+//! Maps raft group IDs to partition names, using the metadata. Deleted topics are included.
 
 use super::metadata;
-use millrace_metadata::GROUP;
-use millrace_metadata::change::{Kind, PartitionRecord, Snapshot, TopicRecord};
 use millrace_common::ports::GroupId;
-use millrace_rocksdb::directory::{Directory, SegmentFile};
+use millrace_metadata::GROUP;
+use millrace_metadata::change::{ChangeKind, MetadataSnapshot, PartitionRecord, TopicRecord};
+use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
 use millrace_storage::log::Record;
 use std::collections::HashMap;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-/// As Kafka calls the metadata's own partition.
-const METADATA: &str = "__cluster_metadata-0";
+/// Kafka's name for the metadata partition.
+const METADATA_PARTITION: &str = "__cluster_metadata-0";
 
 #[derive(Debug, Default)]
-pub struct Names {
+pub struct PartitionNames {
     partitions: BTreeMap<GroupId, (String, usize)>,
-    /// Names by id, and how many partitions are known of each.
+    /// Each topic's name and number of known partitions, by topic ID.
     topics: HashMap<Vec<u8>, (String, usize)>,
 }
 
-impl Names {
-    /// `None` for a group that no metadata that was read speaks of.
-    pub fn of(&self, group: GroupId) -> Option<String> {
+impl PartitionNames {
+    /// Returns the group's partition name, or `None` if the metadata read so far does not mention
+    /// it.
+    pub fn get(&self, group: GroupId) -> Option<String> {
         if group == GROUP {
-            return Some(METADATA.to_owned());
+            return Some(METADATA_PARTITION.to_owned());
         }
         let (topic, partition) = self.partitions.get(&group)?;
         Some(format!("{topic}-{partition}"))
     }
 
-    /// For sorting: unknown groups last.
-    pub fn order(&self, group: GroupId) -> (bool, Option<&(String, usize)>, GroupId) {
+    /// Returns a sort key that puts unknown groups last.
+    pub fn sort_key(&self, group: GroupId) -> (bool, Option<&(String, usize)>, GroupId) {
         let known = self.partitions.get(&group);
         (known.is_none() && group != GROUP, known, group)
     }
 
-    /// Takes what a directory's metadata replica has sealed.
-    pub fn learn_snapshot(&mut self, directory: &Directory) {
+    /// Loads names from the metadata snapshot in a log directory.
+    pub fn load_snapshot(&mut self, directory: &ReadOnlyLogDir) {
         let row = directory.groups.get(&GROUP);
-        let Some(snapshot) = row.and_then(|row| metadata::snapshot(&row.machine)) else {
+        let Some(snapshot) = row.and_then(|row| metadata::snapshot(&row.state_machine)) else {
             return;
         };
-        self.learn(snapshot);
+        self.add_snapshot(snapshot);
     }
 
-    fn learn(&mut self, snapshot: Snapshot) {
+    fn add_snapshot(&mut self, snapshot: MetadataSnapshot) {
         for topic in snapshot.topics {
             self.add_topic(topic);
         }
     }
 
-    /// Takes what a segment holds of the metadata's log. Damage in it is told when it is dumped.
-    pub fn learn_segment(&mut self, segment: &SegmentFile) {
-        let _ = segment.visit(&mut |_, record| self.learn_record(&record));
+    /// Loads names from the metadata entries in a segment. Corruption is reported later, when the
+    /// segment is dumped.
+    pub fn load_segment(&mut self, segment: &SegmentFile) {
+        let _ = segment.visit(&mut |_, record| self.load_record(&record));
     }
 
-    pub fn learn_record(&mut self, record: &Record) {
+    pub fn load_record(&mut self, record: &Record) {
         let Record::Entry {
             group: GROUP,
             entry,
@@ -64,10 +66,10 @@ impl Names {
             return;
         };
         match metadata::change(entry).and_then(|change| change.kind) {
-            Some(Kind::TopicCreated(topic)) => {
+            Some(ChangeKind::TopicCreated(topic)) => {
                 self.add_topic(topic);
             }
-            Some(Kind::PartitionsAdded(added)) => self.add(&added.id, &added.partitions),
+            Some(ChangeKind::PartitionsAdded(added)) => self.add(&added.id, &added.partitions),
             _ => {}
         }
     }
@@ -83,7 +85,7 @@ impl Names {
             return;
         };
         for partition in partitions {
-            // One that is known already stands in the snapshot and in the log.
+            // A partition can appear in both the snapshot and the log.
             if let Entry::Vacant(unknown) = self.partitions.entry(GroupId(partition.group)) {
                 unknown.insert((name.clone(), *count));
                 *count += 1;
@@ -95,7 +97,7 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_metadata::change::{Change, PartitionsAdded};
+    use millrace_metadata::change::{MetadataChange, PartitionsAdded};
     use prost::Message as _;
     use raft::eraftpb::Entry;
 
@@ -116,9 +118,9 @@ mod tests {
         }
     }
 
-    fn record(kind: Kind) -> Record {
+    fn record(kind: ChangeKind) -> Record {
         let mut entry = Entry::default();
-        entry.data = Change { kind: Some(kind) }.encode_to_vec().into();
+        entry.data = MetadataChange { kind: Some(kind) }.encode_to_vec().into();
         Record::Entry {
             group: GROUP,
             entry,
@@ -126,22 +128,22 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_in_snapshot_and_log_is_counted_once() {
-        let mut names = Names::default();
-        names.learn(Snapshot {
+    fn partition_in_snapshot_and_log_is_counted_once() {
+        let mut names = PartitionNames::default();
+        names.add_snapshot(MetadataSnapshot {
             topics: vec![created(&[1, 2, 5])],
-            ..Snapshot::default()
+            ..MetadataSnapshot::default()
         });
         let added = |groups: &[u64]| {
-            record(Kind::PartitionsAdded(PartitionsAdded {
+            record(ChangeKind::PartitionsAdded(PartitionsAdded {
                 id: vec![7; 16],
                 partitions: partitions(groups),
             }))
         };
-        names.learn_record(&record(Kind::TopicCreated(created(&[1, 2]))));
-        names.learn_record(&added(&[5]));
-        names.learn_record(&added(&[9]));
-        let named = [1, 2, 5, 9, 10].map(|group| names.of(GroupId(group)));
+        names.load_record(&record(ChangeKind::TopicCreated(created(&[1, 2]))));
+        names.load_record(&added(&[5]));
+        names.load_record(&added(&[9]));
+        let named = [1, 2, 5, 9, 10].map(|group| names.get(GroupId(group)));
         let expected = ["t-0", "t-1", "t-2", "t-3"].map(|name| Some(name.to_owned()));
         assert_eq!(named[..4], expected);
         assert_eq!(named[4], None);

@@ -1,10 +1,10 @@
-//! The lines, as Kafka's `DumpLogSegments` prints them.
+//! Prints batches and records in the format of Kafka's `DumpLogSegments`.
 
-use super::{Names, Options, metadata};
+use super::{DumpLogOptions, PartitionNames, metadata};
 use bytes::Bytes;
-use millrace_metadata::GROUP;
-use millrace_common::ports::GroupId;
 use millrace_common::entry::{EntryHeader, EntryKind};
+use millrace_common::ports::GroupId;
+use millrace_metadata::GROUP;
 use millrace_storage::log::Record as LogRecord;
 use millrace_wire::batch::{Batch, BatchHeader, TimestampType, split};
 use millrace_wire::control::{ControlType, EndMarker};
@@ -14,10 +14,10 @@ use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::str::FromStr;
 
-/// What a batch may grow to when it is decompressed; more is called damage.
-const BATCH_BYTES: usize = 256 << 20;
+/// Maximum decompressed size of a batch. A larger batch is reported as corrupt.
+const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
 
-/// How a key or a value is shown.
+/// How to print a key or value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decoder {
     Text,
@@ -30,7 +30,7 @@ pub enum Decoder {
 impl FromStr for Decoder {
     type Err = String;
 
-    /// The last part of the class's name decides: Kafka moved them between packages.
+    /// Matches on the simple class name, because Kafka has moved these classes between packages.
     fn from_str(class: &str) -> Result<Decoder, String> {
         match class.rsplit('.').next().unwrap_or_default() {
             "StringDecoder" => Ok(Decoder::Text),
@@ -38,7 +38,7 @@ impl FromStr for Decoder {
             "LongDecoder" => Ok(Decoder::Long),
             "DoubleDecoder" => Ok(Decoder::Double),
             "DefaultDecoder" => Ok(Decoder::Hex),
-            _ => Err("classes cannot be loaded here; known are StringDecoder, IntegerDecoder, LongDecoder, DoubleDecoder and DefaultDecoder".to_owned()),
+            _ => Err("custom decoder classes are not supported; use StringDecoder, IntegerDecoder, LongDecoder, DoubleDecoder or DefaultDecoder".to_owned()),
         }
     }
 }
@@ -67,55 +67,56 @@ impl Decoder {
                 .ok()
                 .map(|b| f64::from_be_bytes(b).to_string()),
         };
-        // What is no such number is not guessed at.
+        // Bytes of the wrong length for the number type are printed as hex.
         number.unwrap_or_else(hex)
     }
 }
 
 pub struct Printer<'a, W> {
     pub out: W,
-    pub options: &'a Options,
-    faults: usize,
-    /// Of `--max-bytes`.
+    pub options: &'a DumpLogOptions,
+    errors: usize,
+    /// The bytes left of `--max-bytes`.
     remaining: u64,
-    /// What is being dumped.
+    /// The file or sealed run being dumped.
     source: String,
     partition: String,
-    /// Whether the section's head was printed, and where its log starts.
-    begun: (bool, bool),
+    /// Whether the section's heading and its "Log starting" line have been printed.
+    printed: (bool, bool),
 }
 
 impl<'a, W: Write> Printer<'a, W> {
-    pub fn new(out: W, options: &'a Options) -> Printer<'a, W> {
+    pub fn new(out: W, options: &'a DumpLogOptions) -> Printer<'a, W> {
         Printer {
             out,
             options,
-            faults: 0,
+            errors: 0,
             remaining: options.max_bytes,
             source: String::new(),
             partition: String::new(),
-            begun: (false, false),
+            printed: (false, false),
         }
     }
 
-    /// The next of `--files`.
-    pub fn begin(&mut self) {
+    /// Resets the byte limit for the next entry of `--files`.
+    pub fn begin_file(&mut self) {
         self.remaining = self.options.max_bytes;
     }
 
-    /// How many faults were told of.
-    pub fn faults(&self) -> usize {
-        self.faults
+    /// Returns the number of errors reported so far.
+    pub fn errors(&self) -> usize {
+        self.errors
     }
 
-    /// Says what is wrong. It stands between the lines around it when both go to one terminal.
-    pub fn fault(&mut self, what: &str) {
-        self.faults += 1;
+    /// Reports an error on standard error. Flushes the output first, so that the two stay in order
+    /// on a terminal.
+    pub fn report_error(&mut self, message: &str) {
+        self.errors += 1;
         let _ = self.out.flush();
-        eprintln!("{what}");
+        eprintln!("{message}");
     }
 
-    pub fn wants(&self, names: &Names, group: GroupId) -> bool {
+    pub fn is_selected(&self, names: &PartitionNames, group: GroupId) -> bool {
         let named = &self.options.topic_partition;
         if self.options.cluster_metadata_decoder && named.is_empty() {
             return group == GROUP;
@@ -123,38 +124,38 @@ impl<'a, W: Write> Printer<'a, W> {
         named.is_empty()
             || named
                 .iter()
-                .any(|name| Some(name) == names.of(group).as_ref())
+                .any(|name| Some(name) == names.get(group).as_ref())
     }
 
-    pub fn has_seen_enough(&self) -> bool {
+    pub fn limit_reached(&self) -> bool {
         self.remaining == 0
     }
 
-    /// What follows is of `group`, out of `source`.
-    pub fn section(&mut self, source: String, names: &Names, group: GroupId) {
+    /// Starts a section for `group`, read from `source`.
+    pub fn section(&mut self, source: String, names: &PartitionNames, group: GroupId) {
         self.source = source;
         let unknown = || format!("unknown, group {group}");
-        self.partition = names.of(group).unwrap_or_else(unknown);
-        self.begun = (false, false);
+        self.partition = names.get(group).unwrap_or_else(unknown);
+        self.printed = (false, false);
     }
 
-    fn head(&mut self) -> io::Result<()> {
-        if std::mem::replace(&mut self.begun.0, true) {
+    fn print_heading(&mut self) -> io::Result<()> {
+        if std::mem::replace(&mut self.printed.0, true) {
             return Ok(());
         }
         writeln!(self.out, "Dumping {}", self.source)?;
         writeln!(self.out, "Topic partition: {}", self.partition)
     }
 
-    fn start(&mut self, first: &str) -> io::Result<()> {
-        self.head()?;
-        match std::mem::replace(&mut self.begun.1, true) {
+    fn print_log_start(&mut self, first: &str) -> io::Result<()> {
+        self.print_heading()?;
+        match std::mem::replace(&mut self.printed.1, true) {
             true => Ok(()),
             false => writeln!(self.out, "Log starting {first}"),
         }
     }
 
-    /// A record of the shared log, `len` bytes at `position` in its file.
+    /// Prints a shared log record of `len` bytes at `position` in its file.
     pub fn log_record(&mut self, record: &LogRecord, position: u64, len: u64) -> io::Result<()> {
         let entry = match record {
             LogRecord::Entry { group, entry } => match *group {
@@ -177,7 +178,7 @@ impl<'a, W: Write> Printer<'a, W> {
                 EntryKind::LogStart => format!("logStart {}", header.base_offset),
             },
             Err(error) => {
-                self.damage(position, &format!("entry {}: {error}", entry.index));
+                self.report_corruption(position, &format!("entry {}: {error}", entry.index));
                 return Ok(());
             }
         };
@@ -195,10 +196,10 @@ impl<'a, W: Write> Printer<'a, W> {
     }
 
     fn raft(&mut self, line: String) -> io::Result<()> {
-        if !self.options.print_raft || self.options.is_check() {
+        if !self.options.print_raft || self.options.is_verify_only() {
             return Ok(());
         }
-        self.head()?;
+        self.print_heading()?;
         writeln!(self.out, "raft {line}")
     }
 
@@ -210,12 +211,12 @@ impl<'a, W: Write> Printer<'a, W> {
         let change = metadata::change(entry);
         if change.is_none() && !entry.data.is_empty() && entry.entry_type == EntryType::EntryNormal
         {
-            self.damage(position, &format!("entry {index} cannot be decoded"));
+            self.report_corruption(position, &format!("entry {index} cannot be decoded"));
         }
-        if self.options.is_check() {
+        if self.options.is_verify_only() {
             return Ok(());
         }
-        self.start(&format!("index: {index}"))?;
+        self.print_log_start(&format!("index: {index}"))?;
         write!(
             self.out,
             "index: {index} term: {term} position: {position} size: {size}"
@@ -226,7 +227,7 @@ impl<'a, W: Write> Printer<'a, W> {
         writeln!(self.out)
     }
 
-    /// The batches in `data`, which begin at `position` in their file.
+    /// Prints the batches in `data`, which starts at `position` in its file.
     pub fn batches(&mut self, data: &Bytes, position: u64) -> io::Result<()> {
         let mut at = position;
         for batch in split(data.clone()) {
@@ -241,7 +242,10 @@ impl<'a, W: Write> Printer<'a, W> {
                     at += size;
                 }
                 Err(error) => {
-                    self.damage(position + error.position as u64, &error.error.to_string());
+                    self.report_corruption(
+                        position + error.position as u64,
+                        &error.error.to_string(),
+                    );
                     return Ok(());
                 }
             }
@@ -252,30 +256,30 @@ impl<'a, W: Write> Printer<'a, W> {
     fn batch(&mut self, batch: &Batch, position: u64) -> io::Result<()> {
         let header = batch.header();
         let valid = batch.verify_crc();
-        if !self.options.is_check() {
-            self.start(&format!("offset: {}", header.base_offset))?;
+        if !self.options.is_verify_only() {
+            self.print_log_start(&format!("offset: {}", header.base_offset))?;
             self.batch_line(header, position, valid.is_ok())?;
         }
         if let Err(error) = valid {
-            self.damage(position, &error.to_string());
+            self.report_corruption(position, &error.to_string());
             return Ok(());
         }
-        let prints = self.options.print_data_log && !self.options.is_check();
-        if !prints && !self.options.deep_iteration && !self.options.is_check() {
+        let prints = self.options.print_data_log && !self.options.is_verify_only();
+        if !prints && !self.options.deep_iteration && !self.options.is_verify_only() {
             return Ok(());
         }
-        let records = match batch.records(BATCH_BYTES) {
+        let records = match batch.records(MAX_DECOMPRESSED_BYTES) {
             Ok(records) => records,
             Err(error) => {
-                self.damage(position, &error.to_string());
+                self.report_corruption(position, &error.to_string());
                 return Ok(());
             }
         };
         for record in records {
             match record {
-                Ok(record) if self.options.is_check() => drop(record),
+                Ok(record) if self.options.is_verify_only() => drop(record),
                 Ok(record) => self.record(header, &record)?,
-                Err(error) => self.damage(position, &error.to_string()),
+                Err(error) => self.report_corruption(position, &error.to_string()),
             }
         }
         Ok(())
@@ -320,7 +324,7 @@ impl<'a, W: Write> Printer<'a, W> {
                 .collect();
             let sequence = match header.base_sequence {
                 ..0 => -1,
-                // It wraps to 0.
+                // Sequence numbers wrap around to 0.
                 base => base.wrapping_add(record.offset_delta) & i32::MAX,
             };
             let _ = write!(
@@ -349,12 +353,12 @@ impl<'a, W: Write> Printer<'a, W> {
         writeln!(self.out, "{line}")
     }
 
-    pub fn damage(&mut self, position: u64, reason: &str) {
-        let what = format!(
-            "{} is damaged at position {position}: {reason}",
+    pub fn report_corruption(&mut self, position: u64, reason: &str) {
+        let message = format!(
+            "{} is corrupt at position {position}: {reason}",
             self.source
         );
-        self.fault(&what);
+        self.report_error(&message);
     }
 }
 
@@ -387,9 +391,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_are_no_such_number_are_shown_as_they_are() {
+    fn bytes_of_wrong_length_are_printed_as_hex() {
         let check = |class: &str, bytes: &[u8], shown: &str| {
-            let decoder: Decoder = class.parse().expect("known");
+            let decoder: Decoder = class.parse().expect("a supported decoder");
             assert_eq!(decoder.show(bytes), shown);
         };
         check("kafka.serializer.StringDecoder", "é".as_bytes(), "é");

@@ -1,131 +1,134 @@
-//! What can be dumped: a segment, a table file, a directory. Each is taken apart by partition.
+//! Dumps a shared log segment, a table file or a log directory, partition by partition.
 
-use super::names::Names;
+use super::names::PartitionNames;
 use super::print::Printer;
-use millrace_metadata::GROUP;
 use millrace_common::ports::GroupId;
-use millrace_storage::families;
-use millrace_rocksdb::directory::{Directory, OpenError, SegmentFile};
-use millrace_storage::log::{self, Located, Position, Record};
+use millrace_metadata::GROUP;
+use millrace_rocksdb::directory::{OpenError, ReadOnlyLogDir, SegmentFile};
+use millrace_storage::column_families;
+use millrace_storage::log::{self, Position, Record, RecordLocation};
 use millrace_storage::rows::GroupRow;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum DumpError {
     #[error("{0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
     Input(io::Error),
-    /// Why it is none of ours.
+    /// The path is not a recognized file or directory, for the given reason.
     #[error("{0}")]
     Unknown(String),
     #[error(transparent)]
     Log(#[from] log::Error),
     #[error(transparent)]
-    Families(#[from] families::Error),
+    ColumnFamilies(#[from] column_families::Error),
 }
 
-pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), Error> {
-    let path = &path.canonicalize().map_err(Error::Input)?;
+pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
+    let path = &path.canonicalize().map_err(DumpError::Input)?;
     if path.is_dir() {
-        return match Directory::is_one(path) {
-            true => directory(path, printer),
-            false => Err(Error::Unknown(
-                "a directory of log.dirs has the folders log and families".to_owned(),
+        return match ReadOnlyLogDir::is_log_dir(path) {
+            true => dump_directory(path, printer),
+            false => Err(DumpError::Unknown(
+                "a log directory must contain the subdirectories log and families".to_owned(),
             )),
         };
     }
     if path.extension().is_some_and(|extension| extension == "sst") {
-        return table(path, printer);
+        return dump_table(path, printer);
     }
-    segment(path, printer)
+    dump_segment(path, printer)
 }
 
-/// The directory that a file of its folder `log` or `families` belongs to.
+/// Returns the log directory that contains `file`, in its `log` or `families` subdirectory.
 fn directory_of(file: &Path) -> Option<PathBuf> {
-    let mut above = file.ancestors().skip(1);
-    above
-        .find(|path| Directory::is_one(path))
+    let mut parent = file.ancestors().skip(1);
+    parent
+        .find(|path| ReadOnlyLogDir::is_log_dir(path))
         .map(Path::to_owned)
 }
 
-/// The places of one partition's records.
-type Places = BTreeMap<GroupId, Vec<Located>>;
+/// The locations of each raft group's records in a segment.
+type RecordLocations = BTreeMap<GroupId, Vec<RecordLocation>>;
 
-fn segment<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), Error> {
+fn dump_segment<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
     let file = SegmentFile::open(path).map_err(|error| match error {
-        OpenError::Log(error) => Error::Log(error),
-        other => Error::Unknown(other.to_string()),
+        OpenError::Log(error) => DumpError::Log(error),
+        other => DumpError::Unknown(other.to_string()),
     })?;
-    let mut names = Names::default();
-    // A file that was copied away is dumped without names.
-    if let Some(above) = directory_of(path) {
-        match Directory::open(&above) {
-            Ok(directory) => learn(&directory, &mut names),
-            Err(error) => printer.fault(&format!("partitions are shown as groups: {error}")),
+    let mut names = PartitionNames::default();
+    // A file copied out of its log directory is dumped without partition names.
+    if let Some(parent) = directory_of(path) {
+        match ReadOnlyLogDir::open(&parent) {
+            Ok(directory) => load_names(&directory, &mut names),
+            Err(error) => printer.report_error(&format!(
+                "cannot load partition names, showing raft group IDs instead: {error}"
+            )),
         }
     }
-    let mut places = Places::new();
+    let mut locations = RecordLocations::new();
     let findings = file.visit(&mut |located, record| {
-        names.learn_record(&record);
-        places.entry(record.group()).or_default().push(located);
+        names.load_record(&record);
+        locations.entry(record.group()).or_default().push(located);
     })?;
-    let mut groups: Vec<GroupId> = places.keys().copied().collect();
-    groups.sort_by(|a, b| names.order(*a).cmp(&names.order(*b)));
+    let mut groups: Vec<GroupId> = locations.keys().copied().collect();
+    groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));
     for group in groups {
-        if !printer.wants(&names, group) {
+        if !printer.is_selected(&names, group) {
             continue;
         }
         printer.section(path.display().to_string(), &names, group);
-        for located in &places[&group] {
-            if printer.has_seen_enough() {
+        for located in &locations[&group] {
+            if printer.limit_reached() {
                 break;
             }
             log_record(&file, *located, printer)?;
         }
     }
-    tell(&file, &findings, printer)
+    report_findings(&file, &findings, printer)
 }
 
 fn log_record<W: Write>(
     file: &SegmentFile,
-    located: Located,
+    located: RecordLocation,
     printer: &mut Printer<'_, W>,
-) -> Result<(), Error> {
+) -> Result<(), DumpError> {
     let record = file.record(located)?;
     let position = u64::from(located.position.offset);
     Ok(printer.log_record(&record, position, u64::from(located.len))?)
 }
 
-/// What was found beside the records.
-fn tell<W: Write>(
+/// Reports the corruption and torn tail found in a segment.
+fn report_findings<W: Write>(
     file: &SegmentFile,
-    findings: &millrace_rocksdb::directory::Findings,
+    findings: &millrace_rocksdb::directory::SegmentFindings,
     printer: &mut Printer<'_, W>,
-) -> Result<(), Error> {
-    let shown = file.path.display();
-    for damage in &findings.damage {
-        let (position, reason) = (damage.position, &damage.reason);
-        printer.fault(&format!(
-            "{shown} is damaged at position {position}: {reason}"
+) -> Result<(), DumpError> {
+    let display_path = file.path.display();
+    for corruption in &findings.corruptions {
+        let (position, reason) = (corruption.position, &corruption.reason);
+        printer.report_error(&format!(
+            "{display_path} is corrupt at position {position}: {reason}"
         ));
     }
-    if let Some((position, bytes)) = findings.torn {
-        // In Kafka's words; it is no fault: nobody was told that these records are kept.
+    if let Some((position, bytes)) = findings.torn_tail {
+        // The line starts like Kafka's. A torn tail is not an error, because its records were never
+        // acknowledged.
         let name = file.path.file_name().unwrap_or_default().display();
         writeln!(
             printer.out,
-            "Found {bytes} invalid bytes at the end of {name}: a torn tail from position {position} on, which the next start cuts"
+            "Found {bytes} invalid bytes at the end of {name}: a torn write from position {position} on, which the broker truncates at its next start"
         )?;
     }
     Ok(())
 }
 
-/// What the metadata in `directory` calls its groups.
-fn learn(directory: &Directory, names: &mut Names) {
-    names.learn_snapshot(directory);
+/// Loads partition names from the metadata in `directory`.
+fn load_names(directory: &ReadOnlyLogDir, names: &mut PartitionNames) {
+    names.load_snapshot(directory);
     let Some(row) = directory.groups.get(&GROUP) else {
         return;
     };
@@ -133,85 +136,87 @@ fn learn(directory: &Directory, names: &mut Names) {
         if let Ok(file) = SegmentFile::open(&path)
             && file.number() >= row.entries_from.segment
         {
-            names.learn_segment(&file);
+            names.load_segment(&file);
         }
     }
 }
 
-fn table<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), Error> {
-    let above = directory_of(path).ok_or_else(|| {
-        let why = "a table file is read with the database it belongs to: name it in its place";
-        Error::Unknown(why.to_owned())
+fn dump_table<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
+    let parent = directory_of(path).ok_or_else(|| {
+        let reason = "a table file can only be read as part of its database; pass its path inside the log directory";
+        DumpError::Unknown(reason.to_owned())
     })?;
-    let directory = Directory::open(&above)?;
+    let directory = ReadOnlyLogDir::open(&parent)?;
     let Some(table) = directory.table(path)? else {
-        let why = "the database does not know it: it was not added, or is removed by now";
-        return Err(Error::Unknown(why.to_owned()));
+        let reason =
+            "the table file is not in the database: it was never added or has been removed";
+        return Err(DumpError::Unknown(reason.to_owned()));
     };
-    if table.family == families::Family::Rows {
-        let why = "it holds no records, but the rows that say where they are";
-        return Err(Error::Unknown(why.to_owned()));
+    if table.family == column_families::ColumnFamily::Rows {
+        let reason = "the table file holds only metadata rows, not records";
+        return Err(DumpError::Unknown(reason.to_owned()));
     }
-    let mut names = Names::default();
-    learn(&directory, &mut names);
+    let mut names = PartitionNames::default();
+    load_names(&directory, &mut names);
     let mut current = None;
     let mut position = 0;
-    let mut failed = Ok(());
+    let mut result = Ok(());
     directory.scan_table(&table, &mut |group, _, batches| {
-        if !printer.wants(&names, group) {
+        if !printer.is_selected(&names, group) {
             return true;
         }
         if current.replace(group) != Some(group) {
             printer.section(path.display().to_string(), &names, group);
             position = 0;
         }
-        failed = printer.batches(&batches, position);
+        result = printer.batches(&batches, position);
         position += batches.len() as u64;
-        failed.is_ok() && !printer.has_seen_enough()
+        result.is_ok() && !printer.limit_reached()
     })?;
-    Ok(failed?)
+    Ok(result?)
 }
 
-/// Everything that a directory holds, by partition and offset: what is sealed, then what the shared log holds beyond.
-fn directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), Error> {
-    let directory = Directory::open(path)?;
-    for row in &directory.damaged_rows {
-        printer.fault(&format!("{}: {row}", path.join("families").display()));
+/// Dumps a log directory by partition and offset: sealed runs first, then the entries still in the
+/// shared log.
+fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
+    let directory = ReadOnlyLogDir::open(path)?;
+    for row in &directory.corrupt_rows {
+        printer.report_error(&format!("{}: {row}", path.join("families").display()));
     }
-    let mut names = Names::default();
-    names.learn_snapshot(&directory);
+    let mut names = PartitionNames::default();
+    names.load_snapshot(&directory);
     let mut files = BTreeMap::new();
-    let mut tails: BTreeMap<GroupId, Vec<(u64, Located)>> = BTreeMap::new();
-    for path in directory.segments().map_err(Error::Input)? {
+    let mut tails: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
+    for path in directory.segments().map_err(DumpError::Input)? {
         let file = match SegmentFile::open(&path) {
             Ok(file) => file,
             Err(error) => {
-                printer.fault(&format!("{}: {error}", path.display()));
+                printer.report_error(&format!("{}: {error}", path.display()));
                 continue;
             }
         };
         let findings = file.visit(&mut |located, record| {
-            names.learn_record(&record);
-            place(&directory.groups, &mut tails, located, &record);
+            names.load_record(&record);
+            add_to_tail(&directory.groups, &mut tails, located, &record);
         });
         match findings {
-            Ok(findings) => tell(&file, &findings, printer)?,
-            Err(error) => printer.fault(&error.to_string()),
+            Ok(findings) => report_findings(&file, &findings, printer)?,
+            Err(error) => printer.report_error(&error.to_string()),
         }
         files.insert(file.number(), file);
     }
     let mut groups: Vec<GroupId> = directory.groups.keys().copied().collect();
-    groups.sort_by(|a, b| names.order(*a).cmp(&names.order(*b)));
+    groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));
     for group in groups {
-        if !printer.wants(&names, group) {
+        if !printer.is_selected(&names, group) {
             continue;
         }
-        sealed(path, &directory, group, &names, printer)?;
+        dump_sealed_runs(path, &directory, group, &names, printer)?;
         let tail = tails.remove(&group).unwrap_or_default();
         check_gap(&directory.groups[&group], group, &tail, &names, printer);
         let mut current = None;
         for (_, located) in tail {
-            if printer.has_seen_enough() {
+            if printer.limit_reached() {
                 break;
             }
             let segment = located.position.segment;
@@ -227,11 +232,12 @@ fn directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), 
     Ok(())
 }
 
-/// Notes an entry that is part of its group's log, as raft reads it: an index that comes again replaces what was there.
-fn place(
+/// Adds an entry to its group's log tail. As in raft, a repeated index replaces that entry and all
+/// later ones.
+fn add_to_tail(
     rows: &BTreeMap<GroupId, GroupRow>,
-    tails: &mut BTreeMap<GroupId, Vec<(u64, Located)>>,
-    located: Located,
+    tails: &mut BTreeMap<GroupId, Vec<(u64, RecordLocation)>>,
+    located: RecordLocation,
     record: &Record,
 ) {
     let Record::Entry { group, entry } = record else {
@@ -251,31 +257,31 @@ fn place(
     tail.push((entry.index, located));
 }
 
-fn sealed<W: Write>(
+fn dump_sealed_runs<W: Write>(
     path: &Path,
-    directory: &Directory,
+    directory: &ReadOnlyLogDir,
     group: GroupId,
-    names: &Names,
+    names: &PartitionNames,
     printer: &mut Printer<'_, W>,
-) -> Result<(), Error> {
+) -> Result<(), DumpError> {
     let families = path.join("families");
     for run in directory.runs.get(&group).into_iter().flatten() {
-        if printer.has_seen_enough() {
+        if printer.limit_reached() {
             return Ok(());
         }
-        let (base, last) = (run.base, run.next.0 - 1);
+        let (base, last) = (run.base_offset, run.next_offset.0 - 1);
         let source = format!("{} (sealed offsets {base} to {last})", families.display());
         printer.section(source, names, group);
         let mut position = 0;
-        let mut failed = Ok(());
+        let mut result = Ok(());
         let scanned = directory.scan_run(group, run, &mut |_, _, batches| {
-            failed = printer.batches(&batches, position);
+            result = printer.batches(&batches, position);
             position += batches.len() as u64;
-            failed.is_ok() && !printer.has_seen_enough()
+            result.is_ok() && !printer.limit_reached()
         });
-        failed?;
+        result?;
         if let Err(error) = scanned {
-            printer.fault(&error.to_string());
+            printer.report_error(&error.to_string());
         }
     }
     Ok(())
@@ -284,17 +290,17 @@ fn sealed<W: Write>(
 fn check_gap<W: Write>(
     row: &GroupRow,
     group: GroupId,
-    tail: &[(u64, Located)],
-    names: &Names,
+    tail: &[(u64, RecordLocation)],
+    names: &PartitionNames,
     printer: &mut Printer<'_, W>,
 ) {
     let mut expected = row.truncated_index + 1;
     for (index, _) in tail {
         if *index != expected {
-            let name = names.of(group).unwrap_or_else(|| format!("group {group}"));
+            let name = names.get(group).unwrap_or_else(|| format!("group {group}"));
             let missing = index - 1;
-            printer.fault(&format!(
-                "{name}: entries {expected} to {missing} are missing from the log: it is damaged, or a broker that runs has moved on (then try again)"
+            printer.report_error(&format!(
+                "{name}: entries {expected} to {missing} are missing from the log; it is corrupt, or a running broker changed it during the dump (if so, try again)"
             ));
         }
         expected = index + 1;

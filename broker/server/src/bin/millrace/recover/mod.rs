@@ -1,183 +1,198 @@
-//! `millrace recover`: makes the surviving replicas decide alone where the majority of a group is lost for ever. It works on the
-//! directories of a broker that does not run.
+//! `millrace recover`: for each raft group that has permanently lost its majority, makes one
+//! surviving replica the sole voter. It runs on the log directories of a stopped broker.
 //!
-//! `survey.rs` opens them and writes a [`report`]; [`plan`] decides, by the reports of all survivors, which replica of each group goes on;
-//! `print.rs` tells what that costs; `carry_out.rs` does it. What is done is written down in `recovery.json`, by which the broker says at its start what was
-//! recovered and tells the metadata which replicas are lost.
+//! - [`survey`] opens the directories and produces a [`report`].
+//! - [`mod@plan`] combines the reports of all surviving brokers and picks a replica for each group.
+//! - [`mod@print`] explains the plan and what may be lost.
+//! - [`mod@execute`] applies it.
+//!
+//! The recovery is recorded in `recovery.json`. At its next start, the broker logs what was
+//! recovered and marks the lost replicas in the metadata.
 
-mod carry_out;
+mod execute;
 mod plan;
 mod print;
 mod report;
 mod survey;
 
-pub use survey::Opened;
+pub use survey::OfflineLogDirs;
 
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
-use millrace_server::recovery::{Recovery, Stage, What};
-use millrace_wire::meta_properties::draw_replica;
-use plan::Plan;
-use report::Report;
+use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage};
+use millrace_wire::meta_properties::random_replica_id;
+use plan::RecoveryPlan;
+use report::BrokerReport;
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(clap::Args)]
-pub struct Options {
-    /// The settings of this broker, in Kafka's server.properties format
+pub struct RecoverOptions {
+    /// The broker's config file, in Kafka's server.properties format
     pub settings: PathBuf,
-    /// A setting that goes before the file's, as name=value; may be given more than once
+    /// Override a setting from the file, as name=value. Can be repeated
     #[arg(long = "override", value_name = "NAME=VALUE")]
     pub overrides: Vec<String>,
-    /// The brokers that will never come back, by node.id, with commas between
+    /// Comma-separated node IDs of the brokers that are permanently lost
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     lost: Vec<BrokerId>,
-    /// What the other survivors hold, as --json wrote it on each of them, with commas between
+    /// Comma-separated report files, written with --json on each of the other surviving brokers
     #[arg(long, value_name = "FILE,...", value_delimiter = ',')]
     reports: Vec<PathBuf>,
-    /// Write what this broker holds, for the other survivors, and do nothing else
+    /// Only print this broker's report, for use with --reports on the other surviving brokers
     #[arg(long)]
     json: bool,
-    /// Say what would be done and what is at risk, and do nothing
+    /// Show the plan and what may be lost, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Tell of each partition
+    /// Show details for each partition
     #[arg(long)]
     verbose: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
-pub fn run(options: &Options, config: &BrokerConfig) -> Result<(), String> {
-    let opened = Opened::open(config)?;
+pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String> {
+    let log_dirs = OfflineLogDirs::open(config)?;
     let directory = config
         .log_dirs
         .first()
-        .ok_or("log.dirs names no directory")?;
-    let before = Recovery::read(directory).map_err(|error| error.to_string())?;
-    if let Some(begun) = before.clone().filter(|before| before.stage == Stage::Begun) {
-        return go_on(options, opened, begun, directory);
+        .ok_or("log.dirs is empty; it must list at least one directory")?;
+    let previous = Recovery::read(directory).map_err(|error| error.to_string())?;
+    if let Some(interrupted) = previous
+        .clone()
+        .filter(|previous| previous.stage == RecoveryStage::Started)
+    {
+        return resume(options, log_dirs, interrupted, directory);
     }
-    let report = opened.report()?;
+    let report = log_dirs.report()?;
     let out = &mut std::io::stdout().lock();
-    let unwritten = |error: std::io::Error| format!("cannot write: {error}");
+    let write_error = |error: std::io::Error| format!("failed to write output: {error}");
     if options.json {
         serde_json::to_writer(&mut *out, &report).map_err(|error| error.to_string())?;
-        return writeln!(out).map_err(unwritten);
+        return writeln!(out).map_err(write_error);
     }
     let lost: BTreeSet<BrokerId> = options.lost.iter().copied().collect();
-    print::overview(out, &report, &lost).map_err(unwritten)?;
+    print::overview(out, &report, &lost).map_err(write_error)?;
     let me = report.broker;
-    let plan = plan::plan(me, &all_reports(options, report)?, &lost, draw_replica)?;
-    print::plan(out, &plan, (me, &lost), options.verbose).map_err(unwritten)?;
+    let plan = plan::plan(me, &all_reports(options, report)?, &lost, random_replica_id)?;
+    print::plan(out, &plan, (me, &lost), options.verbose).map_err(write_error)?;
     if plan.orders.is_empty() {
         let hint = match lost.is_empty() {
-            true => " Name the brokers that will never come back with --lost.",
+            true => " Use --lost to name the brokers that are permanently lost.",
             false => "",
         };
-        return writeln!(out, "\nNothing is to be done on this broker.{hint}").map_err(unwritten);
+        return writeln!(out, "\nNothing to do on this broker.{hint}").map_err(write_error);
     }
-    print::orders(out, &plan).map_err(unwritten)?;
+    print::orders(out, &plan).map_err(write_error)?;
     if options.dry_run {
-        return writeln!(out, "Nothing was changed: this was a dry run.").map_err(unwritten);
+        return writeln!(out, "Nothing was changed: this was a dry run.").map_err(write_error);
     }
     writeln!(
         out,
-        "\nThis cannot be taken back. The lost brokers must never be started again with the data that they had; should one be, it is refused."
+        "\nThis cannot be undone. Never start the lost brokers again with their old data; the cluster will reject them."
     )
-    .map_err(unwritten)?;
-    let recovery = recovery(&opened, plan, lost, before)?;
+    .map_err(write_error)?;
+    let recovery = build_recovery(&log_dirs, plan, lost, previous)?;
     confirm(options, &recovery.cluster_id)?;
-    carry_out::carry_out(opened, recovery, directory)?;
+    execute::execute(log_dirs, recovery, directory)?;
     writeln!(
         out,
-        "\nDone. Start this broker; then start brokers in the place of the lost ones, with empty, formatted directories and the same node.id: they are filled by themselves. With another node.id, move the replicas there: kafka-reassign-partitions.sh."
+        "\nDone. Start this broker, then start replacements for the lost brokers with empty, formatted directories. A replacement with the same node.id catches up automatically. For a new node.id, move the replicas to it with kafka-reassign-partitions.sh."
     )
-    .map_err(unwritten)
+    .map_err(write_error)
 }
 
-/// This broker's, and those of the other survivors.
-fn all_reports(options: &Options, mine: Report) -> Result<Vec<Report>, String> {
+/// Returns the reports of all surviving brokers, including this one.
+fn all_reports(options: &RecoverOptions, local: BrokerReport) -> Result<Vec<BrokerReport>, String> {
     let mut reports = Vec::new();
     for path in &options.reports {
-        let report = Report::read(path)?;
-        if report.broker != mine.broker {
+        let report = BrokerReport::read(path)?;
+        if report.broker != local.broker {
             reports.push(report);
-        } else if report != mine {
+        } else if report != local {
             return Err(format!(
-                "{} is not what this broker holds any more: it has run since. Write the reports of all survivors anew",
+                "{} is out of date because this broker has run since it was written; write new reports on all surviving brokers",
                 path.display()
             ));
         }
     }
-    reports.push(mine);
+    reports.push(local);
     Ok(reports)
 }
 
-fn recovery(
-    opened: &Opened,
-    plan: Plan,
+fn build_recovery(
+    log_dirs: &OfflineLogDirs,
+    plan: RecoveryPlan,
     lost: BTreeSet<BrokerId>,
-    before: Option<Recovery>,
+    previous: Option<Recovery>,
 ) -> Result<Recovery, String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let at_s = now.map_err(|error| error.to_string())?.as_secs();
-    let mut recovery = Recovery::new(opened.meta.cluster_id.clone(), opened.meta.node_id, at_s);
-    recovery.orders = plan.orders;
+    let mut recovery = Recovery::new(
+        log_dirs.meta.cluster_id.clone(),
+        log_dirs.meta.node_id,
+        at_s,
+    );
+    recovery.steps = plan.orders;
     recovery.lost = lost;
-    // What the metadata was not told yet is told with it.
-    if let Some(before) = before.filter(|before| before.stage == Stage::Done) {
-        let new: BTreeSet<u64> = recovery.orders.iter().map(|order| order.group).collect();
-        let untold = before.orders.into_iter().filter(|order| {
-            !new.contains(&order.group) && matches!(order.what, What::Decide { .. })
+    // Carry over the results of an earlier recovery that have not reached the metadata yet.
+    if let Some(previous) = previous.filter(|previous| previous.stage == RecoveryStage::Applied) {
+        let new: BTreeSet<u64> = recovery.steps.iter().map(|order| order.group).collect();
+        let pending = previous.steps.into_iter().filter(|order| {
+            !new.contains(&order.group)
+                && matches!(order.action, RecoveryAction::ForceSoleVoter { .. })
         });
-        recovery.orders.extend(untold);
-        recovery.lost.extend(before.lost);
+        recovery.steps.extend(pending);
+        recovery.lost.extend(previous.lost);
     }
     Ok(recovery)
 }
 
-/// One that was interrupted is finished as it was meant.
-fn go_on(
-    options: &Options,
-    opened: Opened,
-    begun: Recovery,
+/// Completes an interrupted recovery with its original plan.
+fn resume(
+    options: &RecoverOptions,
+    log_dirs: OfflineLogDirs,
+    interrupted: Recovery,
     directory: &Path,
 ) -> Result<(), String> {
-    let (lost, replicas) = (&begun.lost, begun.orders.len());
+    let (lost, replicas) = (&interrupted.lost, interrupted.steps.len());
     println!(
-        "A recovery from the loss of brokers {lost:?} was begun on this broker and is not done: {replicas} replicas are changed by it. It is finished as it was begun."
+        "A recovery from the loss of brokers {lost:?} was interrupted on this broker. It changes {replicas} replicas and will be completed with its original plan."
     );
     if options.json || options.dry_run {
-        return Err("finish it first: run it again without --json and --dry-run".to_owned());
+        return Err(
+            "complete the interrupted recovery first: run again without --json and --dry-run"
+                .to_owned(),
+        );
     }
-    confirm(options, &begun.cluster_id)?;
-    carry_out::carry_out(opened, begun, directory)?;
+    confirm(options, &interrupted.cluster_id)?;
+    execute::execute(log_dirs, interrupted, directory)?;
     println!("Done. Start this broker.");
     Ok(())
 }
 
-fn confirm(options: &Options, cluster_id: &str) -> Result<(), String> {
+fn confirm(options: &RecoverOptions, cluster_id: &str) -> Result<(), String> {
     if options.yes {
         return Ok(());
     }
     let mut out = std::io::stdout();
-    let asked = write!(
+    let prompted = write!(
         out,
-        "To go on, type the id of the cluster, {cluster_id}, and press enter: "
+        "To continue, type the cluster ID ({cluster_id}) and press enter: "
     );
-    asked
+    prompted
         .and_then(|()| out.flush())
-        .map_err(|error| format!("cannot write: {error}"))?;
+        .map_err(|error| format!("failed to write output: {error}"))?;
     let mut typed = String::new();
     let read = std::io::stdin().lock().read_line(&mut typed);
-    read.map_err(|error| format!("cannot read: {error}"))?;
+    read.map_err(|error| format!("failed to read input: {error}"))?;
     println!();
     match typed.trim() == cluster_id {
         true => Ok(()),
-        false => Err("that is not the cluster's id; nothing was changed".to_owned()),
+        false => Err("the input does not match the cluster ID; nothing was changed".to_owned()),
     }
 }

@@ -1,150 +1,161 @@
-//! Which replica of each group that has lost its majority decides alone, and what every survivor does for it. Pure: the same reports
-//! make the same plan, on whichever survivor it is made.
+//! Plans a recovery: picks the sole voter of each raft group that has lost its majority, and the
+//! actions for each surviving broker. Planning is pure, so the same reports yield the same plan on
+//! every broker.
 //!
-//! Of a group's surviving replicas the one decides whose log is the most complete: the last entry of the highest term, then of the
-//! highest index. An entry that any of the survivors knows to be committed is in that log (raft paper, 5.4.1). All others of that group are made
-//! anew from it, because two logs whose members differ must never meet as if they were one.
+//! The surviving replica with the most up-to-date log is picked: the highest last term, then the
+//! highest last index. That log contains every entry that any survivor knows to be committed (raft
+//! paper, 5.4.1). The group's other replicas are rebuilt from it, because logs with conflicting
+//! memberships must never be treated as the same log.
 //!
-//! **Invariant:** nothing is decided about a group before each broker that may have a replica of it is either lost or heard.
+//! **Invariant:** no group is recovered until every broker that may hold one of its replicas has
+//! either reported or been declared lost.
 
-use super::report::{Membership, Replica, Report};
-use millrace_metadata::{self as metadata, BrokerId};
+use super::report::{BrokerReport, Membership, ReplicaReport};
 use millrace_common::ports::PeerId;
-use millrace_server::recovery::{Order, What};
+use millrace_metadata::{self as metadata, BrokerId};
+use millrace_server::recovery::{RecoveryAction, RecoveryStep};
 use std::collections::BTreeSet;
 
-/// The terms that the lost brokers may have had among themselves since the survivors last heard of them. Leader epochs, which clients
-/// compare, follow from terms.
-const TERMS_UNHEARD: u64 = 1_000;
+/// How far the term skips ahead, to exceed any term that the lost brokers reached without the
+/// survivors. Clients compare leader epochs, which are derived from terms.
+const SKIPPED_TERMS: u64 = 1_000;
 
-/// What the metadata is called.
-pub const METADATA: &str = "the cluster's metadata";
+/// The display name of the metadata raft group.
+pub const METADATA_GROUP_NAME: &str = "the cluster's metadata";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
-    /// For the broker that it was made for.
-    pub orders: Vec<Order>,
-    /// The groups without a majority of which a replica is left.
-    pub found: Vec<Finding>,
-    /// Partitions of which no replica is left.
-    pub gone: Vec<String>,
-    /// How many groups can go on without this.
+pub struct RecoveryPlan {
+    /// The actions for the broker that the plan was made for.
+    pub orders: Vec<RecoveryStep>,
+    /// The groups that lost their majority but have a surviving replica.
+    pub recoverable: Vec<GroupRecovery>,
+    /// The partitions with no surviving replica.
+    pub unrecoverable: Vec<String>,
+    /// The number of groups that still have a majority.
     pub intact: usize,
 }
 
 /// A group that has lost its majority.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct GroupRecovery {
     pub name: String,
     pub topic: Option<String>,
-    /// Each voter, and its broker where that is known.
+    /// Each voter, with its broker if known.
     pub voters: Vec<(PeerId, Option<BrokerId>)>,
-    /// The survivors that have a replica, and how far its log goes: term and index.
+    /// Each broker with a surviving replica, and the term and index of that replica's last entry.
     pub survivors: Vec<(BrokerId, u64, u64)>,
     pub chosen: BrokerId,
-    pub replica: Replica,
+    pub replica: ReplicaReport,
 }
 
-struct Group<'a> {
+struct GroupState<'a> {
     id: u64,
     name: String,
     topic: Option<&'a str>,
-    /// As the metadata says.
+    /// The members according to the metadata.
     members: Vec<(PeerId, BrokerId)>,
-    /// Of those who were heard.
-    replicas: Vec<(BrokerId, &'a Replica)>,
+    /// The replicas found in the reports.
+    replicas: Vec<(BrokerId, &'a ReplicaReport)>,
 }
 
-enum Verdict {
+enum GroupVerdict {
     Intact,
-    Gone,
-    /// Until these are heard.
-    Unknown(BTreeSet<BrokerId>),
-    Decided(Finding),
+    Unrecoverable,
+    /// The outcome depends on these brokers, which have not reported.
+    NeedsReports(BTreeSet<BrokerId>),
+    Recoverable(GroupRecovery),
 }
 
-/// `draw` makes the number of a new replica of the metadata.
+/// Plans the recovery for broker `me`. `new_peer_id` generates the ID of a new metadata replica.
 pub fn plan(
     me: BrokerId,
-    reports: &[Report],
+    reports: &[BrokerReport],
     lost: &BTreeSet<BrokerId>,
-    draw: impl FnOnce() -> PeerId,
-) -> Result<Plan, String> {
+    new_peer_id: impl FnOnce() -> PeerId,
+) -> Result<RecoveryPlan, String> {
     check(reports, lost)?;
-    let newest = newest(reports).ok_or("none of the survivors has a replica of the metadata")?;
+    let newest = newest(reports).ok_or("no surviving broker has a metadata replica")?;
     let known: BTreeSet<BrokerId> = reports
         .iter()
         .flat_map(|report| report.brokers.keys().copied())
         .collect();
-    if let Some(stranger) = lost.iter().find(|broker| !known.contains(broker)) {
+    if let Some(unknown) = lost.iter().find(|broker| !known.contains(broker)) {
         return Err(format!(
-            "broker {stranger} is none of this cluster's: those are {}",
+            "broker {unknown} is not in this cluster, whose brokers are {}",
             list(&known)
         ));
     }
-    let mut plan = Plan {
+    let mut plan = RecoveryPlan {
         orders: Vec::new(),
-        found: Vec::new(),
-        gone: Vec::new(),
+        recoverable: Vec::new(),
+        unrecoverable: Vec::new(),
         intact: 0,
     };
-    let mut unheard: BTreeSet<BrokerId> = BTreeSet::new();
-    let mut draw = Some(draw);
+    let mut unreported: BTreeSet<BrokerId> = BTreeSet::new();
+    let mut new_peer_id = Some(new_peer_id);
     for group in groups(reports, newest) {
-        match judge(&group, reports, lost) {
-            Verdict::Intact => plan.intact += 1,
-            Verdict::Gone => plan.gone.push(group.name),
-            Verdict::Unknown(brokers) => unheard.extend(brokers),
-            Verdict::Decided(finding) => {
-                plan.orders
-                    .extend(order(me, &group, &finding, (reports, lost), &mut draw));
-                plan.found.push(finding);
+        match assess(&group, reports, lost) {
+            GroupVerdict::Intact => plan.intact += 1,
+            GroupVerdict::Unrecoverable => plan.unrecoverable.push(group.name),
+            GroupVerdict::NeedsReports(brokers) => unreported.extend(brokers),
+            GroupVerdict::Recoverable(finding) => {
+                plan.orders.extend(order(
+                    me,
+                    &group,
+                    &finding,
+                    (reports, lost),
+                    &mut new_peer_id,
+                ));
+                plan.recoverable.push(finding);
             }
         }
     }
-    match unheard.is_empty() {
+    match unreported.is_empty() {
         true => Ok(plan),
         false => Err(format!(
-            "not decided: what brokers {} hold must be known, too. On each of them: millrace recover <its settings> --json > <file>, and give all of these files here with --reports; or, if they are lost, too, name them in --lost",
-            list(&unheard)
+            "reports from brokers {} are needed to plan the recovery. On each of them, run `millrace recover <config file> --json > <file>`, then pass all the files here with --reports. If they are lost too, add them to --lost",
+            list(&unreported)
         )),
     }
 }
 
-fn check(reports: &[Report], lost: &BTreeSet<BrokerId>) -> Result<(), String> {
-    let mut heard = BTreeSet::new();
+fn check(reports: &[BrokerReport], lost: &BTreeSet<BrokerId>) -> Result<(), String> {
+    let mut reported = BTreeSet::new();
     for report in reports {
         if report.cluster_id != reports[0].cluster_id {
             return Err(format!(
-                "broker {} is of cluster {}, and broker {} of cluster {}",
+                "the reports are from different clusters: broker {} is in cluster {}, but broker {} is in cluster {}",
                 report.broker, report.cluster_id, reports[0].broker, reports[0].cluster_id
             ));
         }
         if lost.contains(&report.broker) {
             let broker = report.broker;
             return Err(format!(
-                "broker {broker} is said to be lost, and its data is here"
+                "broker {broker} is listed in --lost, but its data is present"
             ));
         }
-        if !heard.insert(report.broker) {
-            return Err(format!("there are two reports of broker {}", report.broker));
+        if !reported.insert(report.broker) {
+            return Err(format!(
+                "there are two reports from broker {}",
+                report.broker
+            ));
         }
     }
     Ok(())
 }
 
-/// The report of whose metadata knows most.
-fn newest(reports: &[Report]) -> Option<&Report> {
-    let with = reports.iter().filter_map(|report| {
+/// Returns the report with the most up-to-date metadata replica.
+fn newest(reports: &[BrokerReport]) -> Option<&BrokerReport> {
+    let candidates = reports.iter().filter_map(|report| {
         let replica = report.metadata.as_ref()?;
-        replica.takes_part().then_some((report, replica))
+        replica.is_member().then_some((report, replica))
     });
-    let best = with.max_by_key(|(report, replica)| rank(report.broker, replica));
+    let best = candidates.max_by_key(|(report, replica)| rank(report.broker, replica));
     best.map(|(report, _)| report)
 }
 
-/// Whose log is the most complete; among equals a voter's, then the lowest broker's.
-fn rank(broker: BrokerId, replica: &Replica) -> impl Ord + use<> {
+/// Orders replicas by how up to date their log is. Ties go to voters, then to the lowest broker ID.
+fn rank(broker: BrokerId, replica: &ReplicaReport) -> impl Ord + use<> {
     (
         replica.last_term,
         replica.last_index,
@@ -153,18 +164,18 @@ fn rank(broker: BrokerId, replica: &Replica) -> impl Ord + use<> {
     )
 }
 
-fn groups<'a>(reports: &'a [Report], newest: &'a Report) -> Vec<Group<'a>> {
-    let mut replicas_of_metadata = newest.brokers.clone();
-    replicas_of_metadata.extend(
+fn groups<'a>(reports: &'a [BrokerReport], newest: &'a BrokerReport) -> Vec<GroupState<'a>> {
+    let mut metadata_replicas = newest.brokers.clone();
+    metadata_replicas.extend(
         reports
             .iter()
             .map(|report| (report.broker, report.metadata_replica)),
     );
-    let metadata = Group {
+    let metadata = GroupState {
         id: metadata::GROUP.0,
-        name: METADATA.to_owned(),
+        name: METADATA_GROUP_NAME.to_owned(),
         topic: None,
-        members: replicas_of_metadata
+        members: metadata_replicas
             .into_iter()
             .map(|(broker, peer)| (peer, broker))
             .collect(),
@@ -176,7 +187,7 @@ fn groups<'a>(reports: &'a [Report], newest: &'a Report) -> Vec<Group<'a>> {
     let mut groups = vec![metadata];
     for partition in &newest.partitions {
         let replicas = reports.iter();
-        groups.push(Group {
+        groups.push(GroupState {
             id: partition.group,
             name: format!("{}-{}", partition.topic, partition.partition),
             topic: Some(&partition.topic),
@@ -189,54 +200,63 @@ fn groups<'a>(reports: &'a [Report], newest: &'a Report) -> Vec<Group<'a>> {
     groups
 }
 
-fn judge(group: &Group<'_>, reports: &[Report], lost: &BTreeSet<BrokerId>) -> Verdict {
+fn assess(
+    group: &GroupState<'_>,
+    reports: &[BrokerReport],
+    lost: &BTreeSet<BrokerId>,
+) -> GroupVerdict {
     let broker_of = |peer: PeerId| {
         let found = group.members.iter().find(|(member, _)| *member == peer);
         found.map(|(_, broker)| *broker)
     };
-    let is_heard = |broker| reports.iter().any(|report| report.broker == broker);
-    // Who was heard has it, or has lost it; who was not is believed.
-    let is_left = |peer: PeerId| {
+    let has_reported = |broker| reports.iter().any(|report| report.broker == broker);
+    // A replica survives if its broker's report lists it. A broker that has not reported is assumed
+    // to still have it.
+    let survives = |peer: PeerId| {
         broker_of(peer).is_some_and(|broker| {
             let mut replicas = group.replicas.iter();
             !lost.contains(&broker)
-                && (!is_heard(broker)
-                    || replicas.any(|(of, replica)| *of == broker && replica.peer == peer))
+                && (!has_reported(broker)
+                    || replicas.any(|(owner, replica)| *owner == broker && replica.peer == peer))
         })
     };
-    let part = group
+    let members = group
         .replicas
         .iter()
-        .filter(|(_, replica)| replica.takes_part());
-    let survivors: Vec<(BrokerId, &Replica)> = part.copied().collect();
+        .filter(|(_, replica)| replica.is_member());
+    let survivors: Vec<(BrokerId, &ReplicaReport)> = members.copied().collect();
     let best = survivors
         .iter()
         .max_by_key(|(broker, replica)| rank(*broker, replica));
-    let as_the_metadata_says = [Membership {
+    let from_metadata = [Membership {
         voters: group.members.iter().map(|(peer, _)| *peer).collect(),
         ..Membership::default()
     }];
     let memberships = match best {
         Some((_, replica)) => &replica.memberships[..],
-        None => &as_the_metadata_says,
+        None => &from_metadata,
     };
-    // Of a change that may be committed, or not, those before and those after must be able to decide.
-    if memberships.iter().all(|one| one.has_majority(is_left)) {
-        return Verdict::Intact;
+    // A membership change may or may not have committed, so the memberships before and after it all
+    // need a majority.
+    if memberships
+        .iter()
+        .all(|membership| membership.has_majority(survives))
+    {
+        return GroupVerdict::Intact;
     }
     let brokers = group.members.iter().map(|(_, broker)| *broker);
-    let unheard: BTreeSet<BrokerId> = brokers
-        .filter(|broker| !lost.contains(broker) && !is_heard(*broker))
+    let unreported: BTreeSet<BrokerId> = brokers
+        .filter(|broker| !lost.contains(broker) && !has_reported(*broker))
         .collect();
     match best {
-        _ if !unheard.is_empty() => Verdict::Unknown(unheard),
-        None => Verdict::Gone,
+        _ if !unreported.is_empty() => GroupVerdict::NeedsReports(unreported),
+        None => GroupVerdict::Unrecoverable,
         Some((chosen, replica)) => {
             let voters: BTreeSet<PeerId> = memberships
                 .iter()
-                .flat_map(|one| one.voters.iter().copied())
+                .flat_map(|membership| membership.voters.iter().copied())
                 .collect();
-            Verdict::Decided(Finding {
+            GroupVerdict::Recoverable(GroupRecovery {
                 name: group.name.clone(),
                 topic: group.topic.map(str::to_owned),
                 voters: voters
@@ -256,24 +276,24 @@ fn judge(group: &Group<'_>, reports: &[Report], lost: &BTreeSet<BrokerId>) -> Ve
 
 fn order(
     me: BrokerId,
-    group: &Group<'_>,
-    finding: &Finding,
-    (reports, lost): (&[Report], &BTreeSet<BrokerId>),
-    draw: &mut Option<impl FnOnce() -> PeerId>,
-) -> Option<Order> {
+    group: &GroupState<'_>,
+    finding: &GroupRecovery,
+    (reports, lost): (&[BrokerReport], &BTreeSet<BrokerId>),
+    new_peer_id: &mut Option<impl FnOnce() -> PeerId>,
+) -> Option<RecoveryStep> {
     let is_metadata = group.id == metadata::GROUP.0;
     let replica = &finding.replica;
-    let what = if finding.chosen == me {
+    let action = if finding.chosen == me {
         let terms = group.replicas.iter().map(|(_, replica)| replica.term);
         let highest = terms.max().unwrap_or(0).max(replica.last_term);
         let members = group.members.iter();
-        let given_up = match is_metadata {
-            true => given_up(group, replica, reports),
+        let fenced = match is_metadata {
+            true => peers_to_fence(group, replica, reports),
             false => BTreeSet::new(),
         };
-        What::Decide {
+        RecoveryAction::ForceSoleVoter {
             peer: replica.peer,
-            term: highest + TERMS_UNHEARD,
+            term: highest + SKIPPED_TERMS,
             last_term: replica.last_term,
             last_index: replica.last_index,
             known_to: replica.committed,
@@ -282,26 +302,30 @@ fn order(
                 .filter(|(_, broker)| lost.contains(broker))
                 .copied()
                 .collect(),
-            given_up,
+            fenced_replicas: fenced,
         }
     } else if is_metadata {
-        What::JoinAnew {
-            metadata_replica: draw.take()?(),
+        RecoveryAction::Rejoin {
+            metadata_replica: new_peer_id.take()?(),
         }
     } else if group.replicas.iter().any(|(broker, _)| *broker == me) {
-        What::Delete
+        RecoveryAction::Delete
     } else {
         return None;
     };
-    Some(Order {
+    Some(RecoveryStep {
         group: group.id,
         name: group.name.clone(),
-        what,
+        action,
     })
 }
 
-/// All that there ever were, as far as is known, but for the one that goes on.
-fn given_up(group: &Group<'_>, chosen: &Replica, reports: &[Report]) -> BTreeSet<PeerId> {
+/// Returns every peer known to have been a member of the group, except the chosen replica.
+fn peers_to_fence(
+    group: &GroupState<'_>,
+    chosen: &ReplicaReport,
+    reports: &[BrokerReport],
+) -> BTreeSet<PeerId> {
     let members = group.members.iter().map(|(peer, _)| *peer);
     let in_logs = group.replicas.iter().flat_map(|(_, replica)| {
         let memberships = replica.memberships.iter();

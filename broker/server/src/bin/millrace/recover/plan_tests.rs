@@ -1,11 +1,11 @@
 #![allow(clippy::unwrap_used)]
-use super::super::report::{FORMAT, Partition};
+use super::super::report::{FORMAT, PartitionReport};
 use super::*;
 use std::collections::BTreeMap;
 
-/// A replica whose log ends with an entry of this term and index, of a group of these voters.
-fn replica(peer: PeerId, last_term: u64, last_index: u64, voters: &[PeerId]) -> Replica {
-    Replica {
+/// Builds a replica with the given voters, whose last entry has the given term and index.
+fn replica(peer: PeerId, last_term: u64, last_index: u64, voters: &[PeerId]) -> ReplicaReport {
+    ReplicaReport {
         peer,
         term: last_term,
         last_term,
@@ -21,11 +21,12 @@ fn replica(peer: PeerId, last_term: u64, last_index: u64, voters: &[PeerId]) -> 
     }
 }
 
-/// Broker n has peer 100 + n of the metadata, and all brokers vote on it.
-fn report(brokers: &[BrokerId], me: BrokerId, metadata: (u64, u64)) -> Report {
+/// Builds a report in which broker n has metadata peer ID 100 + n, and all brokers are metadata
+/// voters.
+fn report(brokers: &[BrokerId], me: BrokerId, metadata: (u64, u64)) -> BrokerReport {
     let peers: Vec<PeerId> = brokers.iter().map(|broker| 100 + *broker as u64).collect();
     let registered = brokers.iter().copied().zip(peers.iter().copied());
-    Report {
+    BrokerReport {
         format: FORMAT,
         cluster_id: "c".to_owned(),
         broker: me,
@@ -38,16 +39,22 @@ fn report(brokers: &[BrokerId], me: BrokerId, metadata: (u64, u64)) -> Report {
     }
 }
 
-/// With a partition on these brokers, whose peers are 1 and so on; `log` is that of this broker's replica.
-fn with(mut report: Report, group: u64, on: &[BrokerId], log: Option<(u64, u64)>) -> Report {
+/// Adds a partition on the brokers `on`, with peer IDs from 1. `log` is the last term and index of
+/// the local replica.
+fn with_partition(
+    mut report: BrokerReport,
+    group: u64,
+    on: &[BrokerId],
+    log: Option<(u64, u64)>,
+) -> BrokerReport {
     let replicas: Vec<(PeerId, BrokerId)> = (1..).zip(on.iter().copied()).collect();
     let voters: Vec<PeerId> = replicas.iter().map(|(peer, _)| *peer).collect();
-    let mine = replicas.iter().find(|(_, broker)| *broker == report.broker);
-    if let (Some((peer, _)), Some((term, index))) = (mine, log) {
-        let mine = replica(*peer, term, index, &voters);
-        report.replicas.insert(group, mine);
+    let local = replicas.iter().find(|(_, broker)| *broker == report.broker);
+    if let (Some((peer, _)), Some((term, index))) = (local, log) {
+        let local = replica(*peer, term, index, &voters);
+        report.replicas.insert(group, local);
     }
-    report.partitions.push(Partition {
+    report.partitions.push(PartitionReport {
         group,
         topic: "t".to_owned(),
         partition: group as u32,
@@ -56,26 +63,30 @@ fn with(mut report: Report, group: u64, on: &[BrokerId], log: Option<(u64, u64)>
     report
 }
 
-fn check(me: BrokerId, reports: &[Report], lost: &[BrokerId], expected: &[&str]) {
+fn check(me: BrokerId, reports: &[BrokerReport], lost: &[BrokerId], expected: &[&str]) {
     let plan = plan(me, reports, &lost.iter().copied().collect(), || 777).unwrap();
-    let mut shown: Vec<String> = plan
+    let mut actual: Vec<String> = plan
         .orders
         .iter()
-        .map(|order| match &order.what {
-            What::Decide {
+        .map(|order| match &order.action {
+            RecoveryAction::ForceSoleVoter {
                 peer, term, lost, ..
             } => format!("{}: {peer} decides in {term} without {lost:?}", order.group),
-            What::Delete => format!("{}: deleted", order.group),
-            What::JoinAnew { metadata_replica } => {
+            RecoveryAction::Delete => format!("{}: deleted", order.group),
+            RecoveryAction::Rejoin { metadata_replica } => {
                 format!("{}: joins as {metadata_replica}", order.group)
             }
         })
         .collect();
-    shown.extend(plan.gone.iter().map(|name| format!("{name} is gone")));
-    assert_eq!(shown, expected);
+    actual.extend(
+        plan.unrecoverable
+            .iter()
+            .map(|name| format!("{name} is gone")),
+    );
+    assert_eq!(actual, expected);
 }
 
-fn refused(me: BrokerId, reports: &[Report], lost: &[BrokerId]) -> String {
+fn plan_error(me: BrokerId, reports: &[BrokerReport], lost: &[BrokerId]) -> String {
     plan(me, reports, &lost.iter().copied().collect(), || 777).unwrap_err()
 }
 
@@ -83,11 +94,11 @@ const THREE: [BrokerId; 3] = [1, 2, 3];
 const FIVE: [BrokerId; 5] = [1, 2, 3, 4, 5];
 
 #[test]
-fn the_only_survivor_decides_everything_it_has() {
+fn sole_survivor_recovers_all_its_groups() {
     let one = report(&THREE, 2, (7, 40));
-    let one = with(one, 4, &[1, 2, 3], Some((5, 9)));
-    let one = with(one, 5, &[2], Some((2, 9)));
-    let one = with(one, 6, &[1, 3], None);
+    let one = with_partition(one, 4, &[1, 2, 3], Some((5, 9)));
+    let one = with_partition(one, 5, &[2], Some((2, 9)));
+    let one = with_partition(one, 6, &[1, 3], None);
     let expected = [
         "0: 102 decides in 1007 without {101: 1, 103: 3}",
         "4: 2 decides in 1005 without {1: 1, 3: 3}",
@@ -97,24 +108,27 @@ fn the_only_survivor_decides_everything_it_has() {
 }
 
 #[test]
-fn what_has_a_majority_is_left_alone() {
-    let one = with(report(&THREE, 1, (7, 40)), 4, &[1, 2, 3], Some((5, 9)));
+fn groups_with_a_majority_are_unchanged() {
+    let one = with_partition(report(&THREE, 1, (7, 40)), 4, &[1, 2, 3], Some((5, 9)));
     check(1, std::slice::from_ref(&one), &[3], &[]);
     check(1, &[one], &[], &[]);
 }
 
 #[test]
-fn nothing_is_decided_before_every_survivor_is_heard() {
+fn plan_requires_reports_from_all_survivors() {
     let one = report(&FIVE, 1, (7, 40));
-    let why = refused(1, &[one], &[3, 4, 5]);
-    assert!(why.contains("what brokers 2 hold"), "{why}");
+    let reason = plan_error(1, &[one], &[3, 4, 5]);
+    assert!(
+        reason.contains("reports from brokers 2 are needed"),
+        "{reason}"
+    );
 }
 
 #[test]
-fn of_two_survivors_the_more_complete_log_decides_on_both() {
+fn both_survivors_pick_the_most_up_to_date_log() {
     let reports = [
-        with(report(&FIVE, 1, (7, 40)), 4, &[1, 2, 3, 4, 5], Some((5, 9))),
-        with(report(&FIVE, 2, (8, 30)), 4, &[1, 2, 3, 4, 5], Some((5, 8))),
+        with_partition(report(&FIVE, 1, (7, 40)), 4, &[1, 2, 3, 4, 5], Some((5, 9))),
+        with_partition(report(&FIVE, 2, (8, 30)), 4, &[1, 2, 3, 4, 5], Some((5, 8))),
     ];
     let on_one = [
         "0: joins as 777",
@@ -126,13 +140,13 @@ fn of_two_survivors_the_more_complete_log_decides_on_both() {
     ];
     check(1, &reports, &[3, 4, 5], &on_one);
     check(2, &reports, &[3, 4, 5], &on_two);
-    let turned = [reports[1].clone(), reports[0].clone()];
-    check(1, &turned, &[3, 4, 5], &on_one);
-    check(2, &turned, &[3, 4, 5], &on_two);
+    let reversed = [reports[1].clone(), reports[0].clone()];
+    check(1, &reversed, &[3, 4, 5], &on_one);
+    check(2, &reversed, &[3, 4, 5], &on_two);
 }
 
 #[test]
-fn equal_logs_are_decided_by_one_only() {
+fn equal_logs_yield_exactly_one_voter() {
     let reports = [report(&FIVE, 4, (7, 40)), report(&FIVE, 2, (7, 40))];
     check(4, &reports, &[1, 3, 5], &["0: joins as 777"]);
     let expected = ["0: 102 decides in 1007 without {101: 1, 103: 3, 105: 5}"];
@@ -140,8 +154,8 @@ fn equal_logs_are_decided_by_one_only() {
 }
 
 #[test]
-fn a_partition_is_recovered_where_the_metadata_needs_no_help() {
-    let one = with(report(&FIVE, 1, (7, 40)), 4, &[1, 4, 5], Some((5, 9)));
+fn partition_is_recovered_while_metadata_has_a_majority() {
+    let one = with_partition(report(&FIVE, 1, (7, 40)), 4, &[1, 4, 5], Some((5, 9)));
     check(
         1,
         &[one],
@@ -151,18 +165,22 @@ fn a_partition_is_recovered_where_the_metadata_needs_no_help() {
 }
 
 #[test]
-fn every_other_replica_of_the_metadata_is_given_up() {
+fn all_other_metadata_replicas_are_fenced() {
     let reports = [report(&FIVE, 1, (7, 40)), report(&FIVE, 2, (8, 30))];
     let plan = plan(2, &reports, &BTreeSet::from([3, 4, 5]), || 777).unwrap();
-    let What::Decide { given_up, .. } = &plan.orders[0].what else {
+    let RecoveryAction::ForceSoleVoter {
+        fenced_replicas: fenced,
+        ..
+    } = &plan.orders[0].action
+    else {
         panic!("{plan:?}");
     };
-    assert_eq!(*given_up, BTreeSet::from([101, 103, 104, 105]));
+    assert_eq!(*fenced, BTreeSet::from([101, 103, 104, 105]));
 }
 
 #[test]
-fn a_replica_that_was_never_filled_decides_nothing() {
-    let mut one = with(report(&THREE, 2, (7, 40)), 4, &[1, 2, 3], Some((0, 0)));
+fn uninitialized_replica_is_never_chosen() {
+    let mut one = with_partition(report(&THREE, 2, (7, 40)), 4, &[1, 2, 3], Some((0, 0)));
     one.replicas.get_mut(&4).unwrap().memberships = vec![Membership::default()];
     let expected = [
         "0: 102 decides in 1007 without {101: 1, 103: 3}",
@@ -172,29 +190,33 @@ fn a_replica_that_was_never_filled_decides_nothing() {
 }
 
 #[test]
-fn a_voter_that_was_replaced_is_lost() {
-    // Broker 2 has a new peer for the group, and peer 2, which may have voted, is nobody's.
-    let mut one = with(report(&THREE, 1, (7, 40)), 4, &[1, 2, 3], Some((5, 9)));
+fn replaced_voter_counts_as_lost() {
+    // Broker 2 has a new peer ID in the group. Peer 2, which may have voted, no longer belongs to
+    // any broker.
+    let mut one = with_partition(report(&THREE, 1, (7, 40)), 4, &[1, 2, 3], Some((5, 9)));
     one.partitions[0].replicas[1].0 = 9;
-    let mut two = with(report(&THREE, 2, (7, 40)), 4, &[1, 2, 3], None);
+    let mut two = with_partition(report(&THREE, 2, (7, 40)), 4, &[1, 2, 3], None);
     two.partitions.clone_from(&one.partitions);
     let expected = ["4: 1 decides in 1005 without {3: 3}"];
     check(1, &[one, two], &[3], &expected);
 }
 
 #[test]
-fn contradictions_are_refused() {
+fn contradictory_input_is_rejected() {
     let one = report(&THREE, 1, (7, 40));
-    let why = refused(1, std::slice::from_ref(&one), &[1, 3]);
-    assert!(why.contains("its data is here"), "{why}");
-    let why = refused(1, std::slice::from_ref(&one), &[2, 9]);
-    assert!(why.contains("broker 9 is none of this cluster's"), "{why}");
-    let why = refused(1, &[one.clone(), one.clone()], &[2, 3]);
-    assert!(why.contains("two reports of broker 1"), "{why}");
-    let other = Report {
+    let reason = plan_error(1, std::slice::from_ref(&one), &[1, 3]);
+    assert!(reason.contains("its data is present"), "{reason}");
+    let reason = plan_error(1, std::slice::from_ref(&one), &[2, 9]);
+    assert!(
+        reason.contains("broker 9 is not in this cluster"),
+        "{reason}"
+    );
+    let reason = plan_error(1, &[one.clone(), one.clone()], &[2, 3]);
+    assert!(reason.contains("two reports from broker 1"), "{reason}");
+    let other = BrokerReport {
         cluster_id: "d".to_owned(),
         ..report(&THREE, 2, (7, 40))
     };
-    let why = refused(1, &[one, other], &[3]);
-    assert!(why.contains("of cluster d"), "{why}");
+    let reason = plan_error(1, &[one, other], &[3]);
+    assert!(reason.contains("in cluster d"), "{reason}");
 }

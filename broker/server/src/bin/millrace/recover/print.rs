@@ -1,18 +1,18 @@
-//! What is told of a plan before it is carried out.
+//! Prints a recovery plan for the user to review.
 
-use super::plan::{Finding, Plan};
-use super::report::Report;
+use super::plan::{GroupRecovery, RecoveryPlan};
+use super::report::BrokerReport;
 use millrace_metadata::BrokerId;
-use millrace_server::recovery::What;
+use millrace_server::recovery::RecoveryAction;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-/// So many names stand in a line; of more it is said how many they are, unless all are asked for.
-const NAMED: usize = 12;
+/// Maximum names listed on a line. The rest are only counted, unless all are requested.
+const MAX_LISTED_NAMES: usize = 12;
 
 pub fn overview(
     out: &mut impl Write,
-    report: &Report,
+    report: &BrokerReport,
     lost: &BTreeSet<BrokerId>,
 ) -> io::Result<()> {
     writeln!(
@@ -21,22 +21,22 @@ pub fn overview(
         report.cluster_id, report.broker
     )?;
     for broker in report.brokers.keys() {
-        let what = match (*broker == report.broker, lost.contains(broker)) {
-            (true, _) => "this one",
-            (_, true) => "lost for ever",
+        let status = match (*broker == report.broker, lost.contains(broker)) {
+            (true, _) => "this broker",
+            (_, true) => "permanently lost",
             _ => "not lost",
         };
-        writeln!(out, "  broker {broker}: {what}")?;
+        writeln!(out, "  broker {broker}: {status}")?;
     }
-    for damaged in &report.damaged {
-        writeln!(out, "  damaged, and left as it is: {damaged}")?;
+    for corrupt in &report.damaged {
+        writeln!(out, "  corrupt, left unchanged: {corrupt}")?;
     }
     Ok(())
 }
 
 pub fn plan(
     out: &mut impl Write,
-    plan: &Plan,
+    plan: &RecoveryPlan,
     (me, lost): (BrokerId, &BTreeSet<BrokerId>),
     is_verbose: bool,
 ) -> io::Result<()> {
@@ -45,11 +45,11 @@ pub fn plan(
         let groups = plan.intact;
         writeln!(
             out,
-            "{groups} groups (partitions, or the metadata) have a majority without those who are lost, and are left alone."
+            "{groups} groups (partitions or the metadata) still have a majority without the lost brokers and are left unchanged."
         )?;
     }
-    let mut topics: BTreeMap<&str, Vec<&Finding>> = BTreeMap::new();
-    for finding in &plan.found {
+    let mut topics: BTreeMap<&str, Vec<&GroupRecovery>> = BTreeMap::new();
+    for finding in &plan.recoverable {
         match &finding.topic {
             Some(topic) => topics.entry(topic).or_default().push(finding),
             None => metadata(out, finding, (me, lost))?,
@@ -63,12 +63,12 @@ pub fn plan(
             }
         }
     }
-    if !plan.gone.is_empty() {
+    if !plan.unrecoverable.is_empty() {
         writeln!(
             out,
-            "\nGONE: no replica is left of {} partitions: {}. They stay offline; delete their topics, or wait for their brokers.",
-            plan.gone.len(),
-            names(&plan.gone, is_verbose)
+            "\nGONE: {} partitions have no surviving replica: {}. They stay offline; delete their topics, or wait for their brokers to return.",
+            plan.unrecoverable.len(),
+            names(&plan.unrecoverable, is_verbose)
         )?;
     }
     Ok(())
@@ -76,62 +76,70 @@ pub fn plan(
 
 fn metadata(
     out: &mut impl Write,
-    finding: &Finding,
+    finding: &GroupRecovery,
     (me, lost): (BrokerId, &BTreeSet<BrokerId>),
 ) -> io::Result<()> {
     let replica = &finding.replica;
     writeln!(
         out,
-        "\n{}: voters {}: the majority is gone.",
+        "\n{}: voters {}: the majority is lost.",
         finding.name,
         voters(finding, lost)
     )?;
     logs(out, finding)?;
     writeln!(
         out,
-        "  At risk: topics, settings and memberships that were changed last. Here are entries up to {}, known to be committed up to {}; later ones are lost.",
+        "  At risk: the latest changes to topics, configs and memberships. The chosen log has entries up to {}, known to be committed up to {}; any later entries are lost.",
         replica.last_index, replica.committed_index
     )?;
-    decides(out, finding, me)
+    chosen_replica(out, finding, me)
 }
 
-fn topic(out: &mut impl Write, topic: &str, findings: &[&Finding], me: BrokerId) -> io::Result<()> {
-    let mine = findings.iter().filter(|finding| finding.chosen == me);
-    let here: i64 = mine
+fn topic(
+    out: &mut impl Write,
+    topic: &str,
+    findings: &[&GroupRecovery],
+    me: BrokerId,
+) -> io::Result<()> {
+    let local = findings.iter().filter(|finding| finding.chosen == me);
+    let records: i64 = local
         .clone()
-        .map(|of| of.replica.end - of.replica.log_start)
+        .map(|finding| finding.replica.end - finding.replica.log_start)
         .sum();
-    let unsure: i64 = mine
+    let unconfirmed: i64 = local
         .clone()
-        .map(|of| of.replica.end - of.replica.committed)
+        .map(|finding| finding.replica.end - finding.replica.committed)
         .sum();
-    let partitions: Vec<String> = findings.iter().map(|of| of.name.clone()).collect();
+    let partitions: Vec<String> = findings
+        .iter()
+        .map(|finding| finding.name.clone())
+        .collect();
     writeln!(
         out,
         "\ntopic {topic}: {} partitions have lost their majority: {}",
         findings.len(),
         names(&partitions, false)
     )?;
-    if mine.clone().count() == 0 {
+    if local.clone().count() == 0 {
         return writeln!(
             out,
-            "  Replicas on other survivors decide alone; those that are here are made anew from them."
+            "  Replicas on other surviving brokers become the sole voters; the local replicas are rebuilt from them."
         );
     }
     writeln!(
         out,
-        "  Of {} this broker's replica decides alone: {here} records are here and stay. Of the last {unsure} of them it is not written here whether they were acknowledged (that is noted now and then only); from now on they count.",
-        mine.count()
+        "  For {} of them, this broker's replica becomes the sole voter and keeps its {records} records. The last {unconfirmed} of those are not recorded as committed (the commit index is only saved periodically) and will now count as committed.",
+        local.count()
     )?;
     writeln!(
         out,
-        "  At risk: records that the lost brokers acknowledged without this one, behind the end of each log here. Nobody can say whether there were any."
+        "  At risk: records beyond the end of each local log that the lost brokers acknowledged without this broker. There is no way to tell whether any exist."
     )
 }
 
 fn group(
     out: &mut impl Write,
-    finding: &Finding,
+    finding: &GroupRecovery,
     (me, lost): (BrokerId, &BTreeSet<BrokerId>),
 ) -> io::Result<()> {
     let replica = &finding.replica;
@@ -139,7 +147,7 @@ fn group(
     logs(out, finding)?;
     writeln!(
         out,
-        "    offsets {} to {} are here, known to be committed up to {}; {} to {} may never have been acknowledged, from {} on records may be missing",
+        "    offsets {} to {} are present, known to be committed up to {}; {} to {} may never have been acknowledged, and records from {} on may be missing",
         replica.log_start,
         replica.end,
         replica.committed,
@@ -147,20 +155,20 @@ fn group(
         replica.end,
         replica.end
     )?;
-    decides(out, finding, me)
+    chosen_replica(out, finding, me)
 }
 
-fn voters(finding: &Finding, lost: &BTreeSet<BrokerId>) -> String {
-    let one = |(peer, broker): &(u64, Option<BrokerId>)| match broker {
+fn voters(finding: &GroupRecovery, lost: &BTreeSet<BrokerId>) -> String {
+    let describe = |(peer, broker): &(u64, Option<BrokerId>)| match broker {
         Some(broker) if lost.contains(broker) => format!("broker {broker} (lost)"),
         Some(broker) => format!("broker {broker}"),
-        None => format!("a replica {peer} of no broker"),
+        None => format!("replica {peer} (broker unknown)"),
     };
-    let voters: Vec<String> = finding.voters.iter().map(one).collect();
+    let voters: Vec<String> = finding.voters.iter().map(describe).collect();
     voters.join(", ")
 }
 
-fn logs(out: &mut impl Write, finding: &Finding) -> io::Result<()> {
+fn logs(out: &mut impl Write, finding: &GroupRecovery) -> io::Result<()> {
     for (broker, term, index) in &finding.survivors {
         writeln!(
             out,
@@ -170,33 +178,37 @@ fn logs(out: &mut impl Write, finding: &Finding) -> io::Result<()> {
     Ok(())
 }
 
-fn decides(out: &mut impl Write, finding: &Finding, me: BrokerId) -> io::Result<()> {
+fn chosen_replica(out: &mut impl Write, finding: &GroupRecovery, me: BrokerId) -> io::Result<()> {
     match (finding.chosen == me, finding.chosen) {
-        (true, _) => writeln!(out, "  This broker's replica decides alone from now on."),
+        (true, _) => writeln!(out, "  This broker's replica becomes the sole voter."),
         (false, chosen) => writeln!(
             out,
-            "  The replica on broker {chosen} decides alone from now on; the one here is made anew from it."
+            "  The replica on broker {chosen} becomes the sole voter; the local replica is rebuilt from it."
         ),
     }
 }
 
-pub fn orders(out: &mut impl Write, plan: &Plan) -> io::Result<()> {
-    let count = |is_it: fn(&What) -> bool| {
+pub fn orders(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {
+    let count = |predicate: fn(&RecoveryAction) -> bool| {
         let orders = plan.orders.iter();
-        orders.filter(|order| is_it(&order.what)).count()
+        orders.filter(|order| predicate(&order.action)).count()
     };
-    let decide = count(|what| matches!(what, What::Decide { .. }));
-    let anew = plan.orders.len() - decide;
+    let promoted = count(|action| matches!(action, RecoveryAction::ForceSoleVoter { .. }));
+    let rebuilt = plan.orders.len() - promoted;
     writeln!(
         out,
-        "\nTo be changed on this broker: {decide} replicas decide alone, {anew} are deleted and made anew from other survivors."
+        "\nChanges on this broker: {promoted} replicas become sole voters, {rebuilt} are deleted and rebuilt from other surviving brokers."
     )
 }
 
 fn names(names: &[String], all: bool) -> String {
     match names.len() {
-        count if count > NAMED && !all => {
-            format!("{}, and {} more", names[..NAMED].join(", "), count - NAMED)
+        count if count > MAX_LISTED_NAMES && !all => {
+            format!(
+                "{}, and {} more",
+                names[..MAX_LISTED_NAMES].join(", "),
+                count - MAX_LISTED_NAMES
+            )
         }
         _ => names.join(", "),
     }

@@ -1,7 +1,8 @@
-//! What the directories of one broker hold of each group, in a form that can be carried to the other survivors.
+//! A JSON report of the raft state in one broker's log directories, to be copied to the other
+//! surviving brokers.
 
-use millrace_metadata::BrokerId;
 use millrace_common::ports::PeerId;
+use millrace_metadata::BrokerId;
 use raft::eraftpb::ConfState;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,62 +10,63 @@ use std::path::Path;
 
 pub const FORMAT: u32 = 1;
 
-/// Of 30,000 replicas it has some ten MiB.
+/// A report of 30,000 replicas takes a few tens of MiB at most.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
+pub struct BrokerReport {
     pub format: u32,
     pub cluster_id: String,
     pub broker: BrokerId,
     pub metadata_replica: PeerId,
-    /// The replica of the metadata here.
-    pub metadata: Option<Replica>,
-    /// As its metadata says: the brokers, with their replicas of the metadata, and all partitions.
+    /// The local metadata replica.
+    pub metadata: Option<ReplicaReport>,
+    /// The brokers with their metadata peer IDs, and all partitions, according to the local
+    /// metadata.
     pub brokers: BTreeMap<BrokerId, PeerId>,
-    pub partitions: Vec<Partition>,
-    /// The replicas here, by their groups.
-    pub replicas: BTreeMap<u64, Replica>,
-    /// What cannot be read, and why.
+    pub partitions: Vec<PartitionReport>,
+    /// The local partition replicas, by raft group ID.
+    pub replicas: BTreeMap<u64, ReplicaReport>,
+    /// The replicas that cannot be read, each with the reason.
     pub damaged: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Partition {
+pub struct PartitionReport {
     pub group: u64,
     pub topic: String,
     pub partition: u32,
-    /// The raft peer of each replica, and its broker.
+    /// The raft peer ID and broker of each replica.
     pub replicas: Vec<(PeerId, BrokerId)>,
 }
 
-/// One replica of one group, as its log says.
+/// The state of one replica, according to its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaReport {
     pub peer: PeerId,
     pub term: u64,
     pub last_term: u64,
     pub last_index: u64,
-    /// What this replica durably knows to be committed. More may be.
+    /// The durable commit index. Later entries may also be committed.
     pub committed_index: u64,
     pub log_start: i64,
-    /// The offset behind what is known to be committed, and behind the last record.
+    /// The end offset of the records known to be committed, and the log end offset.
     pub committed: i64,
     pub end: i64,
-    /// Who belongs to the group: as of its state, and as of each change in the log behind it.
+    /// The group's membership as of the applied state, and after each later change in the log.
     pub memberships: Vec<Membership>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     pub voters: BTreeSet<PeerId>,
-    /// While the voters change: those before.
+    /// The previous voters, during a joint configuration change.
     pub outgoing: BTreeSet<PeerId>,
     pub learners: BTreeSet<PeerId>,
 }
 
 impl Membership {
-    pub fn of(state: &ConfState) -> Membership {
+    pub fn from_conf_state(state: &ConfState) -> Membership {
         Membership {
             voters: state.voters.iter().copied().collect(),
             outgoing: state.voters_outgoing.iter().copied().collect(),
@@ -82,19 +84,20 @@ impl Membership {
         all.into_iter().flatten().copied()
     }
 
-    /// Whether those who are left can decide.
-    pub fn has_majority(&self, is_left: impl Fn(PeerId) -> bool) -> bool {
-        let decides = |voters: &BTreeSet<PeerId>| {
-            let left = voters.iter().filter(|peer| is_left(**peer)).count();
-            voters.is_empty() || left * 2 > voters.len()
+    /// Returns whether the surviving peers form a quorum.
+    pub fn has_majority(&self, survives: impl Fn(PeerId) -> bool) -> bool {
+        let has_quorum = |voters: &BTreeSet<PeerId>| {
+            let surviving = voters.iter().filter(|peer| survives(**peer)).count();
+            voters.is_empty() || surviving * 2 > voters.len()
         };
-        !self.voters.is_empty() && decides(&self.voters) && decides(&self.outgoing)
+        !self.voters.is_empty() && has_quorum(&self.voters) && has_quorum(&self.outgoing)
     }
 }
 
-impl Replica {
-    /// Whether it has ever been one of its group: one that was made and not filled yet is not.
-    pub fn takes_part(&self) -> bool {
+impl ReplicaReport {
+    /// Returns whether the replica has ever been a member of its group. A replica that was created
+    /// but never received data has not.
+    pub fn is_member(&self) -> bool {
         let mut all = self.memberships.iter().flat_map(Membership::all);
         all.any(|peer| peer == self.peer)
     }
@@ -105,24 +108,24 @@ impl Replica {
     }
 }
 
-impl Report {
-    pub fn read(path: &Path) -> Result<Report, String> {
-        let shown = path.display();
-        let size = std::fs::metadata(path).map_err(|error| format!("{shown}: {error}"))?;
+impl BrokerReport {
+    pub fn read(path: &Path) -> Result<BrokerReport, String> {
+        let display_path = path.display();
+        let size = std::fs::metadata(path).map_err(|error| format!("{display_path}: {error}"))?;
         if size.len() > MAX_FILE_BYTES {
             return Err(format!(
-                "{shown} has {} bytes, and is no report of `millrace recover --json`",
+                "{display_path} has {} bytes, which is too large for a report from `millrace recover --json`",
                 size.len()
             ));
         }
-        let text = std::fs::read(path).map_err(|error| format!("{shown}: {error}"))?;
-        let report: Report = serde_json::from_slice(&text).map_err(|error| {
-            format!("{shown} is no report of `millrace recover --json`: {error}")
+        let text = std::fs::read(path).map_err(|error| format!("{display_path}: {error}"))?;
+        let report: BrokerReport = serde_json::from_slice(&text).map_err(|error| {
+            format!("{display_path} is not a report from `millrace recover --json`: {error}")
         })?;
         match report.format {
             FORMAT => Ok(report),
             other => Err(format!(
-                "{shown} has format {other}, this release reads {FORMAT}"
+                "{display_path} has format {other}, but this release reads format {FORMAT}"
             )),
         }
     }
@@ -141,9 +144,9 @@ mod tests {
     }
 
     #[test]
-    fn more_than_half_of_the_voters_are_a_majority_and_of_those_before_them() {
-        let has = |voters: &[PeerId], outgoing: &[PeerId], left: &[PeerId]| {
-            membership(voters, outgoing).has_majority(|peer| left.contains(&peer))
+    fn majority_is_required_of_both_incoming_and_outgoing_voters() {
+        let has = |voters: &[PeerId], outgoing: &[PeerId], surviving: &[PeerId]| {
+            membership(voters, outgoing).has_majority(|peer| surviving.contains(&peer))
         };
         assert!(has(&[1, 2, 3], &[], &[1, 2]));
         assert!(!has(&[1, 2, 3], &[], &[1]));

@@ -1,15 +1,15 @@
-//! Opens the directories of a broker that does not run, and says what they hold.
+//! Opens the log directories of a stopped broker and reports their contents.
 
-use super::report::{FORMAT, Membership, Partition, Replica, Report};
-use millrace_config::BrokerConfig;
-use millrace_metadata::{self as metadata, Machine};
-use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
-use millrace_storage::disk::OsDisk;
+use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaReport};
 use millrace_common::entry::SnapshotHeader;
-use millrace_rocksdb::RocksFamilies;
-use millrace_rocksdb::directory::Directory;
+use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_config::BrokerConfig;
+use millrace_metadata::{self as metadata, MetadataStateMachine};
+use millrace_rocksdb::RocksColumnFamilies;
+use millrace_rocksdb::directory::ReadOnlyLogDir;
+use millrace_storage::disk::OsDisk;
+use millrace_storage::log_dir::{GroupStartState, LogDir, LogDirOptions};
 use millrace_storage::moving;
-use millrace_storage::shard::{Shard, ShardOptions, Start};
 use millrace_wire::meta_properties::MetaProperties;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeV2, ConfState, Entry, EntryType};
@@ -20,40 +20,44 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// So much of a log is in memory at once, about.
-const READ_BYTES: u64 = 4 << 20;
+/// Approximate number of log bytes read into memory at a time.
+const READ_CHUNK_BYTES: u64 = 4 << 20;
 
-/// The open directories of a broker. Nobody else can open them meanwhile.
-pub struct Opened {
+/// A stopped broker's log directories, locked against other processes while open.
+pub struct OfflineLogDirs {
     pub meta: MetaProperties,
-    pub shards: Vec<(PathBuf, Shard)>,
-    /// Groups that are not this directory's to decide about.
-    aside: BTreeSet<(usize, GroupId)>,
+    pub dirs: Vec<(PathBuf, LogDir)>,
+    /// Replicas to ignore, by directory index and group, because a move left that directory without
+    /// ownership of them.
+    ignored: BTreeSet<(usize, GroupId)>,
 }
 
-impl Opened {
-    /// Everything that `log.dirs` names, or nothing.
-    pub fn open(config: &BrokerConfig) -> Result<Opened, String> {
-        Opened::open_those(config, Directory::is_one)
+impl OfflineLogDirs {
+    /// Opens the directories in `log.dirs`, and fails if any of them cannot be opened.
+    pub fn open(config: &BrokerConfig) -> Result<OfflineLogDirs, String> {
+        OfflineLogDirs::open_matching(config, ReadOnlyLogDir::is_log_dir)
     }
 
-    /// The same where some of them were formatted and never used: they are made ready.
-    pub fn open_or_make(config: &BrokerConfig) -> Result<Opened, String> {
-        Opened::open_those(config, |_| true)
+    /// Like [`Self::open`], but also initializes directories that were formatted and never used.
+    pub fn open_or_init(config: &BrokerConfig) -> Result<OfflineLogDirs, String> {
+        OfflineLogDirs::open_matching(config, |_| true)
     }
 
-    fn open_those(config: &BrokerConfig, is_wanted: fn(&Path) -> bool) -> Result<Opened, String> {
+    fn open_matching(
+        config: &BrokerConfig,
+        should_open: fn(&Path) -> bool,
+    ) -> Result<OfflineLogDirs, String> {
         let mut meta: Option<MetaProperties> = None;
         for path in &config.log_dirs {
-            let shown = path.display();
+            let display_path = path.display();
             let found = MetaProperties::read(path)
                 .map_err(|error| error.to_string())?
                 .ok_or_else(|| {
-                    format!("{shown} has no meta.properties: it is no directory of a broker. If its disk is lost, take it out of log.dirs")
+                    format!("{display_path} is not a broker log directory: it has no meta.properties. If its disk is lost, remove it from log.dirs")
                 })?;
             if found.node_id != config.node_id {
                 return Err(format!(
-                    "{shown} is of node {}, and node.id is {}",
+                    "{display_path} belongs to node {}, but node.id is {}",
                     found.node_id, config.node_id
                 ));
             }
@@ -61,69 +65,77 @@ impl Opened {
                 && first.cluster_id != found.cluster_id
             {
                 return Err(format!(
-                    "{shown} is of cluster {}, and another directory of cluster {}",
+                    "{display_path} belongs to cluster {}, but another log directory belongs to cluster {}",
                     found.cluster_id, first.cluster_id
                 ));
             }
             meta.get_or_insert(found);
         }
-        let meta = meta.ok_or("log.dirs names no directory")?;
-        let mut shards = Vec::new();
+        let meta = meta.ok_or("log.dirs is empty; it must list at least one directory")?;
+        let mut dirs = Vec::new();
         for path in &config.log_dirs {
-            // One that was formatted and never used has nothing to look at.
-            if is_wanted(path) {
-                shards.push((path.clone(), open(path)?));
+            // A directory that was formatted but never used has nothing to inspect.
+            if should_open(path) {
+                dirs.push((path.clone(), open(path)?));
             }
         }
-        let all: Vec<&Shard> = shards.iter().map(|(_, shard)| shard).collect();
-        let aside = moving::settle(&all, true, moving::Copies::Keep).map_err(|(at, error)| {
-            let (path, _) = &shards[at];
-            format!("{}: {error}", path.display())
-        })?;
-        let aside = aside.into_iter().map(|aside| (aside.shard, aside.group));
-        Ok(Opened {
+        let all: Vec<&LogDir> = dirs.iter().map(|(_, log_dir)| log_dir).collect();
+        let ignored = moving::resolve_moves(&all, true, moving::DuplicatePolicy::Keep).map_err(
+            |(index, error)| {
+                let (path, _) = &dirs[index];
+                format!("{}: {error}", path.display())
+            },
+        )?;
+        let ignored = ignored
+            .into_iter()
+            .map(|ignored| (ignored.log_dir, ignored.group));
+        Ok(OfflineLogDirs {
             meta,
-            aside: aside.collect(),
-            shards,
+            ignored: ignored.collect(),
+            dirs,
         })
     }
 
-    /// The one that holds the metadata, or is to hold it.
-    pub fn first(&self) -> Result<(&Path, &Shard), String> {
-        let first = self.shards.first();
-        let (path, shard) = first.ok_or("the first of log.dirs was never used")?;
-        Ok((path, shard))
+    /// Returns the first directory, which is the one for the metadata.
+    pub fn first(&self) -> Result<(&Path, &LogDir), String> {
+        let first = self.dirs.first();
+        let (path, log_dir) = first.ok_or("the first directory in log.dirs has never been used")?;
+        Ok((path, log_dir))
     }
 
-    /// The directory that a group's replica is in.
-    pub fn find(&self, group: GroupId) -> Option<(usize, Start)> {
-        let mut shards = self.shards.iter().enumerate();
-        shards.find_map(|(at, (_, shard))| {
-            let start = (!self.aside.contains(&(at, group))).then(|| shard.start(group));
-            Some((at, start?.ok()?))
+    /// Returns the index of the directory that holds a group's replica, and the replica's stored
+    /// state.
+    pub fn find(&self, group: GroupId) -> Option<(usize, GroupStartState)> {
+        let mut dirs = self.dirs.iter().enumerate();
+        dirs.find_map(|(index, (_, log_dir))| {
+            let start =
+                (!self.ignored.contains(&(index, group))).then(|| log_dir.start_state(group));
+            Some((index, start?.ok()?))
         })
     }
 
-    /// The state of the metadata after all that its log holds; `None` where there is no replica of it.
-    pub fn metadata(&self) -> Result<Option<Machine>, String> {
+    /// Replays the metadata log and returns the resulting state, or `None` if there is no metadata
+    /// replica.
+    pub fn metadata(&self) -> Result<Option<MetadataStateMachine>, String> {
         let Some((_, start)) = self.find(metadata::GROUP) else {
             return Ok(None);
         };
-        let mut machine = match start.machine.is_empty() {
-            true => Machine::new(),
-            false => {
-                Machine::from_snapshot_row(&start.machine).map_err(|fault| fault.to_string())?
-            }
+        let mut state_machine = match start.state_machine.is_empty() {
+            true => MetadataStateMachine::new(),
+            false => MetadataStateMachine::from_snapshot_row(&start.state_machine)
+                .map_err(|fault| fault.to_string())?,
         };
-        each_entry(&start, |entry| match entry.get_entry_type() {
-            EntryType::EntryNormal => machine.apply(entry).map_err(|fault| fault.to_string()),
+        for_each_entry(&start, |entry| match entry.get_entry_type() {
+            EntryType::EntryNormal => state_machine
+                .apply(entry)
+                .map_err(|fault| fault.to_string()),
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => Ok(()),
         })?;
-        Ok(Some(machine))
+        Ok(Some(state_machine))
     }
 
-    pub fn report(&self) -> Result<Report, String> {
-        let mut report = Report {
+    pub fn report(&self) -> Result<BrokerReport, String> {
+        let mut report = BrokerReport {
             format: FORMAT,
             cluster_id: self.meta.cluster_id.clone(),
             broker: self.meta.node_id,
@@ -134,36 +146,41 @@ impl Opened {
             replicas: BTreeMap::new(),
             damaged: Vec::new(),
         };
-        for (path, shard) in &self.shards {
-            for (group, error) in shard.damaged() {
+        for (path, log_dir) in &self.dirs {
+            for (group, error) in log_dir.corrupt_groups() {
                 let path = path.display();
                 report
                     .damaged
                     .push(format!("{path}: group {group}: {error}"));
             }
         }
-        if let Some(machine) = self.metadata()? {
-            let image = machine.image();
+        if let Some(state_machine) = self.metadata()? {
+            let image = state_machine.image();
             let brokers = image.brokers.values();
-            report.brokers = brokers.map(|one| (one.id, one.metadata_replica)).collect();
+            report.brokers = brokers
+                .map(|broker| (broker.id, broker.metadata_replica))
+                .collect();
             for topic in image.topics.values() {
                 let partitions = (0..).zip(&topic.partitions);
                 report
                     .partitions
-                    .extend(partitions.map(|(index, of)| Partition {
-                        group: of.group.0,
+                    .extend(partitions.map(|(index, partition)| PartitionReport {
+                        group: partition.group.0,
                         topic: topic.name.clone(),
                         partition: index,
-                        replicas: of.members().collect(),
+                        replicas: partition.members().collect(),
                     }));
             }
-            let (_, start) = self.find(metadata::GROUP).ok_or("the metadata is gone")?;
+            let (_, start) = self
+                .find(metadata::GROUP)
+                .ok_or("the metadata replica is missing")?;
             report.metadata = Some(replica(report.metadata_replica, &start)?);
         }
         for partition in &report.partitions {
             let mut members = partition.replicas.iter();
-            let mine = members.find(|(_, broker)| *broker == report.broker);
-            if let (Some((peer, _)), Some((_, start))) = (mine, self.find(GroupId(partition.group)))
+            let local = members.find(|(_, broker)| *broker == report.broker);
+            if let (Some((peer, _)), Some((_, start))) =
+                (local, self.find(GroupId(partition.group)))
             {
                 let found = replica(*peer, &start);
                 let found = found.map_err(|error| {
@@ -176,36 +193,39 @@ impl Opened {
     }
 }
 
-fn open(path: &Path) -> Result<Shard, String> {
-    let shown = path.display();
-    let families = RocksFamilies::open(path.join("families")).map_err(|error| {
+fn open(path: &Path) -> Result<LogDir, String> {
+    let display_path = path.display();
+    let families = RocksColumnFamilies::open(path.join("families")).map_err(|error| {
         let text = error.to_string();
         match text.to_ascii_lowercase().contains("lock") {
-            true => format!("a broker runs on {shown}: stop it first ({text})"),
-            false => format!("{shown}: {text}"),
+            true => format!("a broker is running on {display_path}; stop it first ({text})"),
+            false => format!("{display_path}: {text}"),
         }
     })?;
-    let disk = OsDisk::open(path.join("log")).map_err(|error| format!("{shown}: {error}"))?;
+    let disk =
+        OsDisk::open(path.join("log")).map_err(|error| format!("{display_path}: {error}"))?;
     let salt = RandomState::new().build_hasher().finish();
-    let shard = Shard::open(
+    let log_dir = LogDir::open(
         Arc::new(disk),
         Arc::new(families),
-        ShardOptions::default(),
+        LogDirOptions::default(),
         salt,
     );
-    shard.map_err(|error| format!("{shown}: {error}"))
+    log_dir.map_err(|error| format!("{display_path}: {error}"))
 }
 
-/// The entries behind the state that a replica starts from, in their order.
-pub fn each_entry(
-    start: &Start,
+/// Calls `visit` for each entry after the replica's applied index, in order.
+pub fn for_each_entry(
+    start: &GroupStartState,
     mut visit: impl FnMut(&Entry) -> Result<(), String>,
 ) -> Result<(), String> {
     let last = start.log.last_index();
     let mut next = start.applied + 1;
     while next <= last {
         let context = GetEntriesContext::empty(false);
-        let entries = start.log.entries(next, last + 1, Some(READ_BYTES), context);
+        let entries = start
+            .log
+            .entries(next, last + 1, Some(READ_CHUNK_BYTES), context);
         let entries = entries.map_err(|error| format!("entry {next} cannot be read: {error}"))?;
         if entries.is_empty() {
             return Err(format!("entry {next} is missing"));
@@ -218,12 +238,12 @@ pub fn each_entry(
     Ok(())
 }
 
-fn replica(peer: PeerId, start: &Start) -> Result<Replica, String> {
+fn replica(peer: PeerId, start: &GroupStartState) -> Result<ReplicaReport, String> {
     let log = &start.log;
     let (state, last_index) = (log.hard_state(), log.last_index());
     let committed_index = state.commit.max(start.applied).min(last_index);
-    let header = SnapshotHeader::decode(&start.machine);
-    Ok(Replica {
+    let header = SnapshotHeader::decode(&start.state_machine);
+    Ok(ReplicaReport {
         peer,
         term: state.term,
         last_term: log.term(last_index).map_err(|error| error.to_string())?,
@@ -236,24 +256,28 @@ fn replica(peer: PeerId, start: &Start) -> Result<Replica, String> {
     })
 }
 
-/// As raft makes them of the changes.
-fn memberships(start: &Start) -> Result<Vec<Membership>, String> {
+/// Returns the initial membership, and the membership after each configuration change in the log.
+fn memberships(start: &GroupStartState) -> Result<Vec<Membership>, String> {
     let first = start.log.conf_state();
-    let mut found = vec![Membership::of(&first)];
-    let mut changes: Option<Changes> = None;
-    each_entry(start, |entry| {
+    let mut found = vec![Membership::from_conf_state(&first)];
+    let mut changes: Option<ConfChangeApplier> = None;
+    for_each_entry(start, |entry| {
         let kind = entry.get_entry_type();
         if kind == EntryType::EntryNormal {
             return Ok(());
         }
         let unreadable = |error: &dyn std::fmt::Display| {
-            format!("the change of members at entry {}: {error}", entry.index)
+            format!(
+                "invalid membership change at entry {}: {error}",
+                entry.index
+            )
         };
         let node = match &mut changes {
-            Some(Changes(node)) => node,
+            Some(ConfChangeApplier(node)) => node,
             none => {
-                let begun = Changes::from(&first).map_err(|error| unreadable(&error))?;
-                &mut none.insert(begun).0
+                let applier =
+                    ConfChangeApplier::from(&first).map_err(|error| unreadable(&error))?;
+                &mut none.insert(applier).0
             }
         };
         let applied = match kind {
@@ -266,26 +290,26 @@ fn memberships(start: &Start) -> Result<Vec<Membership>, String> {
                 node.apply_conf_change(&change.map_err(|error| unreadable(&error))?)
             }
         };
-        // One that cannot be made is skipped by every replica.
-        found.extend(applied.iter().map(Membership::of));
+        // Every replica skips a change that cannot be applied.
+        found.extend(applied.iter().map(Membership::from_conf_state));
         Ok(())
     })?;
     found.dedup();
     Ok(found)
 }
 
-/// Raft's own rules of how members change.
-struct Changes(RawNode<MemStorage>);
+/// An in-memory raft node, used only to apply configuration changes by raft's own rules.
+struct ConfChangeApplier(RawNode<MemStorage>);
 
-impl Changes {
-    fn from(first: &ConfState) -> raft::Result<Changes> {
+impl ConfChangeApplier {
+    fn from(first: &ConfState) -> raft::Result<ConfChangeApplier> {
         let config = Config {
-            // It belongs to nobody: nothing is voted or sent.
+            // An unused ID. This node never votes or sends messages.
             id: PeerId::MAX,
             ..Config::default()
         };
         let storage = MemStorage::new_with_conf_state(first.clone());
         let log = slog::Logger::root(slog::Discard, slog::o!());
-        Ok(Changes(RawNode::new(&config, storage, &log)?))
+        Ok(ConfChangeApplier(RawNode::new(&config, storage, &log)?))
     }
 }

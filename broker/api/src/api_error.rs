@@ -1,0 +1,165 @@
+//! Maps the errors of the lower layers to Kafka error codes. The matches have no `_` arm, so every
+//! new error must be assigned a code.
+
+use millrace_cluster::VoterChangeError;
+use millrace_metadata as metadata;
+use millrace_partition::{PartitionRejection, ProducerRejection};
+use millrace_raft::RaftError;
+use millrace_replica::{AppendError, ReadError};
+use millrace_wire::ErrorCode;
+
+/// An error returned to a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiError {
+    pub code: ErrorCode,
+    /// Sent only if the response has a field for it.
+    pub message: String,
+}
+
+impl ApiError {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
+        ApiError {
+            code,
+            message: message.into(),
+        }
+    }
+}
+
+/// Uses the error code's default message.
+impl From<ErrorCode> for ApiError {
+    fn from(code: ErrorCode) -> ApiError {
+        ApiError::new(code, code.message())
+    }
+}
+
+impl From<AppendError> for ApiError {
+    fn from(error: AppendError) -> ApiError {
+        let code = match &error {
+            AppendError::Failed(failure) => failure_code(failure, partition_code),
+            AppendError::DiskFull { .. } => ErrorCode::KafkaStorageError,
+            AppendError::TooLarge { .. } => ErrorCode::RecordListTooLarge,
+        };
+        ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<RaftError<PartitionRejection>> for ApiError {
+    fn from(failure: RaftError<PartitionRejection>) -> ApiError {
+        ApiError::new(failure_code(&failure, partition_code), failure.to_string())
+    }
+}
+
+impl From<ReadError> for ApiError {
+    fn from(error: ReadError) -> ApiError {
+        let code = match &error {
+            ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+            ReadError::Storage(_) => ErrorCode::KafkaStorageError,
+            ReadError::Records { .. } => ErrorCode::CorruptMessage,
+        };
+        ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<metadata::MetadataRejection> for ApiError {
+    fn from(rejection: metadata::MetadataRejection) -> ApiError {
+        ApiError::new(metadata_code(&rejection), rejection.to_string())
+    }
+}
+
+impl From<metadata::MetadataError> for ApiError {
+    fn from(failure: metadata::MetadataError) -> ApiError {
+        let code = match &failure {
+            RaftError::NotLeader { .. } | RaftError::Transferring { .. } => {
+                ErrorCode::NotController
+            }
+            other => failure_code(other, metadata_code),
+        };
+        ApiError::new(code, failure.to_string())
+    }
+}
+
+impl From<VoterChangeError> for ApiError {
+    fn from(rejection: VoterChangeError) -> ApiError {
+        let code = match &rejection {
+            VoterChangeError::Duplicate(_) => ErrorCode::DuplicateVoter,
+            VoterChangeError::NotFound { .. } => ErrorCode::VoterNotFound,
+            VoterChangeError::Invalid(_) => ErrorCode::InvalidRequest,
+            // Kafka uses this code for retriable failures.
+            VoterChangeError::Retriable(_) | VoterChangeError::NotLeader => {
+                ErrorCode::RequestTimedOut
+            }
+        };
+        ApiError::new(code, rejection.to_string())
+    }
+}
+
+fn failure_code<R>(
+    failure: &RaftError<R>,
+    rejection_code: impl FnOnce(&R) -> ErrorCode,
+) -> ErrorCode {
+    match failure {
+        RaftError::Rejected(rejection) => rejection_code(rejection),
+        RaftError::NotLeader { .. } | RaftError::Transferring { .. } | RaftError::UnknownGroup => {
+            ErrorCode::NotLeaderOrFollower
+        }
+        // Nothing was appended, so the client can safely retry.
+        RaftError::Overloaded => ErrorCode::NotEnoughReplicas,
+        RaftError::Faulty(_) => ErrorCode::KafkaStorageError,
+        RaftError::Stopped => ErrorCode::NotLeaderOrFollower,
+    }
+}
+
+fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
+    match rejection {
+        // On this code, every client retries its batches in order. On OUT_OF_ORDER_SEQUENCE_NUMBER,
+        // librdkafka would bump its epoch and could duplicate in-flight batches.
+        PartitionRejection::NotLeader { .. } | PartitionRejection::AwaitingEarlierBatch { .. } => {
+            ErrorCode::NotLeaderOrFollower
+        }
+        PartitionRejection::TermTooLarge { .. } | PartitionRejection::OffsetsExhausted { .. } => {
+            ErrorCode::UnknownServerError
+        }
+        PartitionRejection::CorruptBatch { .. } | PartitionRejection::CorruptRecords { .. } => {
+            ErrorCode::CorruptMessage
+        }
+        PartitionRejection::InvalidRecord { .. } => ErrorCode::InvalidRecord,
+        PartitionRejection::MessageTooLarge { .. } => ErrorCode::MessageTooLarge,
+        PartitionRejection::UnsupportedCompression { .. } => ErrorCode::UnsupportedCompressionType,
+        PartitionRejection::Producer(rejection) => producer_code(rejection),
+        PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+        PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,
+    }
+}
+
+fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
+    match rejection {
+        metadata::MetadataRejection::NotLeader { .. } => ErrorCode::NotController,
+        metadata::MetadataRejection::TopicExists(_) => ErrorCode::TopicAlreadyExists,
+        metadata::MetadataRejection::TopicCollides { .. } => ErrorCode::InvalidTopicException,
+        metadata::MetadataRejection::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
+        metadata::MetadataRejection::NoReassignment => ErrorCode::NoReassignmentInProgress,
+        metadata::MetadataRejection::NotCreated(_) => ErrorCode::EligibleLeadersNotAvailable,
+        metadata::MetadataRejection::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
+        metadata::MetadataRejection::Placement(rejection) => match rejection {
+            metadata::PlacementRejection::TooFewBrokers { .. }
+            | metadata::PlacementRejection::NoReplicas => ErrorCode::InvalidReplicationFactor,
+            metadata::PlacementRejection::Assignment(_) => ErrorCode::InvalidReplicaAssignment,
+        },
+        metadata::MetadataRejection::UnknownBroker(_) => ErrorCode::BrokerIdNotRegistered,
+        metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
+        metadata::MetadataRejection::ControllerTooOld
+        | metadata::MetadataRejection::ProducerIdsExhausted => ErrorCode::UnknownServerError,
+    }
+}
+
+fn producer_code(rejection: &ProducerRejection) -> ErrorCode {
+    match rejection {
+        ProducerRejection::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+        ProducerRejection::InvalidProducerEpoch { .. }
+        | ProducerRejection::NegativeEpoch { .. } => ErrorCode::InvalidProducerEpoch,
+        ProducerRejection::InvalidTransactionState { .. } => ErrorCode::InvalidTxnState,
+        ProducerRejection::TransactionCoordinatorFenced { .. } => {
+            ErrorCode::TransactionCoordinatorFenced
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Read-ahead: prefetches the records that a consumer is likely to request next.
+//!
+//! A consumer that received a full response and is still behind will request the following records,
+//! so they are read while it processes the response. If the response had no room for some
+//! partitions, those are prefetched instead, because they come first in the next fetch (KIP-74).
+//!
+//! Records below a read limit such as the high watermark never change, so a prefetched result stays
+//! valid. Whether the client may read them is checked when it fetches.
+
+use bytes::Bytes;
+use millrace_common::budget::{MemoryBudget, Reservation};
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_partition::FetchIsolation;
+use millrace_replica::PartitionHandle;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+/// Maximum prefetches per client. Further partitions are read on demand.
+const MAX_PREFETCHES: usize = 8;
+
+/// A prefetch that is not claimed within this time is dropped.
+const PREFETCH_TTL: Duration = Duration::from_secs(1);
+
+/// A range of records to read from one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRange {
+    pub group: GroupId,
+    pub from: Offset,
+    pub mark: FetchIsolation,
+    pub max_bytes: u64,
+}
+
+/// One client's prefetched reads.
+#[derive(Clone, Debug, Default)]
+pub struct ReadAhead(Arc<Mutex<Prefetches>>);
+
+#[derive(Debug, Default)]
+struct Prefetches {
+    prefetches: Vec<Prefetch>,
+    /// Whether the expiry task is running.
+    has_expiry_task: bool,
+}
+
+#[derive(Debug)]
+struct Prefetch {
+    range: ReadRange,
+    started: Instant,
+    task: JoinHandle<Option<(Bytes, Reservation)>>,
+}
+
+impl ReadAhead {
+    fn lock(&self) -> MutexGuard<'_, Prefetches> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a prefetch on a blocking thread, if spare memory is available.
+    pub fn start(&self, handle: &PartitionHandle, range: ReadRange, memory: &MemoryBudget) {
+        let mut prefetches = self.lock();
+        let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
+        if prefetches.prefetches.len() >= MAX_PREFETCHES
+            || prefetches.prefetches.iter().any(is_same_partition)
+        {
+            return;
+        }
+        let Some(reservation) = memory.try_reserve_spare(range.max_bytes as usize) else {
+            return;
+        };
+        let handle = handle.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            // Errors are ignored here. The on-demand read will hit them again and report them.
+            let records = handle.read(range.from, range.mark, range.max_bytes);
+            // A single batch can exceed the reserved memory. Drop it in that case.
+            let fits = |records: &Bytes| records.len() as u64 <= range.max_bytes;
+            records
+                .ok()
+                .filter(fits)
+                .map(|records| (records, reservation))
+        });
+        prefetches.prefetches.push(Prefetch {
+            range,
+            started: Instant::now(),
+            task,
+        });
+        if !prefetches.has_expiry_task {
+            prefetches.has_expiry_task = true;
+            tokio::spawn(self.clone().expire());
+        }
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.lock().prefetches.len() >= MAX_PREFETCHES
+    }
+
+    pub fn clear(&self) {
+        self.lock().prefetches.clear();
+    }
+
+    async fn expire(self) {
+        loop {
+            tokio::time::sleep(PREFETCH_TTL).await;
+            let mut prefetches = self.lock();
+            prefetches
+                .prefetches
+                .retain(|prefetch| prefetch.started.elapsed() < PREFETCH_TTL);
+            if prefetches.prefetches.is_empty() {
+                prefetches.has_expiry_task = false;
+                return;
+            }
+        }
+    }
+
+    /// Returns the prefetched records if they start at the requested offset and fit its size limit.
+    /// Otherwise the partition's prefetch is discarded.
+    pub async fn take(&self, range: ReadRange) -> Option<Bytes> {
+        let prefetch = {
+            let prefetches = &mut self.lock().prefetches;
+            let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
+            let index = prefetches.iter().position(is_same_partition)?;
+            prefetches.swap_remove(index)
+        };
+        let position = |range: &ReadRange| (range.from, range.mark);
+        if position(&prefetch.range) != position(&range)
+            || prefetch.range.max_bytes > range.max_bytes
+        {
+            return None;
+        }
+        let (records, _) = prefetch.task.await.ok()??;
+        (!records.is_empty()).then_some(records)
+    }
+}

@@ -1,0 +1,456 @@
+//! Bootstraps the metadata quorum, admits brokers to it, and maintains its set of voters.
+//!
+//! A single broker chooses the initial voters: the initial controller with the lowest id, as named
+//! in the configuration or by `format`. It queries all the others, and proceeds only if none of
+//! them knows of an existing cluster. It then durably records the voters by the replica ids that
+//! their directories received when formatted. The other brokers start with an empty replica and
+//! learn everything from the leader.
+//!
+//! A wiped and reformatted volume is therefore a new replica, which joins as a learner and cannot
+//! vote until it has caught up. Brokers that start together, in any order, form at most one
+//! cluster.
+
+use super::dispatcher::{BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode};
+use super::members;
+use super::voters::{self, BootstrapDecision, ControllerState};
+use super::{Cluster, Inner};
+use millrace_common::ports::{PeerId, all_members};
+use millrace_metadata::{self as metadata, BrokerId};
+use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole, Reply};
+use millrace_replica::{self as replica, Engine};
+use millrace_rpc::PeerAddress;
+use raft::eraftpb::{ConfChangeSingle, ConfState};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// The timeout for a request to another broker, and the delay before a retry.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// How often a broker that is waiting to join asks its peers for the addresses of other brokers.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a waiting broker logs that it is still waiting.
+const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often the active controller checks the set of voters.
+const VOTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a voter may be down before another broker replaces it.
+const VOTER_REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+const FENCED_REASON: &str = "its metadata replica was abandoned by `millrace recover`, and the cluster continued without its data";
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Engine(#[from] replica::Error),
+    #[error("the broker stopped before it joined the cluster")]
+    Stopped,
+}
+
+/// A broker's response to a `BOOTSTRAP_STATUS` request.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct BootstrapStatus {
+    metadata_replica: PeerId,
+    /// True if the broker knows of no cluster. `None` if it cannot tell yet.
+    is_empty: Option<bool>,
+    /// The addresses of other brokers, because the requester may know only this broker.
+    #[serde(default)]
+    others: BTreeMap<BrokerId, Vec<PeerAddress>>,
+}
+
+impl BootstrapStatus {
+    fn state(&self) -> ControllerState {
+        match self.is_empty {
+            Some(true) => ControllerState::Empty(self.metadata_replica),
+            Some(false) => ControllerState::InCluster,
+            None => ControllerState::Unknown,
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum JoinResponse {
+    Member,
+    /// This broker is not the active controller.
+    NotLeader,
+    Failed(String),
+}
+
+impl Cluster {
+    pub(super) async fn bootstrap_or_join(
+        &self,
+        engine: &Arc<Engine>,
+        metadata: &metadata::MetadataHandle,
+    ) -> Result<(), Error> {
+        if !engine.has_metadata() {
+            let first = self
+                .inner
+                .controllers
+                .iter()
+                .map(|controller| controller.id)
+                .min();
+            let voters = match first == Some(self.inner.me) {
+                true => self.initial_voters().await?,
+                false => Vec::new(),
+            };
+            tracing::info!(?voters, "creating the metadata replica");
+            let engine = engine.clone();
+            let created = tokio::task::spawn_blocking(move || engine.bootstrap_metadata(&voters));
+            created.await.map_err(|_| Error::Stopped)??;
+        }
+        tokio::select! {
+            member = self.become_member(metadata) => member,
+            // Another broker may report in the meantime that this replica was fenced.
+            failed = engine.metadata_failed() => Err(failed.into()),
+        }
+    }
+
+    /// Returns all initial controllers' replicas if none of them knows of a cluster, or an empty
+    /// list if a cluster already exists.
+    async fn initial_voters(&self) -> Result<Vec<PeerId>, Error> {
+        let mut last_logged = Instant::now();
+        loop {
+            let mut states = BTreeMap::new();
+            for controller in &self.inner.controllers {
+                if controller.id != self.inner.me {
+                    let status = self.request_bootstrap_status(controller.id).await;
+                    states.insert(
+                        controller.id,
+                        status.map_or(ControllerState::Unknown, |status| status.state()),
+                    );
+                }
+            }
+            let missing = match voters::decide_bootstrap(self.inner.metadata_replica, &states) {
+                BootstrapDecision::Wait(missing) => missing,
+                BootstrapDecision::Join => return Ok(Vec::new()),
+                // A reformatted first controller must not bootstrap a second cluster next to the
+                // existing cluster.
+                BootstrapDecision::Bootstrap(_) if self.inner.cluster_exists().await => {
+                    return Ok(Vec::new());
+                }
+                BootstrapDecision::Bootstrap(voters) => return Ok(voters),
+            };
+            if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
+                last_logged = Instant::now();
+                tracing::warn!(
+                    ?missing,
+                    "waiting for all initial controllers before bootstrapping a new cluster"
+                );
+            }
+            self.backoff().await?;
+        }
+    }
+
+    async fn request_bootstrap_status(&self, broker: BrokerId) -> Option<BootstrapStatus> {
+        let response = self
+            .peers()
+            .request(broker, BOOTSTRAP_STATUS, encode(&()), REQUEST_TIMEOUT)
+            .await;
+        decode(broker, &response.ok()?)
+    }
+
+    /// Returns the last log index of the local metadata replica.
+    pub(super) async fn metadata_last_index(
+        &self,
+        metadata: &metadata::MetadataHandle,
+    ) -> Result<u64, Error> {
+        loop {
+            match metadata.status().await {
+                Some(status) => return Ok(status.last_index),
+                None => self.backoff().await?,
+            }
+        }
+    }
+
+    /// Waits until the local replica is a member of the metadata raft group and knows its leader.
+    async fn become_member(&self, metadata: &metadata::MetadataHandle) -> Result<(), Error> {
+        let mut last_logged = Instant::now();
+        let mut last_discovery: Option<Instant> = None;
+        let mut last_rejection = None;
+        loop {
+            if let Some(status) = metadata.status().await {
+                let is_member = all_members(&status.membership).any(|peer| peer == status.peer);
+                let has_leader = status.leader != 0;
+                if is_member && has_leader {
+                    return Ok(());
+                }
+                if !is_member {
+                    self.request_join(&mut last_rejection).await;
+                }
+            }
+            if last_discovery
+                .is_none_or(|last_discovery| last_discovery.elapsed() >= DISCOVERY_INTERVAL)
+                && self.up().len() > 1
+            {
+                last_discovery = Some(Instant::now());
+                self.discover_from_peers().await;
+            }
+            if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
+                last_logged = Instant::now();
+                tracing::warn!(up = ?self.up(), bootstrap = ?self.inner.bootstrap, "waiting for the metadata quorum to elect a leader and admit this broker");
+            }
+            self.backoff().await?;
+        }
+    }
+
+    /// Sends a join request to each connected broker. `last_rejection` keeps a repeated rejection
+    /// from being logged more than once.
+    async fn request_join(&self, last_rejection: &mut Option<String>) {
+        for broker in self.peers().live_brokers() {
+            let body = encode(&self.inner.metadata_replica);
+            let response = self
+                .peers()
+                .request(broker, JOIN_QUORUM, body, REQUEST_TIMEOUT)
+                .await;
+            match response.ok().and_then(|response| decode(broker, &response)) {
+                Some(JoinResponse::Member) => return,
+                Some(JoinResponse::Failed(reason)) => {
+                    if last_rejection.as_ref() != Some(&reason) {
+                        tracing::warn!(broker, reason, "join request rejected; retrying");
+                        *last_rejection = Some(reason);
+                    }
+                }
+                Some(JoinResponse::NotLeader) | None => {}
+            }
+        }
+    }
+
+    /// Learns broker addresses from connected peers, because the active controller may not be known
+    /// to this broker yet.
+    async fn discover_from_peers(&self) {
+        for broker in self.peers().live_brokers() {
+            if let Some(status) = self.request_bootstrap_status(broker).await {
+                self.inner.record_addresses(status.others);
+            }
+        }
+    }
+
+    async fn backoff(&self) -> Result<(), Error> {
+        tokio::select! {
+            () = self.inner.stop.cancelled() => Err(Error::Stopped),
+            () = tokio::time::sleep(RETRY_BACKOFF) => Ok(()),
+        }
+    }
+
+    /// Spawns the task that maintains the set of voters while this broker is the active controller.
+    pub(super) fn spawn_quorum_maintenance(&self) {
+        let inner = self.inner.clone();
+        self.inner.tasks.spawn(async move {
+            let mut down_since: BTreeMap<PeerId, Instant> = BTreeMap::new();
+            let mut last_recorded = Instant::now();
+            loop {
+                tokio::select! {
+                    () = inner.stop.cancelled() => return,
+                    () = tokio::time::sleep(VOTER_CHECK_INTERVAL) => {}
+                }
+                inner
+                    .maintain_quorum(&mut down_since, &mut last_recorded)
+                    .await;
+            }
+        });
+    }
+}
+
+impl Inner {
+    pub(super) async fn bootstrap_status(&self) -> BootstrapStatus {
+        let is_empty = match (self.engine(), self.metadata.get()) {
+            (Some(engine), Some(_)) if !engine.has_metadata() => Some(true),
+            (Some(_), Some(metadata)) => metadata
+                .status()
+                .await
+                .map(|status| status.last_index == 0 && status.membership.voters.is_empty()),
+            _ => None,
+        };
+        BootstrapStatus {
+            metadata_replica: self.metadata_replica,
+            is_empty,
+            others: self.known_addresses(),
+        }
+    }
+
+    /// Adds a broker's metadata replica as a learner, and removes the broker's previous replica, if
+    /// any.
+    pub(super) async fn handle_join(&self, broker: BrokerId, replica: PeerId) -> JoinResponse {
+        let Some(metadata) = self.metadata.get() else {
+            return JoinResponse::NotLeader;
+        };
+        let status = match metadata.status().await {
+            Some(status) if status.role == RaftRole::Leader => status,
+            _ => return JoinResponse::NotLeader,
+        };
+        let members: BTreeSet<PeerId> = all_members(&status.membership).collect();
+        if members.contains(&replica) {
+            return JoinResponse::Member;
+        }
+        let image = metadata.image();
+        if image.fenced_replicas.contains(&replica) {
+            return JoinResponse::Failed(format!("{FENCED_REASON}: reformat its log directories"));
+        }
+        let previous = image
+            .brokers
+            .get(&broker)
+            .map(|known| known.metadata_replica);
+        if let Some(previous) = previous.filter(|previous| members.contains(previous)) {
+            tracing::warn!(
+                broker,
+                previous,
+                replica,
+                "broker rejoined with a new directory; removing its old metadata replica"
+            );
+        }
+        let changes = voters::admit(&members, replica, previous);
+        match self.change_members(changes).await {
+            Ok(_) => JoinResponse::Member,
+            Err(RaftError::NotLeader { .. }) => JoinResponse::NotLeader,
+            Err(error) => JoinResponse::Failed(error.to_string()),
+        }
+    }
+
+    /// Tells `broker` to stop if its replica was fenced by a recovery. Fenced brokers that return
+    /// together could otherwise form their own cluster. The notice is sent on connect and repeated
+    /// until the broker disconnects.
+    pub(super) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
+        let Some(metadata) = self.metadata.get() else {
+            return;
+        };
+        if metadata.image().fenced_replicas.contains(&replica) {
+            tracing::error!(
+                broker,
+                replica,
+                "a broker that was abandoned by a recovery has returned with its old data; telling it to stop"
+            );
+            self.peers()
+                .notify(broker, REPLICA_FENCED, encode(&replica));
+        }
+    }
+
+    /// Handles another broker's notice that this broker's metadata replica was fenced.
+    pub(super) fn on_fenced_notice(&self, from: BrokerId, replica: PeerId) {
+        if replica != self.metadata_replica {
+            return;
+        }
+        tracing::error!(
+            from,
+            replica,
+            "this broker was fenced while it was down: {FENCED_REASON}; reformat its log directories and start it as a new member"
+        );
+        match self.engine() {
+            Some(engine) => engine.fence_metadata(FENCED_REASON),
+            None => self.stop.cancel(),
+        }
+    }
+
+    pub(super) async fn change_members(
+        &self,
+        changes: Vec<ConfChangeSingle>,
+    ) -> Result<ConfState, RaftError<MembershipChangeError>> {
+        let engine = self.engine().ok_or(RaftError::Stopped)?;
+        let change = members::change(changes);
+        let (sender, receiver) = oneshot::channel();
+        let reply = Reply::new(move |result| {
+            let _ = sender.send(result);
+        });
+        engine.change_metadata_members(change, reply);
+        let changed = tokio::time::timeout(REQUEST_TIMEOUT, receiver).await;
+        changed
+            .unwrap_or(Ok(Err(RaftError::Stopped)))
+            .unwrap_or(Err(RaftError::Stopped))
+    }
+
+    /// Runs one round of quorum maintenance. `last_recorded` is when the replicas' log positions
+    /// were last recorded.
+    async fn maintain_quorum(
+        &self,
+        down_since: &mut BTreeMap<PeerId, Instant>,
+        last_recorded: &mut Instant,
+    ) {
+        let Some(metadata) = self.metadata.get() else {
+            return;
+        };
+        self.expire_unregistered_brokers();
+        let up = self.up().clone();
+        for (broker, info) in up {
+            self.notify_if_fenced(broker, info.metadata_replica);
+            // Check again, because the metadata may have advanced since the broker connected.
+            if let Err(reason) = self.check_stale_disk(broker, &info) {
+                tracing::error!(
+                    broker,
+                    reason,
+                    "broker has a stale disk; telling it to stop"
+                );
+            }
+        }
+        let status = match metadata.status().await {
+            Some(status) if status.role == RaftRole::Leader => status,
+            _ => return down_since.clear(),
+        };
+        let now = Instant::now();
+        let is_alive = |progress: &PeerProgress| {
+            progress.peer == status.peer || self.is_connected(progress.peer)
+        };
+        for progress in &status.progress {
+            match is_alive(progress) {
+                true => {
+                    down_since.remove(&progress.peer);
+                }
+                false => {
+                    down_since.entry(progress.peer).or_insert(now);
+                }
+            }
+        }
+        self.record_log_positions(&status, last_recorded, down_since)
+            .await;
+        let is_lost = |peer: &PeerId| {
+            let since = down_since.get(peer);
+            since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
+        };
+        let lost: Vec<PeerId> = status
+            .membership
+            .voters
+            .iter()
+            .copied()
+            .filter(is_lost)
+            .collect();
+        let ready = status.progress.iter().filter(|progress| {
+            !progress.is_voter
+                && is_alive(progress)
+                && self.may_vote(progress.peer)
+                && members::is_caught_up(progress, &status)
+        });
+        let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
+        let changes = voters::plan_voter_changes(&status.membership.voters, &lost, &ready);
+        if changes.is_empty() {
+            return;
+        }
+        tracing::info!(?changes, "changing the metadata quorum's voters");
+        match self.change_members(changes).await {
+            Ok(_) => {}
+            // This broker or the next active controller retries in the next round.
+            Err(
+                error @ (RaftError::Rejected(MembershipChangeError::Pending)
+                | RaftError::NotLeader { .. }
+                | RaftError::Transferring { .. }),
+            ) => tracing::debug!(%error, "metadata voter change postponed"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot change the metadata quorum's voters");
+            }
+        }
+    }
+
+    fn may_vote(&self, replica: PeerId) -> bool {
+        let up = self.up();
+        let mut hosts = up
+            .iter()
+            .filter(|(_, info)| info.metadata_replica == replica);
+        let is_excluded = |broker: &BrokerId| {
+            let metadata = self.metadata.get();
+            metadata.is_some_and(|metadata| metadata.image().excluded_from_voting.contains(broker))
+        };
+        hosts.any(|(broker, info)| info.is_controller && !is_excluded(broker))
+    }
+}

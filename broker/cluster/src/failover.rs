@@ -1,0 +1,317 @@
+//! Fast failover and controlled shutdown. When a leader's broker goes down, its partitions elect a
+//! new leader immediately instead of waiting for the election timeout. A broker that shuts down
+//! transfers its leaderships first.
+
+use super::election_slots::is_own_slot;
+use super::{Cluster, Inner};
+use millrace_common::ports::PeerId;
+use millrace_metadata::{self as metadata, BrokerId, GROUP};
+use millrace_partition::Role;
+use millrace_raft as raft;
+use millrace_replica::{Engine, PartitionHandle};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// The length of one election slot.
+const ELECTION_SLOT_DURATION: Duration = Duration::from_millis(50);
+
+/// After this many slots, elections are left to raft's timeouts.
+const MAX_ELECTION_SLOTS: usize = 60;
+
+/// For a new partition, this many slots are reserved for the preferred replica while its broker is
+/// up, because clients can see which replica led first.
+const PREFERRED_LEADER_SLOTS: usize = 10;
+
+/// How long a broker that is shutting down waits for its leaderships to be taken over, and how
+/// often it checks.
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+const LEADER_TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLLS_PER_ATTEMPT: usize = 10;
+
+/// How long to keep serving after the transfers. A client that gets a not-leader error finds the
+/// new leader immediately, whereas a disconnected client first backs off.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_millis(200);
+
+/// The brokers that are eligible to receive a leadership.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TransferTargets {
+    All,
+    /// Brokers whose disks are not stalled or full right now.
+    NotStuck,
+    /// Brokers whose disks have been healthy for the whole recovery period.
+    Healthy,
+}
+
+impl Cluster {
+    /// Runs elections for newly created groups, favoring the preferred replica, until each has a
+    /// leader. Failover does not cover them, because they have no leader to lose.
+    pub fn elect_initial_leaders(&self, new: Vec<PartitionHandle>) {
+        if !new.is_empty() {
+            self.inner.tasks.spawn(run_elections(
+                self.inner.clone(),
+                new,
+                PREFERRED_LEADER_SLOTS,
+            ));
+        }
+    }
+
+    /// Performs a controlled shutdown. Transfers every leadership that has an eligible target,
+    /// waits to be demoted in two-replica groups, and gives clients time to learn about the new
+    /// leaders from this broker.
+    pub async fn controlled_shutdown(&self) {
+        let (Some(engine), Some(metadata)) = (self.inner.engine(), self.inner.metadata.get())
+        else {
+            return;
+        };
+        self.inner.is_serving.store(false, Ordering::Relaxed);
+        self.inner.health.mark_leaving();
+        let deadline = Instant::now() + LEADER_TRANSFER_TIMEOUT;
+        for poll in 0_usize.. {
+            // Give each target some time to catch up before trying the next.
+            let attempt = poll.is_multiple_of(POLLS_PER_ATTEMPT);
+            let attempt = attempt.then_some(poll / POLLS_PER_ATTEMPT);
+            let led = self.inner.transfer_partition_leaderships(
+                &engine,
+                attempt,
+                |_| true,
+                TransferTargets::All,
+            );
+            let transfer = self.inner.transfer_metadata_leadership(
+                &engine,
+                metadata,
+                attempt,
+                TransferTargets::All,
+            );
+            let transfer = tokio::time::timeout_at(deadline.into(), transfer);
+            let leads_metadata = transfer.await.unwrap_or(true);
+            let needed = self.inner.needed_votes(&engine);
+            if led == 0 && !leads_metadata && needed == 0 {
+                if poll > 0 {
+                    tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
+                }
+                return;
+            }
+            if Instant::now() >= deadline {
+                tracing::warn!(
+                    partitions = led,
+                    metadata = leads_metadata,
+                    votes = needed,
+                    "controlled shutdown timed out; this broker still has leaderships or is needed for a majority"
+                );
+                return;
+            }
+            tokio::time::sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
+        }
+    }
+}
+
+impl Inner {
+    /// Returns the number of two-replica partitions in which the other replica still needs this
+    /// broker's vote.
+    fn needed_votes(&self, engine: &Engine) -> usize {
+        let partitions = engine.partitions().into_iter();
+        let is_needed = |handle: &PartitionHandle| {
+            let members = handle.members();
+            let mut others = members.iter().filter(|(_, broker)| *broker != self.me);
+            let Some((_, other)) = others.next().filter(|_| members.len() == 2) else {
+                return false;
+            };
+            let is_alive =
+                self.up().contains_key(other) && !self.health.is_leaving(*other, self.me);
+            // The other replica may be the leader without having announced it yet.
+            let leader = self.leaders.get(handle.group());
+            let leader = leader.filter(|leader| leader.broker == *other);
+            is_alive
+                && handle.positions().role != Role::Leader
+                && leader.is_none_or(|leader| leader.in_sync.contains(&self.me))
+        };
+        partitions.filter(is_needed).count()
+    }
+
+    /// Handles a broker going down: its followers here drop it as their leader and start elections.
+    pub(super) fn on_broker_down(self: &Arc<Self>, broker: BrokerId) {
+        let Some(engine) = self.engine() else {
+            return;
+        };
+        self.wake_groups_shared_with(broker);
+        let followers = self.followers_of(broker);
+        for (handle, leader) in &followers {
+            engine.leader_lost(handle.group(), *leader);
+        }
+        let handles: Vec<PartitionHandle> =
+            followers.into_iter().map(|(handle, _)| handle).collect();
+        if !handles.is_empty() {
+            tracing::info!(
+                broker,
+                partitions = handles.len(),
+                "leader's broker is down; starting elections"
+            );
+            self.tasks.spawn(run_elections(self.clone(), handles, 0));
+        }
+        let members = self.metadata_members();
+        let lost: Vec<PeerId> = members
+            .iter()
+            .filter_map(|(peer, broker_id)| (*broker_id == broker).then_some(*peer))
+            .collect();
+        for peer in lost {
+            engine.leader_lost(GROUP, peer);
+        }
+        self.tasks.spawn(run_metadata_election(self.clone()));
+    }
+
+    /// Wakes the quiesced groups that have a replica on `broker`, after its state has changed.
+    pub(super) fn wake_groups_shared_with(&self, broker: BrokerId) {
+        self.connectivity_changes.fetch_add(1, Ordering::Relaxed);
+        if let Some(engine) = self.engine() {
+            engine.wake(&self.partitions_shared_with(broker));
+        }
+    }
+
+    fn has_live_leader(&self, handle: &PartitionHandle) -> bool {
+        match handle.positions().role {
+            Role::Leader => true,
+            Role::Leaderless => false,
+            Role::Follower { leader } => {
+                let broker = handle.broker_of(leader);
+                broker.is_some_and(|broker| self.up().contains_key(&broker))
+            }
+        }
+    }
+
+    /// Returns the number of partitions matching `filter` that are led here and have an eligible
+    /// target. If `attempt` is set, also starts a transfer to the target at that position, with
+    /// slow brokers ordered last.
+    pub(super) fn transfer_partition_leaderships(
+        &self,
+        engine: &Engine,
+        attempt: Option<usize>,
+        filter: impl Fn(&PartitionHandle) -> bool,
+        targets: TransferTargets,
+    ) -> usize {
+        let mut led = 0;
+        for handle in engine.partitions() {
+            if handle.positions().role != Role::Leader || !filter(&handle) {
+                continue;
+            }
+            let in_sync = self
+                .leaders
+                .get(handle.group())
+                .map(|leader| leader.in_sync);
+            let members = handle.members();
+            let candidates = members.iter().filter(|(_, broker)| {
+                let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
+                is_in_sync && self.is_eligible(*broker, targets) && self.up().contains_key(broker)
+            });
+            let mut candidates: Vec<(PeerId, BrokerId)> = candidates.copied().collect();
+            candidates.sort_by_key(|(_, broker)| self.health.is_slow(*broker));
+            if candidates.is_empty() {
+                continue;
+            }
+            led += 1;
+            if let Some(attempt) = attempt {
+                engine
+                    .transfer_leadership(handle.group(), candidates[attempt % candidates.len()].0);
+            }
+        }
+        led
+    }
+
+    fn is_eligible(&self, broker: BrokerId, targets: TransferTargets) -> bool {
+        match targets {
+            TransferTargets::All => true,
+            TransferTargets::NotStuck => !self.health.is_stuck(broker),
+            TransferTargets::Healthy => !self.health.is_slow(broker),
+        }
+    }
+
+    /// Like `transfer_partition_leaderships`, for the metadata group. Returns true if it is led
+    /// here and has an eligible target.
+    pub(super) async fn transfer_metadata_leadership(
+        &self,
+        engine: &Engine,
+        metadata: &metadata::MetadataHandle,
+        attempt: Option<usize>,
+        targets: TransferTargets,
+    ) -> bool {
+        let status = match metadata.status().await {
+            Some(status) if status.role == raft::RaftRole::Leader => status,
+            _ => return false,
+        };
+        let candidates = status.progress.iter().filter(|progress| {
+            let broker = self.broker_of(progress.peer);
+            let is_eligible = broker.is_none_or(|broker| self.is_eligible(broker, targets));
+            is_eligible
+                && progress.is_voter
+                && progress.peer != status.peer
+                && self.is_connected(progress.peer)
+        });
+        let mut candidates: Vec<_> = candidates.collect();
+        candidates.sort_by_key(|progress| {
+            let broker = self.broker_of(progress.peer);
+            let is_slow = broker.is_some_and(|broker| self.health.is_slow(broker));
+            (is_slow, std::cmp::Reverse(progress.matched))
+        });
+        if candidates.is_empty() {
+            return false;
+        }
+        if let Some(attempt) = attempt {
+            engine.transfer_leadership(GROUP, candidates[attempt % candidates.len()].peer);
+        }
+        true
+    }
+}
+
+async fn run_elections(
+    inner: Arc<Inner>,
+    mut handles: Vec<PartitionHandle>,
+    reserved_slots: usize,
+) {
+    let Some(engine) = inner.engine() else {
+        return;
+    };
+    for slot in 0..MAX_ELECTION_SLOTS {
+        handles.retain(|handle| !inner.has_live_leader(handle));
+        if handles.is_empty() || inner.stop.is_cancelled() {
+            return;
+        }
+        for handle in &handles {
+            let members = handle.members();
+            let alive: Vec<PeerId> = members
+                .iter()
+                .filter(|(_, broker)| inner.is_up(*broker))
+                .map(|(peer, _)| *peer)
+                .collect();
+            if is_own_slot(slot, reserved_slots, &alive, handle.peer()) {
+                engine.campaign(handle.group());
+            }
+        }
+        tokio::time::sleep(ELECTION_SLOT_DURATION).await;
+    }
+}
+
+async fn run_metadata_election(inner: Arc<Inner>) {
+    let (Some(engine), Some(metadata)) = (inner.engine(), inner.metadata.get()) else {
+        return;
+    };
+    for slot in 0..MAX_ELECTION_SLOTS {
+        let Some(status) = metadata.status().await else {
+            return;
+        };
+        if inner.stop.is_cancelled() {
+            return;
+        }
+        let has_live_leader = status.leader == status.peer || inner.is_connected(status.leader);
+        if has_live_leader || !status.membership.voters.contains(&status.peer) {
+            return;
+        }
+        let voters = status.membership.voters.iter().copied();
+        let alive = voters.filter(|peer| *peer == status.peer || inner.is_connected(*peer));
+        let mut alive: Vec<PeerId> = alive.collect();
+        alive.sort_unstable();
+        if is_own_slot(slot, 0, &alive, status.peer) {
+            engine.campaign(GROUP);
+        }
+        tokio::time::sleep(ELECTION_SLOT_DURATION).await;
+    }
+}

@@ -1,0 +1,287 @@
+//! In-sync replica (ISR) tracking. A replica is in sync if its broker is up and it had the leader's
+//! whole log within the last `replica.lag.time.max.ms`.
+//!
+//! The ISR is reported to clients and tools, and is checked against `min.insync.replicas` before an
+//! append. The durability of acknowledged records depends on raft, not on the ISR.
+
+use super::leaders::LeaderAndIsr;
+use super::members;
+use super::{Cluster, Inner};
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{BrokerId, MetadataCommand};
+use millrace_partition::Role;
+use millrace_raft::RaftStatus;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use uuid::Uuid;
+
+/// How often follower progress is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Follower progress for one partition that this broker leads.
+struct IsrTracker {
+    /// The replicas according to the metadata.
+    members: Arc<[(PeerId, BrokerId)]>,
+    /// True if, at the last check, the raft membership matched `members` and all live replicas were
+    /// in sync. The ISR then cannot change while the group is idle.
+    is_settled: bool,
+    term: u64,
+    /// The leader's last log index at the previous check.
+    last_index: u64,
+    /// When each replica was last known to be caught up.
+    caught_up: HashMap<PeerId, Instant>,
+}
+
+impl IsrTracker {
+    /// Creates a tracker with no recorded progress.
+    fn new(members: Arc<[(PeerId, BrokerId)]>, term: u64) -> IsrTracker {
+        IsrTracker {
+            members,
+            is_settled: false,
+            term,
+            last_index: 0,
+            caught_up: HashMap::new(),
+        }
+    }
+
+    /// Records the followers' progress. `is_up` tells whether a peer's broker is up.
+    fn update(&mut self, status: &RaftStatus, is_up: impl Fn(PeerId) -> bool, now: Instant) {
+        // A new leader does not know its followers' progress yet.
+        let is_first = self.caught_up.is_empty();
+        for progress in &status.progress {
+            if progress.peer == status.peer {
+                self.caught_up.insert(progress.peer, now);
+            } else if !progress.is_voter || !is_up(progress.peer) {
+                // A learner cannot become the leader, and a replica that was down must catch up
+                // again first.
+                self.caught_up.remove(&progress.peer);
+            } else if is_first || progress.matched >= self.last_index {
+                // Entries appended since the previous check are not required.
+                self.caught_up.insert(progress.peer, now);
+            }
+        }
+        self.last_index = status.last_index;
+    }
+
+    fn is_in_sync(&self, peer: PeerId, now: Instant, lag: Duration) -> bool {
+        let since = self.caught_up.get(&peer);
+        since.is_some_and(|since| now.duration_since(*since) <= lag)
+    }
+}
+
+impl Cluster {
+    pub(super) fn spawn_isr_monitor(&self) {
+        let inner = self.inner.clone();
+        self.inner.tasks.spawn(async move {
+            let mut trackers = HashMap::new();
+            let mut connectivity_changes = 0;
+            loop {
+                tokio::select! {
+                    () = inner.stop.cancelled() => return,
+                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                }
+                let before = connectivity_changes;
+                connectivity_changes = inner.connectivity_changes.load(Ordering::Relaxed);
+                let same_brokers_up = connectivity_changes == before;
+                inner.check_followers(&mut trackers, same_brokers_up).await;
+            }
+        });
+    }
+}
+
+impl Inner {
+    /// Asks the active controller to complete a reassignment. The command is idempotent.
+    fn complete_reassignment(&self, id: Uuid, partition: u32, peers: Vec<PeerId>) {
+        let Some(metadata) = self.metadata.get().cloned() else {
+            return;
+        };
+        self.tasks.spawn(async move {
+            let command = MetadataCommand::EndReassignment {
+                id,
+                partition,
+                peers,
+            };
+            if let Err(error) = metadata.submit(command).await {
+                tracing::warn!(topic = %id, partition, %error, "cannot record the completion of a reassignment");
+            }
+        });
+    }
+
+    /// Updates the ISR and drives membership changes for the partitions led by this broker.
+    /// `same_brokers_up` is true if no broker has connected or disconnected since the last check.
+    async fn check_followers(
+        &self,
+        trackers: &mut HashMap<GroupId, IsrTracker>,
+        same_brokers_up: bool,
+    ) {
+        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+            return;
+        };
+        let image = metadata.image();
+        // There are usually no reassignments, so one scan is cheaper than a lookup for each
+        // partition led here.
+        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+        let reassigned = partitions.filter(|partition| partition.is_reassigning());
+        let reassigned: HashSet<GroupId> = reassigned.map(|partition| partition.group).collect();
+        let (sender, mut statuses) = mpsc::unbounded_channel();
+        let mut members = HashMap::new();
+        for handle in engine.partitions() {
+            if handle.positions().role == Role::Leader && handle.members().len() > 1 {
+                members.insert(handle.group(), handle.members());
+            }
+        }
+        trackers.retain(|group, _| members.contains_key(group));
+        // A quiesced group needs checking only if something outside it has changed.
+        let to_query = members.iter().map(|(group, members)| {
+            let tracker = trackers.get(group);
+            let is_settled = same_brokers_up
+                && tracker.is_some_and(|tracker| tracker.is_settled && tracker.members == *members)
+                && !reassigned.contains(group);
+            (*group, !is_settled)
+        });
+        engine.query_leaders(&Arc::new(to_query.collect()), move |group, status| {
+            let _ = sender.send((group, status));
+        });
+        let now = Instant::now();
+        let mut updates = Vec::new();
+        while let Some((group, mut status)) = statuses.recv().await {
+            // This replica became the leader after `members` was collected.
+            let Some(members) = members.get(&group) else {
+                continue;
+            };
+            let tracker = trackers.entry(group);
+            let tracker = tracker.or_insert_with(|| IsrTracker::new(members.clone(), status.term));
+            tracker.members = members.clone();
+            if tracker.term != status.term {
+                tracker.term = status.term;
+                tracker.caught_up.clear();
+            }
+            let is_up = |peer: PeerId| {
+                let mut members = members.iter();
+                members.any(|(id, broker)| *id == peer && self.is_up(*broker))
+            };
+            tracker.update(&status, is_up, now);
+            tracker.is_settled = false;
+            for progress in &mut status.progress {
+                // Raft is slow to notice that a peer is down.
+                progress.is_active &= progress.peer == status.peer || is_up(progress.peer);
+            }
+            // Use the image instead of `members`, which may come from an older image and list
+            // replicas that are about to be deleted.
+            let Some((topic, index, partition)) = image.locate_group(group) else {
+                continue;
+            };
+            let desired: Vec<PeerId> = partition.target_members().map(|(peer, _)| peer).collect();
+            let leaving = members
+                .iter()
+                .filter(|(_, broker)| self.health.is_leaving(*broker, self.me));
+            let leaving: Vec<PeerId> = leaving.map(|(peer, _)| *peer).collect();
+            let is_converged = members::is_converged(&status, &desired);
+            let change = members::next_change(&status, &desired, &leaving);
+            let is_changing = change.is_some();
+            if let Some(change) = change {
+                tracing::info!(%group, ?change, "changing partition membership");
+                engine.change_members(group, change);
+            } else if partition.is_reassigning() && is_converged {
+                self.complete_reassignment(topic, index, desired);
+            }
+            let in_sync = members.iter().filter(|(peer, broker)| {
+                self.is_up(*broker) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
+            });
+            let in_sync: Arc<[BrokerId]> = in_sync.map(|(_, broker)| *broker).collect();
+            // A new leader announces itself once it has committed an entry in its term.
+            if self
+                .leaders
+                .get(group)
+                .is_some_and(|leader| leader.term == status.term)
+            {
+                let alive = members.iter().filter(|(_, broker)| self.is_up(*broker));
+                tracker.is_settled = is_converged && !is_changing && alive.count() == in_sync.len();
+                let leader = LeaderAndIsr {
+                    term: status.term,
+                    broker: self.me,
+                    in_sync,
+                };
+                updates.push((group, leader));
+            }
+        }
+        self.update_isr(updates);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_raft::PeerProgress;
+    use raft::eraftpb::ConfState;
+
+    fn status(last_index: u64, matched: u64) -> RaftStatus {
+        let progress = |peer: PeerId, matched: u64| PeerProgress {
+            peer,
+            is_voter: true,
+            matched,
+            is_active: true,
+            awaits_snapshot: false,
+        };
+        RaftStatus {
+            peer: 1,
+            role: millrace_raft::RaftRole::Leader,
+            term: 2,
+            leader: 1,
+            commit: matched,
+            applied: matched,
+            persisted: last_index,
+            last_index,
+            membership: ConfState::default(),
+            is_membership_durable: true,
+            progress: vec![progress(1, last_index), progress(2, matched)],
+        }
+    }
+
+    #[test]
+    fn lagging_follower_leaves_the_isr_and_rejoins() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let lag = Duration::from_secs(10);
+        let start = Instant::now();
+        let at = |seconds: u64| start + Duration::from_secs(seconds);
+        let all = |_| true;
+        tracker.update(&status(5, 0), all, at(0));
+        assert!(
+            tracker.is_in_sync(2, at(0), lag),
+            "a new leader assumes that followers are in sync"
+        );
+        tracker.update(&status(9, 4), all, at(8));
+        assert!(tracker.is_in_sync(2, at(8), lag));
+        tracker.update(&status(12, 8), all, at(12));
+        assert!(
+            !tracker.is_in_sync(2, at(12), lag),
+            "the follower never caught up"
+        );
+        assert!(tracker.is_in_sync(1, at(12), lag));
+        tracker.update(&status(20, 12), all, at(13));
+        assert!(
+            tracker.is_in_sync(2, at(13), lag),
+            "the follower had the whole log as of the previous check"
+        );
+    }
+
+    #[test]
+    fn returning_follower_rejoins_the_isr_only_after_catching_up() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        tracker.update(&status(5, 5), |_| true, now);
+        assert!(tracker.is_in_sync(2, now, lag));
+        tracker.update(&status(9, 5), |peer| peer != 2, now);
+        assert!(!tracker.is_in_sync(2, now, lag));
+        tracker.update(&status(9, 8), |_| true, now);
+        assert!(
+            !tracker.is_in_sync(2, now, lag),
+            "the follower is back but still behind"
+        );
+        tracker.update(&status(9, 9), |_| true, now);
+        assert!(tracker.is_in_sync(2, now, lag));
+    }
+}

@@ -1,0 +1,106 @@
+//! The status of the metadata quorum, as seen locally and by the active controller.
+
+use super::dispatcher::{DESCRIBE_QUORUM, decode, encode};
+use super::{Cluster, Inner};
+use millrace_common::ports::PeerId;
+use millrace_metadata::BrokerId;
+use millrace_raft::RaftRole;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// How long the active controller may take to respond.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The active controller's view of the metadata quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumDescription {
+    pub leader: BrokerId,
+    pub term: u64,
+    pub commit: u64,
+    pub replicas: Vec<QuorumReplica>,
+}
+
+/// The status of one metadata replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumReplica {
+    pub replica: PeerId,
+    /// `None` if no known broker hosts the replica.
+    pub broker: Option<BrokerId>,
+    pub is_voter: bool,
+    /// The last log index that the replica is known to have.
+    pub matched: u64,
+    pub is_up: bool,
+}
+
+/// The local replica's view of the metadata quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalQuorumStatus {
+    pub is_leader: bool,
+    pub term: u64,
+    // applied <= commit
+    pub commit: u64,
+    pub applied: u64,
+    pub voters: usize,
+    /// The number of voters whose brokers are up.
+    pub voters_up: usize,
+}
+
+impl Cluster {
+    /// Returns the local view of the quorum, or `None` if the local replica's status is
+    /// unavailable.
+    pub async fn local_quorum_status(&self) -> Option<LocalQuorumStatus> {
+        let metadata = self.inner.metadata.get()?;
+        let status = metadata.status().await?;
+        let voters = status.membership.voters.iter().copied();
+        let alive = voters.filter(|peer| *peer == status.peer || self.inner.is_connected(*peer));
+        Some(LocalQuorumStatus {
+            is_leader: status.role == RaftRole::Leader,
+            term: status.term,
+            commit: status.commit,
+            applied: status.applied,
+            voters: status.membership.voters.len(),
+            voters_up: alive.count(),
+        })
+    }
+
+    /// Returns the active controller's view of the quorum, or `None` if there is no active
+    /// controller or it is unreachable.
+    pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
+        let metadata = self.inner.metadata.get()?;
+        let status = metadata.status().await?;
+        if status.role == RaftRole::Leader {
+            return self.inner.describe_quorum_as_leader().await;
+        }
+        let leader = self.inner.broker_of(status.leader)?;
+        let response = self
+            .peers()
+            .request(leader, DESCRIBE_QUORUM, encode(&()), REQUEST_TIMEOUT)
+            .await;
+        decode::<Option<QuorumDescription>>(leader, &response.ok()?)?
+    }
+}
+
+impl Inner {
+    pub(super) async fn describe_quorum_as_leader(&self) -> Option<QuorumDescription> {
+        let status = self.metadata.get()?.status().await?;
+        if status.role != RaftRole::Leader {
+            return None;
+        }
+        let replicas = status.progress.iter().map(|progress| {
+            let broker = self.broker_of(progress.peer);
+            QuorumReplica {
+                replica: progress.peer,
+                broker,
+                is_voter: progress.is_voter,
+                matched: progress.matched,
+                is_up: broker.is_some_and(|id| self.is_up(id)),
+            }
+        });
+        Some(QuorumDescription {
+            leader: self.me,
+            term: status.term,
+            commit: status.commit,
+            replicas: replicas.collect(),
+        })
+    }
+}

@@ -1,0 +1,362 @@
+//! Rebuilds corrupt replicas. A corrupt replica stops participating in its group. It is abandoned
+//! if the other replicas have all committed data and form a majority without it. The metadata then
+//! assigns this broker a new peer id, the old data is deleted, and the leader fills the new
+//! replica.
+//!
+//! **Invariant:** only the partition's leader decides whether a replica can be abandoned, based on
+//! its current raft state and never on announcements. All acknowledged data is then on a majority
+//! that excludes the corrupt replica.
+
+use super::dispatcher::{CHECK_REBUILD, decode, encode};
+use super::{Cluster, Inner};
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
+use millrace_raft::{RaftRole, RaftStatus};
+use millrace_replica::Engine;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use uuid::Uuid;
+
+/// How often to check for corrupt replicas, and how long a leader may take to respond.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The maximum number of consecutive rebuilds of a partition on this broker. Repeated corruption
+/// points to a faulty disk or memory, not to the partition.
+const MAX_REBUILD_ATTEMPTS: u32 = 3;
+/// The attempt count is reset after this long without a rebuild.
+const ATTEMPT_RESET_PERIOD: Duration = Duration::from_secs(3_600);
+
+/// The maximum number of replicas handled per round.
+const MAX_REBUILDS_PER_ROUND: usize = 1_000;
+
+/// The rebuild history of one partition.
+#[derive(Default)]
+struct RebuildAttempts {
+    count: u32,
+    last: Option<Instant>,
+    /// The reason for not rebuilding has already been logged.
+    is_logged: bool,
+}
+
+impl RebuildAttempts {
+    fn may_try(&mut self, now: Instant) -> bool {
+        if self
+            .last
+            .is_some_and(|last| now - last >= ATTEMPT_RESET_PERIOD)
+        {
+            *self = RebuildAttempts::default();
+        }
+        self.count < MAX_REBUILD_ATTEMPTS
+    }
+
+    fn record_attempt(&mut self, now: Instant) {
+        self.count += 1;
+        self.last = Some(now);
+        self.is_logged = false;
+    }
+
+    /// Logs why the replica is not rebuilt, at most once per attempt.
+    fn log_blocked(&mut self, corrupt: &CorruptReplica, reason: &str) {
+        if std::mem::replace(&mut self.is_logged, true) {
+            return;
+        }
+        let CorruptReplica {
+            group,
+            name,
+            partition,
+            error,
+            ..
+        } = corrupt;
+        tracing::warn!(%group, topic = name, partition, %error, reason, "cannot rebuild a corrupt replica");
+    }
+}
+
+/// A corrupt replica that the metadata lists as created on this broker.
+struct CorruptReplica {
+    group: GroupId,
+    peer: PeerId,
+    topic: Uuid,
+    name: String,
+    partition: u32,
+    replicas: usize,
+    error: Arc<str>,
+}
+
+/// Returns true if a majority excluding `peer` has all committed entries, so that the group can add
+/// a replacement.
+fn has_majority_without(status: &RaftStatus, peer: PeerId) -> bool {
+    let membership = &status.membership;
+    let is_settled = membership.voters_outgoing.is_empty() && membership.learners_next.is_empty();
+    let is_up_to_date = |voter: &&PeerId| {
+        let mut progress = status.progress.iter();
+        **voter != peer
+            && progress.any(|replica| {
+                replica.peer == **voter && replica.is_active && replica.matched >= status.commit
+            })
+    };
+    let others = membership.voters.iter().filter(is_up_to_date).count();
+    status.role == RaftRole::Leader && is_settled && others > membership.voters.len() / 2
+}
+
+impl Cluster {
+    pub(super) fn spawn_corruption_monitor(&self) {
+        let inner = self.inner.clone();
+        self.inner.tasks.spawn(async move {
+            let mut attempts = HashMap::new();
+            loop {
+                tokio::select! {
+                    () = inner.stop.cancelled() => return,
+                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                }
+                inner.rebuild_corrupt_replicas(&mut attempts).await;
+            }
+        });
+    }
+
+    /// Returns the number of corrupt local replicas abandoned for a rebuild since startup.
+    pub fn rebuilt_replicas(&self) -> u64 {
+        self.inner.rebuilt_replicas.load(Ordering::Relaxed)
+    }
+}
+
+impl Inner {
+    async fn rebuild_corrupt_replicas(&self, attempts: &mut HashMap<GroupId, RebuildAttempts>) {
+        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+            return;
+        };
+        let errors = engine.corrupt_replicas();
+        drop(engine);
+        if errors.is_empty() {
+            return;
+        }
+        let now = Instant::now();
+        let mut corrupt = self.registered_replicas(&metadata.image(), errors);
+        corrupt.retain(|replica| {
+            let attempts = attempts.entry(replica.group).or_default();
+            let may_try = replica.replicas > 1 && attempts.may_try(now);
+            if !may_try {
+                attempts.log_blocked(
+                    replica,
+                    match replica.replicas {
+                        1 => "it is the partition's only replica",
+                        _ => {
+                            "the previous replacements were also corrupt: check this broker's disk and memory"
+                        }
+                    },
+                );
+            }
+            may_try
+        });
+        let approved = self.request_approval(&corrupt).await;
+        let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        for replica in &corrupt {
+            let attempts = attempts.entry(replica.group).or_default();
+            if !approved.contains(&replica.group) {
+                attempts.log_blocked(
+                    replica,
+                    "too few other replicas are up and have all committed data",
+                );
+                continue;
+            }
+            attempts.record_attempt(now);
+            let CorruptReplica {
+                group,
+                name,
+                partition,
+                error,
+                ..
+            } = replica;
+            tracing::warn!(%group, topic = name, partition, %error, "replica is corrupt; rebuilding it from the other replicas");
+            topics
+                .entry(replica.topic)
+                .or_default()
+                .push(replica.partition);
+        }
+        if topics.is_empty() {
+            return;
+        }
+        let replicas: usize = topics.values().map(Vec::len).sum();
+        let broker = self.me;
+        let command = MetadataCommand::ReplaceReplicas { broker, topics };
+        match metadata.submit(command).await {
+            Ok(_) => {
+                self.rebuilt_replicas
+                    .fetch_add(replicas as u64, Ordering::Relaxed);
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot record corrupt replicas in the metadata");
+            }
+        }
+    }
+
+    /// Returns the corrupt replicas that the metadata lists as created on this broker.
+    /// Reconciliation deletes or recreates the others anyway.
+    fn registered_replicas(
+        &self,
+        image: &MetadataImage,
+        errors: Vec<(GroupId, Arc<str>)>,
+    ) -> Vec<CorruptReplica> {
+        let errors: HashMap<GroupId, Arc<str>> = errors.into_iter().collect();
+        let mut corrupt = Vec::new();
+        for topic in image.topics.values() {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                if let Some(error) = errors.get(&partition.group)
+                    && let Some(peer) = partition.peer_of(self.me)
+                    && partition.created.contains(&self.me)
+                {
+                    corrupt.push(CorruptReplica {
+                        group: partition.group,
+                        peer,
+                        topic: topic.id,
+                        name: topic.name.clone(),
+                        partition: index,
+                        replicas: partition.replicas.len(),
+                        error: error.clone(),
+                    });
+                }
+            }
+        }
+        corrupt.truncate(MAX_REBUILDS_PER_ROUND);
+        corrupt
+    }
+
+    /// Asks each partition's leader whether the replica can be abandoned, and returns the approved
+    /// groups.
+    async fn request_approval(&self, corrupt: &[CorruptReplica]) -> BTreeSet<GroupId> {
+        let mut requests: BTreeMap<BrokerId, Vec<(GroupId, PeerId)>> = BTreeMap::new();
+        for replica in corrupt {
+            // If this broker was the leader, no successor is known yet.
+            if let Some(leader) = self.leaders.get(replica.group)
+                && leader.broker != self.me
+            {
+                let request = requests.entry(leader.broker).or_default();
+                request.push((replica.group, replica.peer));
+            }
+        }
+        let mut approved = BTreeSet::new();
+        for (leader, request) in requests {
+            let result = self
+                .peers()
+                .request(leader, CHECK_REBUILD, encode(&request), REQUEST_TIMEOUT)
+                .await;
+            // A failed request is retried in the next round.
+            if let Ok(response) = result
+                && let Some(groups) = decode::<Vec<GroupId>>(leader, &response)
+            {
+                approved.extend(groups);
+            }
+        }
+        approved
+    }
+
+    /// Returns the groups that are led by this broker and can do without the given replica.
+    pub(super) async fn approve_rebuilds(&self, replicas: &[(GroupId, PeerId)]) -> Vec<GroupId> {
+        let Some(engine) = self.engine() else {
+            return Vec::new();
+        };
+        let mut statuses = leader_statuses(&engine, replicas);
+        let mut approved = Vec::new();
+        while let Some((group, status)) = statuses.recv().await {
+            let is_leader = engine.partition(group);
+            let is_leader = is_leader.is_some_and(|handle| handle.positions().is_serving_leader());
+            let mut requested = replicas.iter().filter(|(id, _)| *id == group);
+            if is_leader && requested.all(|(_, peer)| has_majority_without(&status, *peer)) {
+                approved.push(group);
+            }
+        }
+        approved
+    }
+}
+
+fn leader_statuses(
+    engine: &Engine,
+    replicas: &[(GroupId, PeerId)],
+) -> mpsc::UnboundedReceiver<(GroupId, RaftStatus)> {
+    let groups: Vec<GroupId> = replicas.iter().map(|(group, _)| *group).collect();
+    // Wake the groups, because a quiesced leader's view of its followers may be stale.
+    engine.wake(&groups);
+    let (sender, statuses) = mpsc::unbounded_channel();
+    let groups = groups.into_iter().map(|group| (group, true));
+    engine.query_leaders(&Arc::new(groups.collect()), move |group, status| {
+        let _ = sender.send((group, status));
+    });
+    statuses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_raft::PeerProgress;
+    use raft::eraftpb::ConfState;
+
+    /// Builds a leader status from each voter's matched index. `None` means that the voter is
+    /// inactive.
+    fn status(voters: &[(PeerId, Option<u64>)]) -> RaftStatus {
+        let progress = |(peer, matched): &(PeerId, Option<u64>)| PeerProgress {
+            peer: *peer,
+            is_voter: true,
+            matched: matched.unwrap_or(9),
+            is_active: matched.is_some(),
+            awaits_snapshot: false,
+        };
+        RaftStatus {
+            peer: 1,
+            role: RaftRole::Leader,
+            term: 2,
+            leader: 1,
+            commit: 9,
+            applied: 9,
+            persisted: 9,
+            last_index: 9,
+            membership: ConfState {
+                voters: voters.iter().map(|(peer, _)| *peer).collect(),
+                ..ConfState::default()
+            },
+            is_membership_durable: true,
+            progress: voters.iter().map(progress).collect(),
+        }
+    }
+
+    #[test]
+    fn replica_can_be_abandoned_if_a_majority_is_up_to_date_without_it() {
+        let all = status(&[(1, Some(9)), (2, Some(9)), (3, Some(9))]);
+        assert!(has_majority_without(&all, 3));
+        let behind = status(&[(1, Some(9)), (2, Some(8)), (3, Some(9))]);
+        assert!(
+            !has_majority_without(&behind, 3),
+            "replica 3 has an entry that replica 2 lacks"
+        );
+        let inactive = status(&[(1, Some(9)), (2, None), (3, Some(9))]);
+        assert!(!has_majority_without(&inactive, 3), "replica 2 is inactive");
+        let two = status(&[(1, Some(9)), (2, Some(9))]);
+        assert!(
+            !has_majority_without(&two, 2),
+            "one of two voters is not a majority"
+        );
+        let mut joint = all.clone();
+        joint.membership.voters_outgoing = vec![1, 2];
+        assert!(
+            !has_majority_without(&joint, 3),
+            "a membership change is in progress"
+        );
+        let mut deposed = all;
+        deposed.role = RaftRole::Follower;
+        assert!(!has_majority_without(&deposed, 3));
+    }
+
+    #[test]
+    fn repeated_corruption_stops_rebuilds_until_the_reset_period() {
+        let (mut attempts, start) = (RebuildAttempts::default(), Instant::now());
+        for n in 0..MAX_REBUILD_ATTEMPTS {
+            let now = start + Duration::from_secs(n.into());
+            assert!(attempts.may_try(now));
+            attempts.record_attempt(now);
+        }
+        assert!(!attempts.may_try(start + Duration::from_secs(60)));
+        assert!(attempts.may_try(start + Duration::from_secs(7_200)));
+    }
+}

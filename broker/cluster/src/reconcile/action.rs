@@ -1,0 +1,240 @@
+//! Decides what a broker must do for a partition, based on the metadata and the replicas on its
+//! disks. The reconciler carries out the action.
+
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{BrokerId, MetadataImage, Partition};
+use std::collections::HashSet;
+
+/// The replicas stored on a broker's disks.
+pub trait LocalReplicas {
+    /// Returns true if a replica of the group exists, whether or not it is running.
+    fn has_replica(&self, group: GroupId) -> bool;
+
+    /// Returns true if the local replica was created for a raft peer other than `peer`.
+    fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool;
+
+    /// Returns true if the group's local data is corrupt, even if all that exists is an unreadable
+    /// part.
+    fn is_corrupt(&self, _group: GroupId) -> bool {
+        false
+    }
+
+    /// Returns true if all directories are readable, so that a replica that is not found does not
+    /// exist.
+    fn is_complete(&self) -> bool;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplicaAction {
+    /// The partition has no replica on this broker.
+    NotAssigned,
+    /// Create the replica with these initial voters. The list is empty for a replica that joins an
+    /// existing group and learns the membership from its leader.
+    Create(Vec<PeerId>),
+    /// The replica was lost with its disk, so request a new peer id. Recreated under its old id, it
+    /// could vote twice in a term, restart at offset 0 and overwrite acknowledged records.
+    Replace,
+    /// The replica is missing and stays offline, because its directory may come back or it was the
+    /// only replica.
+    StayOffline,
+    /// Delete the local data. It belongs to a raft peer that was replaced because it was corrupt or
+    /// while this broker was down.
+    DeleteStale,
+    /// The replica is corrupt. The rebuild task decides whether a new peer replaces it.
+    AwaitRebuild,
+    /// Record in the metadata that the replica was created. It must not run before that, or a
+    /// replica that voted and was then lost could be created again and vote twice.
+    MarkCreated,
+    Run,
+}
+
+impl ReplicaAction {
+    /// Returns true if the replica may run. `is_marked` tells whether all pending creations were
+    /// recorded in the metadata.
+    pub fn may_run(&self, is_marked: bool) -> bool {
+        match self {
+            ReplicaAction::Run => true,
+            ReplicaAction::MarkCreated => is_marked,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the action that `broker` must take for `partition`.
+pub fn replica_action(
+    partition: &Partition,
+    broker: BrokerId,
+    local: &impl LocalReplicas,
+) -> ReplicaAction {
+    let Some(peer) = partition.peer_of(broker) else {
+        return ReplicaAction::NotAssigned;
+    };
+    let group = partition.group;
+    let is_corrupt = local.is_corrupt(group);
+    match (
+        local.has_replica(group),
+        partition.created.contains(&broker),
+    ) {
+        (_, true) if is_corrupt => ReplicaAction::AwaitRebuild,
+        (true, true) => ReplicaAction::Run,
+        (exists, false) if (exists || is_corrupt) && local.belongs_to_another_peer(group, peer) => {
+            ReplicaAction::DeleteStale
+        }
+        (true, false) => ReplicaAction::MarkCreated,
+        (false, true) if partition.replicas.len() > 1 && local.is_complete() => {
+            ReplicaAction::Replace
+        }
+        (false, true) => ReplicaAction::StayOffline,
+        (false, false) if partition.is_original => ReplicaAction::Create(partition.peers.clone()),
+        (false, false) => ReplicaAction::Create(Vec::new()),
+    }
+}
+
+/// Returns the groups in `local_groups` that are not assigned to `broker`.
+pub fn unassigned(
+    image: &MetadataImage,
+    broker: BrokerId,
+    local_groups: impl IntoIterator<Item = GroupId>,
+) -> Vec<GroupId> {
+    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+    let assigned: HashSet<GroupId> = partitions
+        .filter(|partition| partition.replicas.contains(&broker))
+        .map(|partition| partition.group)
+        .collect();
+    let local_groups = local_groups.into_iter();
+    local_groups
+        .filter(|group| !assigned.contains(group))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Disks {
+        /// The peer id for which the local replica was created, if it exists.
+        stored_peer: Option<PeerId>,
+        is_corrupt: bool,
+        is_complete: bool,
+    }
+
+    impl LocalReplicas for Disks {
+        fn has_replica(&self, _: GroupId) -> bool {
+            self.stored_peer.is_some()
+        }
+
+        fn belongs_to_another_peer(&self, _: GroupId, peer: PeerId) -> bool {
+            self.stored_peer != Some(peer)
+        }
+
+        fn is_corrupt(&self, _: GroupId) -> bool {
+            self.is_corrupt
+        }
+
+        fn is_complete(&self) -> bool {
+            self.is_complete
+        }
+    }
+
+    /// Returns a partition on brokers 7, 8 and 9, with peer ids 1, 2 and 3.
+    fn partition(created: &[BrokerId]) -> Partition {
+        Partition {
+            group: GroupId(4),
+            replicas: vec![7, 8, 9],
+            peers: vec![1, 2, 3],
+            last_peer: 3,
+            adding: Vec::new(),
+            removing: Vec::new(),
+            is_original: true,
+            created: created.to_vec(),
+        }
+    }
+
+    #[track_caller]
+    fn check(
+        partition: &Partition,
+        stored_peer: Option<PeerId>,
+        is_complete: bool,
+        expected: ReplicaAction,
+    ) {
+        let disks = Disks {
+            stored_peer,
+            is_corrupt: false,
+            is_complete,
+        };
+        assert_eq!(replica_action(partition, 8, &disks), expected);
+    }
+
+    #[test]
+    fn replica_is_created_then_marked_then_run() {
+        check(
+            &partition(&[7]),
+            None,
+            true,
+            ReplicaAction::Create(vec![1, 2, 3]),
+        );
+        check(&partition(&[7]), Some(2), true, ReplicaAction::MarkCreated);
+        check(&partition(&[7, 8]), Some(2), true, ReplicaAction::Run);
+        let may_run = |is_marked| {
+            [
+                ReplicaAction::Create(vec![]),
+                ReplicaAction::DeleteStale,
+                ReplicaAction::MarkCreated,
+                ReplicaAction::Run,
+            ]
+            .map(|action| action.may_run(is_marked))
+        };
+        assert_eq!(may_run(false), [false, false, false, true]);
+        assert_eq!(may_run(true), [false, false, true, true]);
+    }
+
+    #[test]
+    fn lost_replica_returns_with_a_new_peer_id() {
+        let mut partition = partition(&[7, 8]);
+        check(&partition, None, true, ReplicaAction::Replace);
+        check(&partition, None, false, ReplicaAction::StayOffline);
+        partition.peers = vec![1, 4, 3];
+        partition.created = vec![7];
+        partition.is_original = false;
+        check(&partition, None, true, ReplicaAction::Create(Vec::new()));
+        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
+        check(&partition, Some(4), true, ReplicaAction::MarkCreated);
+    }
+
+    #[test]
+    fn corrupt_replica_is_kept_until_it_is_replaced() {
+        let mut partition = partition(&[7, 8]);
+        let action_of = |partition: &Partition, stored_peer| {
+            let disks = Disks {
+                stored_peer,
+                is_corrupt: true,
+                is_complete: true,
+            };
+            replica_action(partition, 8, &disks)
+        };
+        assert_eq!(action_of(&partition, Some(2)), ReplicaAction::AwaitRebuild);
+        assert_eq!(
+            action_of(&partition, None),
+            ReplicaAction::AwaitRebuild,
+            "the replica is unreadable"
+        );
+        partition.peers = vec![1, 4, 3];
+        partition.created = vec![7];
+        assert_eq!(action_of(&partition, Some(2)), ReplicaAction::DeleteStale);
+        assert_eq!(action_of(&partition, None), ReplicaAction::DeleteStale);
+    }
+
+    #[test]
+    fn only_replica_is_never_recreated() {
+        let mut partition = partition(&[8]);
+        (partition.replicas, partition.peers) = (vec![8], vec![1]);
+        check(&partition, None, true, ReplicaAction::StayOffline);
+    }
+
+    #[test]
+    fn unassigned_partition_needs_no_action() {
+        let mut partition = partition(&[]);
+        partition.replicas = vec![7, 1, 9];
+        check(&partition, Some(2), true, ReplicaAction::NotAssigned);
+    }
+}

@@ -1,0 +1,428 @@
+//! Applies one metadata image to the replica engine.
+
+use super::action::{LocalReplicas, ReplicaAction, replica_action, unassigned};
+use super::effective_config::EffectiveConfig;
+use super::topic::{HostedTopic, HostedTopics};
+use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
+use millrace_common::injected::{self, InjectedBug};
+use millrace_common::metrics::Metrics;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_config::{self as config, BrokerConfig, ThrottledReplicas, TopicSettings};
+use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage, Topic};
+use millrace_partition::{Role, TopicConfig};
+use millrace_replica::{self as replica, Engine, ReplicaSpec};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use uuid::Uuid;
+
+/// How long a reconciliation waits for a metadata command to commit. The wait is short so that
+/// existing replicas keep working when there is no active controller.
+const SUBMIT_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub struct Reconciler {
+    engine: Arc<Engine>,
+    metadata: metadata::MetadataHandle,
+    runtime: tokio::runtime::Handle,
+    /// The configuration from which the hosted topics' settings were computed.
+    config: EffectiveConfig,
+    cluster: Cluster,
+    broker: BrokerId,
+    metrics: Arc<Metrics>,
+    hosted: HashMap<Arc<str>, Arc<HostedTopic>>,
+    /// A command submitted by an earlier reconciliation that has not completed yet.
+    in_flight: Option<JoinHandle<Result<metadata::MetadataOutput, metadata::MetadataError>>>,
+}
+
+impl Reconciler {
+    /// Must be called within the runtime whose blocking threads will call
+    /// [`Reconciler::reconcile`].
+    pub fn new(
+        engine: Arc<Engine>,
+        metadata: metadata::MetadataHandle,
+        cluster: Cluster,
+        config: Arc<BrokerConfig>,
+        metrics: Arc<Metrics>,
+    ) -> Reconciler {
+        Reconciler {
+            engine,
+            metadata,
+            runtime: tokio::runtime::Handle::current(),
+            cluster,
+            broker: config.node_id,
+            config: EffectiveConfig::new(config),
+            metrics,
+            hosted: HashMap::new(),
+            in_flight: None,
+        }
+    }
+
+    /// Deletes, creates and starts replicas to match `image`, and returns the hosted topics.
+    pub fn reconcile(&mut self, image: &MetadataImage) -> HostedTopics {
+        let is_same = !self.config.update(image);
+        let config = self.config.current().clone();
+        let changed = image.topics.values().filter(|topic| {
+            !is_same
+                || self.hosted.get(topic.name.as_str()).is_none_or(|hosted| {
+                    !Arc::ptr_eq(&hosted.topic, topic) || self.has_pending_replica(hosted)
+                })
+        });
+        let changed: Vec<(Arc<Topic>, config::TopicConfig)> = changed
+            .map(|topic| (topic.clone(), topic_config(topic, &config)))
+            .collect();
+        let mut is_complete = self.delete_unassigned(image);
+        is_complete &= self.delete_stale(&changed);
+        is_complete &= self.create_replicas(&changed);
+        let is_marked = self.mark_created(&changed);
+        is_complete &= is_marked;
+        is_complete &= self.start(&changed, &config, is_marked);
+        // Remove the metrics of deleted topics first, to free slots for new topics.
+        self.metrics
+            .topics
+            .retain(|name| image.topics.contains_key(name));
+        for (topic, topic_config) in changed {
+            self.update_hosted_topic(topic, topic_config, &config);
+        }
+        self.hosted
+            .retain(|name, _| image.topics.contains_key(&**name));
+        self.apply_throttles(&config);
+        let names = self
+            .hosted
+            .iter()
+            .map(|(name, hosted)| (hosted.topic.id, name.clone()));
+        HostedTopics {
+            version: image.version,
+            is_complete,
+            names: names.collect(),
+            topics: self.hosted.clone(),
+        }
+    }
+
+    /// Submits a metadata command, with at most one in flight. Returns false if it has not been
+    /// committed, in which case the next reconciliation submits it again.
+    fn submit_command(&mut self, command: MetadataCommand, what: &str) -> bool {
+        let earlier = self.in_flight.take();
+        let is_earlier = earlier.is_some();
+        let metadata = self.metadata.clone();
+        let submit = async move { metadata.submit(command).await };
+        let mut in_flight = earlier.unwrap_or_else(|| self.runtime.spawn(submit));
+        let result = async { tokio::time::timeout(SUBMIT_TIMEOUT, &mut in_flight).await };
+        match self.runtime.block_on(result) {
+            Ok(Ok(Ok(_))) => !is_earlier,
+            Ok(Ok(Err(error))) => {
+                tracing::error!(%error, "cannot record {what} in the metadata");
+                false
+            }
+            // The task does not panic, and is aborted only at shutdown.
+            Ok(Err(_)) => false,
+            Err(_) => {
+                self.in_flight = Some(in_flight);
+                false
+            }
+        }
+    }
+
+    fn is_mine(&self, replicas: &[BrokerId]) -> bool {
+        replicas.contains(&self.broker)
+    }
+
+    /// Returns true if the topic has an assigned replica that is not running and needs action.
+    fn has_pending_replica(&self, hosted: &HostedTopic) -> bool {
+        let needs_action = |partition: &metadata::Partition| {
+            self.engine.has_replica(partition.group)
+                // An earlier attempt failed.
+                || matches!(self.action(partition), ReplicaAction::Create(_) | ReplicaAction::Replace)
+        };
+        let mut partitions = hosted.topic.partitions.iter().zip(&hosted.partitions);
+        partitions.any(|(partition, handle)| {
+            handle.is_none() && self.is_mine(&partition.replicas) && needs_action(partition)
+        }) || hosted.partitions.len() < hosted.topic.partitions.len()
+    }
+
+    fn delete_unassigned(&self, image: &MetadataImage) -> bool {
+        let mut is_complete = true;
+        let local = self.engine.partitions().into_iter();
+        let mut local: BTreeSet<GroupId> = local.map(|handle| handle.group()).collect();
+        local.extend(self.engine.dormant());
+        // Include replicas that were corrupt at startup and never ran.
+        local.extend(
+            self.engine
+                .corrupt_replicas()
+                .into_iter()
+                .map(|(group, _)| group),
+        );
+        local.remove(&metadata::GROUP);
+        let to_delete: BTreeSet<GroupId> =
+            unassigned(image, self.broker, local).into_iter().collect();
+        let deleted = self.engine.delete_many(&to_delete);
+        if !deleted.is_empty() {
+            tracing::info!(replicas = deleted.len(), "replicas deleted");
+        }
+        for group in to_delete.difference(&deleted).copied() {
+            match self.engine.delete(group) {
+                Ok(()) => tracing::info!(%group, "replica deleted"),
+                Err(error) => {
+                    tracing::error!(%group, %error, "cannot delete a replica");
+                    is_complete = false;
+                }
+            }
+        }
+        is_complete
+    }
+
+    /// Deletes the data of raft peers that were replaced because they were corrupt or while this
+    /// broker was down. The new peer cannot reuse that log, because its membership is obsolete.
+    fn delete_stale(&self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+        let partitions = changed.iter().flat_map(|(topic, _)| &topic.partitions);
+        let mut is_complete = true;
+        for partition in
+            partitions.filter(|partition| self.action(partition) == ReplicaAction::DeleteStale)
+        {
+            let group = partition.group;
+            match self.engine.delete(group) {
+                Ok(()) => {
+                    tracing::warn!(%group, "deleted the data of a replica that was replaced")
+                }
+                Err(error) => {
+                    tracing::error!(%group, %error, "cannot delete a replica that was replaced");
+                    is_complete = false;
+                }
+            }
+        }
+        is_complete
+    }
+
+    /// Creates new replicas, and requests replacements for lost replicas.
+    fn create_replicas(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+        let mut new = Vec::new();
+        let mut lost: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        for (topic, _) in changed {
+            for (index, partition) in topic.partitions.iter().enumerate() {
+                match self.action(partition) {
+                    ReplicaAction::Create(voters) => new.push((partition.group, voters)),
+                    ReplicaAction::Replace if injected::is_active(InjectedBug::EmptyVoter) => {
+                        new.push((partition.group, partition.peers.clone()));
+                    }
+                    ReplicaAction::Replace => lost.entry(topic.id).or_default().push(index as u32),
+                    ReplicaAction::StayOffline => {
+                        tracing::error!(
+                            topic = topic.name,
+                            partition = index,
+                            "replica is offline: its data is not in any directory that could be opened"
+                        );
+                    }
+                    ReplicaAction::NotAssigned
+                    | ReplicaAction::DeleteStale
+                    | ReplicaAction::AwaitRebuild
+                    | ReplicaAction::MarkCreated
+                    | ReplicaAction::Run => {}
+                }
+            }
+        }
+        let is_replaced = self.replace_lost(lost);
+        if new.is_empty() {
+            return is_replaced;
+        }
+        match self.engine.create_replicas(&new) {
+            Ok(()) => is_replaced,
+            Err(error) => {
+                tracing::error!(%error, replicas = new.len(), "cannot create replicas");
+                false
+            }
+        }
+    }
+
+    /// Requests replacements for replicas that are missing although all directories are online,
+    /// because their disk was lost or wiped. The other replicas will fill them. They get new peer
+    /// ids, because the lost replicas may have voted.
+    fn replace_lost(&mut self, lost: BTreeMap<Uuid, Vec<u32>>) -> bool {
+        if lost.is_empty() {
+            return true;
+        }
+        let replicas: usize = lost.values().map(Vec::len).sum();
+        tracing::warn!(
+            replicas,
+            "replicas were lost with their log directory; replacing them"
+        );
+        let broker = self.broker;
+        let command = MetadataCommand::ReplaceReplicas {
+            broker,
+            topics: lost,
+        };
+        self.submit_command(command, "lost replicas")
+    }
+
+    /// Records newly created replicas in the metadata, which is required before they can run.
+    /// Returns false if this must be retried.
+    fn mark_created(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+        let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        for (topic, _) in changed {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                if self.action(partition) == ReplicaAction::MarkCreated {
+                    topics.entry(topic.id).or_default().push(index);
+                }
+            }
+        }
+        if topics.is_empty() {
+            return true;
+        }
+        let broker = self.broker;
+        self.submit_command(
+            MetadataCommand::MarkCreated { broker, topics },
+            "created replicas",
+        )
+    }
+
+    fn action(&self, partition: &metadata::Partition) -> ReplicaAction {
+        replica_action(partition, self.broker, &*self.engine)
+    }
+
+    /// Starts dormant replicas and updates the members of running replicas.
+    fn start(
+        &self,
+        changed: &[(Arc<Topic>, config::TopicConfig)],
+        broker: &BrokerConfig,
+        is_marked: bool,
+    ) -> bool {
+        let mut specs = Vec::new();
+        let mut leaderless = Vec::new();
+        for (topic, config) in changed {
+            for partition in &topic.partitions {
+                let group = partition.group;
+                let Some(peer) = partition.peer_of(self.broker) else {
+                    continue;
+                };
+                let members: Vec<_> = match partition.replicas.len() {
+                    1 => Vec::new(),
+                    _ => partition.members().collect(),
+                };
+                if let Some(handle) = self.engine.partition(group) {
+                    self.engine.set_members(group, members);
+                    // The group may have had no quorum when the replica started.
+                    if partition.has_quorum() && handle.positions().role == Role::Leaderless {
+                        leaderless.push(handle);
+                    }
+                } else if self.engine.is_dormant(group)
+                    && !self.engine.is_corrupt(group)
+                    && self.action(partition).may_run(is_marked)
+                {
+                    let config = engine_config(config, broker);
+                    specs.push((
+                        group,
+                        ReplicaSpec {
+                            peer,
+                            members,
+                            config,
+                        },
+                    ));
+                }
+            }
+        }
+        let mut is_complete = true;
+        for (group, started) in self.engine.start(specs) {
+            match started {
+                Ok(handle) if handle.members().is_empty() => {}
+                Ok(handle) => leaderless.push(handle),
+                Err(error) => {
+                    tracing::error!(%group, %error, "cannot start partition; it stays offline");
+                    is_complete = false;
+                }
+            }
+        }
+        self.start_elections(leaderless);
+        is_complete
+    }
+
+    /// Starts elections immediately for replicas that have no leader yet.
+    fn start_elections(&self, leaderless: Vec<replica::PartitionHandle>) {
+        let _entered = self.runtime.enter();
+        self.cluster.elect_initial_leaders(leaderless);
+    }
+
+    /// Applies the replication throttles that Kafka's reassignment tool sets on topics and brokers.
+    fn apply_throttles(&self, broker: &BrokerConfig) {
+        let me = self.broker;
+        let throttled =
+            |rate, select: fn(&config::TopicConfig) -> &ThrottledReplicas| -> ThrottleSpec {
+                let groups = self.hosted.values().flat_map(|hosted| {
+                    let replicas = select(&hosted.config);
+                    let partitions = (0..).zip(&hosted.topic.partitions);
+                    let mine = partitions.filter(move |(at, _)| replicas.contains(*at, me));
+                    mine.map(|(_, partition)| partition.group)
+                });
+                (rate, groups.collect())
+            };
+        self.cluster.set_throttles(ReplicationThrottles {
+            sent: throttled(broker.leader_replication_throttled_rate, |topic| {
+                &topic.leader_throttled
+            }),
+            received: throttled(broker.follower_replication_throttled_rate, |topic| {
+                &topic.follower_throttled
+            }),
+        });
+    }
+
+    fn update_hosted_topic(
+        &mut self,
+        topic: Arc<Topic>,
+        config: config::TopicConfig,
+        broker: &BrokerConfig,
+    ) {
+        let for_engine = engine_config(&config, broker);
+        let partitions = topic.partitions.iter().map(|partition| {
+            let handle = self.engine.partition(partition.group)?;
+            if *handle.config() != for_engine {
+                self.engine.set_config(partition.group, for_engine.clone());
+            }
+            Some(handle)
+        });
+        let hosted = HostedTopic {
+            partitions: partitions.collect(),
+            counters: self.metrics.topics.for_topic(&topic.name),
+            config,
+            topic: topic.clone(),
+        };
+        self.hosted
+            .insert(topic.name.as_str().into(), Arc::new(hosted));
+    }
+}
+
+impl LocalReplicas for Engine {
+    fn has_replica(&self, group: GroupId) -> bool {
+        self.partition(group).is_some() || self.is_dormant(group)
+    }
+
+    fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool {
+        Engine::belongs_to_another_peer(self, group, peer)
+    }
+
+    fn is_corrupt(&self, group: GroupId) -> bool {
+        Engine::is_corrupt(self, group)
+    }
+
+    fn is_complete(&self) -> bool {
+        Engine::is_complete(self)
+    }
+}
+
+/// Returns the effective configuration of a topic.
+pub fn topic_config(topic: &Topic, broker: &BrokerConfig) -> config::TopicConfig {
+    config::TopicConfig::new(&settings(&topic.name, &topic.configs), broker)
+}
+
+fn settings(name: &str, configs: &BTreeMap<String, String>) -> TopicSettings {
+    let pairs = configs
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
+    let (settings, skipped) = TopicSettings::from_stored(pairs);
+    for error in skipped {
+        tracing::warn!(topic = name, %error, "skipping an invalid stored topic setting");
+    }
+    settings
+}
+
+/// Returns the part of a topic's configuration that the engine needs.
+fn engine_config(config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
+    TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
+}

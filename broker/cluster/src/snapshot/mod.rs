@@ -1,0 +1,215 @@
+//! Snapshot transfer: sends a lagging follower the records that are no longer in its leader's raft
+//! log.
+//!
+//! ```text
+//! leader                                      follower
+//! raft emits MsgSnapshot; it is held back
+//! Begin (the snapshot's offset range)     ->  replies with the first missing offset
+//! Chunk, Chunk, ... (one transfer batch)  ->  writes a durable sealed run, and replies
+//!                                             with the next missing offset
+//! ... repeated until nothing is missing
+//! MsgSnapshot, unchanged                  ->  installs the snapshot
+//! ```
+//!
+//! A partition snapshot refers to records but does not contain them. The leader sends it only after
+//! the follower has the records, and the follower checks again before installing it. Either check
+//! alone would be enough. `sender.rs` is the leader side, `receiver.rs` is the follower side, and
+//! `protocol.rs` defines the messages.
+//!
+//! **Invariants:**
+//!
+//! - Only committed records are transferred, so a leader change during a transfer is harmless.
+//! - Transfer batches arrive without gaps and end on entry boundaries.
+//! - Records that were imported are never sent again.
+//! - Every step has a timeout, and raft retries a failed transfer.
+
+mod protocol;
+mod rate_limit;
+mod receiver;
+mod sender;
+
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use millrace_common::ports::GroupId;
+use millrace_metadata::BrokerId;
+use millrace_replica::{Engine, PartitionHandle};
+use millrace_rpc::RpcError;
+use raft::eraftpb::{Message, MessageType};
+use rate_limit::{RateLimiter, ReplicationThrottle};
+use receiver::IncomingTransfers;
+use sender::TransferQueue;
+use std::collections::HashSet;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// The maximum number of concurrent outgoing transfers. Other replicas wait in a queue, each at
+/// most once.
+const MAX_OUTGOING_TRANSFERS: usize = 2;
+/// The maximum number of concurrent incoming transfers. Further senders are told to wait.
+const MAX_INCOMING_TRANSFERS: usize = 4;
+/// The record bytes in a transfer batch, which becomes one sealed run. This bounds a transfer's
+/// memory on both sides, unless a single entry is larger.
+const TRANSFER_BATCH_BYTES: u64 = 16 << 20;
+/// The size of one request. A transfer has one chunk in flight at a time.
+const CHUNK_BYTES: usize = 1 << 20;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TransferSettings {
+    /// The rate limit shared by all outgoing transfers.
+    pub bytes_per_second: u64,
+    pub batch_bytes: u64,
+    pub chunk_bytes: usize,
+}
+
+impl TransferSettings {
+    pub fn new(bytes_per_second: u64) -> TransferSettings {
+        TransferSettings {
+            bytes_per_second,
+            batch_bytes: TRANSFER_BATCH_BYTES,
+            chunk_bytes: CHUNK_BYTES,
+        }
+    }
+}
+
+pub(super) type ResponseFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Bytes, RpcError>> + Send + 'a>>;
+
+/// The network interface for snapshot transfers.
+pub(super) trait SnapshotTransport: Send + Sync {
+    fn request(&self, to: BrokerId, body: Bytes, timeout: Duration) -> ResponseFuture<'_>;
+    /// Sends a raft message. Its delivery status is reported to the engine.
+    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message);
+}
+
+/// A rate in bytes per second, and the partitions that share it.
+pub type ThrottleSpec = (u64, HashSet<GroupId>);
+
+/// The replication throttles for outgoing and incoming transfers.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicationThrottles {
+    pub sent: ThrottleSpec,
+    pub received: ThrottleSpec,
+}
+
+/// Totals since startup.
+#[derive(Debug, Default)]
+struct Counters {
+    sent_bytes: AtomicU64,
+    received_bytes: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotTransferStats {
+    /// Record bytes sent to followers and received from leaders since startup.
+    pub sent_bytes: u64,
+    pub received_bytes: u64,
+    /// The number of outgoing transfers in progress.
+    pub in_progress: u64,
+}
+
+/// A handle to the sending and receiving sides of snapshot transfer. It is cheap to clone.
+#[derive(Clone)]
+pub(super) struct SnapshotTransfer {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    transport: Box<dyn SnapshotTransport>,
+    settings: TransferSettings,
+    /// A weak reference, because the code that closes the engine must hold the last strong
+    /// reference.
+    engine: OnceLock<Weak<Engine>>,
+    queue: TransferQueue,
+    incoming: IncomingTransfers,
+    rate_limiter: RateLimiter,
+    /// Additional limits for the throttled partitions, outgoing and incoming.
+    throttled_out: ReplicationThrottle,
+    throttled_in: ReplicationThrottle,
+    counters: Counters,
+    runtime: tokio::runtime::Handle,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+}
+
+impl SnapshotTransfer {
+    /// Must be called within a Tokio runtime.
+    pub fn new(
+        transport: Box<dyn SnapshotTransport>,
+        settings: TransferSettings,
+        stop: CancellationToken,
+        tasks: &TaskTracker,
+    ) -> SnapshotTransfer {
+        SnapshotTransfer {
+            inner: Arc::new(Inner {
+                transport,
+                engine: OnceLock::new(),
+                queue: TransferQueue::default(),
+                incoming: IncomingTransfers::default(),
+                rate_limiter: RateLimiter::new(settings.bytes_per_second),
+                throttled_out: ReplicationThrottle::new(),
+                throttled_in: ReplicationThrottle::new(),
+                settings,
+                counters: Counters::default(),
+                runtime: tokio::runtime::Handle::current(),
+                stop,
+                tasks: tasks.clone(),
+            }),
+        }
+    }
+
+    /// Sets the engine whose replicas are transferred.
+    pub fn set_engine(&self, engine: &Arc<Engine>) {
+        let _ = self.inner.engine.set(Arc::downgrade(engine));
+    }
+
+    /// Returns true for a raft snapshot, which must not be sent or installed before the follower
+    /// has the records it refers to.
+    pub fn is_snapshot(message: &Message) -> bool {
+        message.get_msg_type() == MessageType::MsgSnapshot
+    }
+
+    pub fn set_throttles(&self, throttles: ReplicationThrottles) {
+        let ReplicationThrottles { sent, received } = throttles;
+        let (rate, groups) = sent;
+        self.inner.throttled_out.set(rate, groups);
+        let (rate, groups) = received;
+        self.inner.throttled_in.set(rate, groups);
+    }
+
+    pub fn stats(&self) -> SnapshotTransferStats {
+        let Inner {
+            counters, queue, ..
+        } = &*self.inner;
+        SnapshotTransferStats {
+            sent_bytes: counters.sent_bytes.load(Ordering::Relaxed),
+            received_bytes: counters.received_bytes.load(Ordering::Relaxed),
+            in_progress: queue.in_progress() as u64,
+        }
+    }
+}
+
+impl Inner {
+    fn engine(&self) -> Option<Arc<Engine>> {
+        self.engine.get()?.upgrade()
+    }
+
+    fn handle(&self, group: GroupId) -> Option<PartitionHandle> {
+        self.engine()?.partition(group)
+    }
+}
+
+/// Runs disk I/O on a blocking thread. Returns `None` if it times out or panics.
+async fn blocking<T: Send + 'static>(
+    timeout: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let done = tokio::time::timeout(timeout, tokio::task::spawn_blocking(work)).await;
+    done.ok()?.ok()
+}

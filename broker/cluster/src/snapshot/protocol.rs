@@ -1,0 +1,322 @@
+//! The requests and responses of snapshot transfer, and their wire format.
+//!
+//! ```text
+//! request        = checksum u32 (CRC-32C of the rest), header length u32, header, data
+//! header         = JSON, to which later releases may add fields
+//! transfer batch = entry, entry, ...
+//! entry          = base offset i64, length u32, record batches
+//! ```
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_storage::import::ImportBatch;
+use millrace_wire::batch::split;
+use serde::{Deserialize, Serialize};
+
+/// The size of an entry's header in a transfer batch.
+const ENTRY_HEADER_BYTES: usize = 8 + 4;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum TransferRequest {
+    Begin(Begin),
+    Chunk(Chunk),
+}
+
+/// Starts a transfer and announces the offset range that the snapshot covers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Begin {
+    /// A random id that distinguishes this transfer from earlier attempts.
+    #[serde(rename = "shipment")]
+    pub transfer_id: u64,
+    pub group: GroupId,
+    pub from: PeerId,
+    pub to: PeerId,
+    pub next_offset: i64,
+    pub log_start: i64,
+}
+
+/// The header of a contiguous piece of a transfer batch. The data follows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Chunk {
+    #[serde(rename = "shipment")]
+    pub transfer_id: u64,
+    pub group: GroupId,
+    /// The offset range of the transfer batch.
+    pub base: i64,
+    pub next: i64,
+    /// The total size of the transfer batch.
+    #[serde(rename = "parcel_bytes")]
+    pub batch_bytes: u64,
+    /// The byte position of this chunk in the transfer batch.
+    pub at: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum TransferResponse {
+    /// No records are missing, so the snapshot can be sent.
+    Complete,
+    /// Records are needed starting at this offset.
+    Needs(i64),
+    /// The chunk was accepted. Send the next chunk of the batch.
+    More,
+    /// Too many transfers are in progress. Retry later.
+    Busy,
+    #[serde(rename = "Refused")]
+    Rejected(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum MalformedRequest {
+    #[error("the request is truncated")]
+    Truncated,
+    #[error("the request's checksum does not match")]
+    Checksum,
+    #[error("the request type is unknown to this release")]
+    Unknown,
+    #[error("the transfer batch ends in the middle of an entry")]
+    TruncatedEntry,
+    #[error("the entry at offset {0} is out of order or outside its transfer batch")]
+    Order(Offset),
+    #[error("the entry at offset {0} does not consist of whole record batches")]
+    Batches(Offset),
+    #[error("the entry at offset {0} has a batch with a wrong checksum")]
+    BatchChecksum(Offset),
+}
+
+impl Begin {
+    pub fn header(&self) -> SnapshotHeader {
+        SnapshotHeader {
+            next_offset: Offset(self.next_offset),
+            log_start: Offset(self.log_start),
+        }
+    }
+}
+
+impl TransferRequest {
+    pub fn encode(&self, data: &[u8]) -> Bytes {
+        // Cannot fail: the header has no map keys or numbers that JSON cannot represent.
+        let header = serde_json::to_vec(self).unwrap_or_default();
+        let mut out = BytesMut::with_capacity(8 + header.len() + data.len());
+        out.put_u32(0);
+        // The header is at most a few hundred bytes.
+        out.put_u32(header.len() as u32);
+        out.put_slice(&header);
+        out.put_slice(data);
+        let checksum = crc32c::crc32c(&out[4..]);
+        out[..4].copy_from_slice(&checksum.to_be_bytes());
+        out.freeze()
+    }
+
+    pub fn decode(mut bytes: Bytes) -> Result<(TransferRequest, Bytes), MalformedRequest> {
+        let checksum = bytes
+            .try_get_u32()
+            .map_err(|_| MalformedRequest::Truncated)?;
+        if crc32c::crc32c(&bytes) != checksum {
+            return Err(MalformedRequest::Checksum);
+        }
+        let length = bytes
+            .try_get_u32()
+            .map_err(|_| MalformedRequest::Truncated)? as usize;
+        if length > bytes.len() {
+            return Err(MalformedRequest::Truncated);
+        }
+        let header = bytes.split_to(length);
+        let request = serde_json::from_slice(&header).map_err(|_| MalformedRequest::Unknown)?;
+        Ok((request, bytes))
+    }
+}
+
+impl TransferResponse {
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).unwrap_or_default().into()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<TransferResponse> {
+        serde_json::from_slice(bytes).ok()
+    }
+}
+
+/// Encodes a sealed run, or part of one, as a transfer batch.
+pub(super) fn pack(import: &ImportBatch) -> Bytes {
+    let bytes: usize = import.entries.iter().map(|(_, data)| data.len()).sum();
+    let headers = import.entries.len() * ENTRY_HEADER_BYTES;
+    let mut out = BytesMut::with_capacity(bytes + headers);
+    for (base, data) in &import.entries {
+        out.put_i64(base.0);
+        // An entry fits in a log segment, so its length fits in a u32.
+        out.put_u32(data.len() as u32);
+        out.put_slice(data);
+    }
+    out.freeze()
+}
+
+/// Decodes and validates a transfer batch. Entries must be in order, lie within `base..next`, and
+/// consist of whole record batches with valid checksums.
+pub(super) fn unpack(
+    base: Offset,
+    next: Offset,
+    mut encoded: Bytes,
+) -> Result<ImportBatch, MalformedRequest> {
+    let mut entries = Vec::new();
+    let mut at = base;
+    while !encoded.is_empty() {
+        if encoded.len() < ENTRY_HEADER_BYTES {
+            return Err(MalformedRequest::TruncatedEntry);
+        }
+        let (entry, length) = (Offset(encoded.get_i64()), encoded.get_u32() as usize);
+        if length > encoded.len() {
+            return Err(MalformedRequest::TruncatedEntry);
+        }
+        let data = encoded.split_to(length);
+        if entry < at || data.is_empty() {
+            return Err(MalformedRequest::Order(entry));
+        }
+        at = entry;
+        for batch in split(data.clone()) {
+            let batch = batch.map_err(|_| MalformedRequest::Batches(entry))?;
+            batch
+                .verify_crc()
+                .map_err(|_| MalformedRequest::BatchChecksum(entry))?;
+            if Offset(batch.header().base_offset) < at {
+                return Err(MalformedRequest::Order(entry));
+            }
+            at = Offset(batch.header().next_offset());
+        }
+        entries.push((entry, data));
+    }
+    match at > next {
+        true => Err(MalformedRequest::Order(at)),
+        false => Ok(ImportBatch {
+            base_offset: base,
+            next_offset: next,
+            entries,
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_wire::{BatchBuilder, BatchSettings};
+    use proptest::prelude::*;
+
+    /// Builds an import with one batch per entry. Each pair gives the offset gap before the entry
+    /// and its record count minus one.
+    fn import(base: i64, entries: &[(u8, u8)]) -> ImportBatch {
+        let mut at = base;
+        let mut import = ImportBatch {
+            base_offset: Offset(base),
+            next_offset: Offset(base),
+            entries: Vec::new(),
+        };
+        for (gap, records) in entries {
+            at += i64::from(*gap);
+            let mut builder = BatchBuilder::new(BatchSettings {
+                base_offset: at,
+                ..BatchSettings::default()
+            });
+            for n in 0..=*records {
+                builder.push(1000, Some(b"key"), Some(&[n; 20]));
+            }
+            let batch = builder.build().expect("a valid batch");
+            import.entries.push((Offset(at), batch));
+            at += i64::from(*records) + 1;
+        }
+        import.next_offset = Offset(at);
+        import
+    }
+
+    fn same(a: &ImportBatch, b: &ImportBatch) -> bool {
+        (a.base_offset, a.next_offset, &a.entries) == (b.base_offset, b.next_offset, &b.entries)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+        #[test]
+        fn transfer_batch_round_trips(
+            base in 0i64..1 << 40,
+            entries in prop::collection::vec((0u8..3, 0u8..4), 0..6),
+        ) {
+            let import = import(base, &entries);
+            let unpacked = unpack(import.base_offset, import.next_offset, pack(&import)).expect("the batch is valid");
+            prop_assert!(same(&unpacked, &import));
+        }
+
+        #[test]
+        fn bit_flip_is_rejected_or_stays_within_the_batch_range(
+            entries in prop::collection::vec((0u8..3, 0u8..4), 1..4),
+            at: prop::sample::Index,
+            bit in 0u8..8,
+        ) {
+            let import = import(100, &entries);
+            let mut bytes = pack(&import).to_vec();
+            let at = at.index(bytes.len());
+            bytes[at] ^= 1 << bit;
+            // The base offset and leader epoch are outside a record batch's checksum. The chunk's
+            // checksum covers them.
+            if let Ok(unpacked) = unpack(import.base_offset, import.next_offset, bytes.into()) {
+                let reached = unpacked.entries.last().map(|(base, _)| *base);
+                prop_assert!(reached < Some(import.next_offset));
+            }
+        }
+
+        #[test]
+        fn decoding_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            let bytes = Bytes::from(bytes);
+            let _ = TransferRequest::decode(bytes.clone());
+            let _ = TransferResponse::decode(&bytes);
+            let _ = unpack(Offset(0), Offset(1 << 40), bytes);
+        }
+
+        #[test]
+        fn request_round_trips_and_detects_corruption(
+            numbers: [u64; 3],
+            offsets: (i64, i64),
+            data in prop::collection::vec(any::<u8>(), 0..100),
+            flip: prop::sample::Index,
+        ) {
+            let request = TransferRequest::Chunk(Chunk {
+                transfer_id: numbers[0],
+                group: GroupId(numbers[1]),
+                base: offsets.0,
+                next: offsets.1,
+                batch_bytes: numbers[2],
+                at: numbers[0] ^ numbers[1],
+            });
+            let encoded = request.encode(&data);
+            let decoded = TransferRequest::decode(encoded.clone());
+            prop_assert_eq!(decoded, Ok((request, Bytes::from(data))));
+            let mut damaged = encoded.to_vec();
+            let at = flip.index(damaged.len());
+            damaged[at] ^= 1;
+            prop_assert_eq!(TransferRequest::decode(damaged.into()), Err(MalformedRequest::Checksum));
+        }
+    }
+
+    #[test]
+    fn out_of_order_or_out_of_range_entries_are_rejected() {
+        let whole = import(10, &[(0, 1), (0, 1)]);
+        let unpacked = |base, next, import: &ImportBatch| {
+            unpack(Offset(base), Offset(next), pack(import)).map(|import| import.entries.len())
+        };
+        assert_eq!(unpacked(10, 14, &whole), Ok(2));
+        assert_eq!(
+            unpacked(10, 13, &whole),
+            Err(MalformedRequest::Order(Offset(14))),
+            "beyond its end"
+        );
+        assert_eq!(
+            unpacked(11, 14, &whole),
+            Err(MalformedRequest::Order(Offset(10))),
+            "before its base"
+        );
+        let mut swapped = whole.clone();
+        swapped.entries.reverse();
+        assert!(unpacked(10, 14, &swapped).is_err());
+        let mut twice = whole;
+        twice.entries[1] = twice.entries[0].clone();
+        assert!(unpacked(10, 14, &twice).is_err());
+    }
+}

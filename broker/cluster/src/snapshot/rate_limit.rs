@@ -1,0 +1,149 @@
+//! Rate limits for sending and receiving snapshot transfers.
+
+use millrace_common::ports::GroupId;
+use std::collections::HashSet;
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A byte rate limit shared by all of its callers.
+pub(super) struct RateLimiter {
+    bytes_per_second: watch::Sender<u64>,
+    /// The earliest time at which more bytes may be sent.
+    free_at: Mutex<Option<Instant>>,
+}
+
+impl RateLimiter {
+    pub fn new(bytes_per_second: u64) -> RateLimiter {
+        RateLimiter {
+            bytes_per_second: watch::Sender::new(bytes_per_second),
+            free_at: Mutex::new(None),
+        }
+    }
+
+    fn free_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.free_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the rate. A change releases all callers that are waiting at the old rate.
+    pub fn set(&self, bytes_per_second: u64) {
+        self.bytes_per_second.send_if_modified(|current| {
+            let changed = *current != bytes_per_second;
+            if changed {
+                *current = bytes_per_second;
+                *self.free_at() = None;
+            }
+            changed
+        });
+    }
+
+    /// Waits until `bytes` may be sent.
+    pub async fn wait_for(&self, bytes: u64) {
+        let mut limiter = self.bytes_per_second.subscribe();
+        let at = self.reserve(bytes, Instant::now());
+        tokio::select! {
+            () = tokio::time::sleep_until(at) => {}
+            _ = limiter.changed() => {}
+        }
+    }
+
+    /// Returns when `bytes` may be sent, and delays later callers by the time those bytes take at
+    /// the current rate.
+    fn reserve(&self, bytes: u64, now: Instant) -> Instant {
+        let bytes_per_second = (*self.bytes_per_second.borrow()).max(1);
+        // Cap the delay at one year to avoid overflow.
+        let seconds = (bytes as f64 / bytes_per_second as f64).min(31_536_000.0);
+        let mut free_at = self.free_at();
+        let at = free_at.map_or(now, |free| free.max(now));
+        *free_at = Some(at + Duration::from_secs_f64(seconds));
+        at
+    }
+}
+
+/// Kafka's replication throttle for reassignments: an additional rate limit for a set of
+/// partitions.
+pub(super) struct ReplicationThrottle {
+    limiter: RateLimiter,
+    groups: RwLock<HashSet<GroupId>>,
+}
+
+impl ReplicationThrottle {
+    pub fn new() -> ReplicationThrottle {
+        ReplicationThrottle {
+            limiter: RateLimiter::new(u64::MAX),
+            groups: RwLock::default(),
+        }
+    }
+
+    pub fn set(&self, bytes_per_second: u64, groups: HashSet<GroupId>) {
+        *self.groups.write().unwrap_or_else(PoisonError::into_inner) = groups;
+        self.limiter.set(bytes_per_second);
+    }
+
+    fn applies_to(&self, group: GroupId) -> bool {
+        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
+        groups.contains(&group)
+    }
+
+    pub async fn wait_for(&self, group: GroupId, bytes: u64) {
+        if self.applies_to(group) {
+            self.limiter.wait_for(bytes).await;
+        }
+    }
+
+    /// Returns the chunk size for `group`. A throttled group gets about half a second's worth of
+    /// bytes.
+    pub fn chunk_bytes(&self, group: GroupId, max_bytes: usize) -> usize {
+        const MIN_CHUNK_BYTES: usize = 4 << 10;
+        match self.applies_to(group) {
+            true => {
+                let half_a_second = *self.limiter.bytes_per_second.borrow() / 2;
+                let half_a_second = usize::try_from(half_a_second).unwrap_or(usize::MAX);
+                half_a_second.max(MIN_CHUNK_BYTES).min(max_bytes)
+            }
+            false => max_bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reservations_are_sequential_and_idle_time_earns_no_credit() {
+        let limiter = RateLimiter::new(1_000);
+        let now = Instant::now();
+        let ms = |at: Instant| (at - now).as_millis();
+        assert_eq!(ms(limiter.reserve(500, now)), 0);
+        assert_eq!(ms(limiter.reserve(100, now)), 500);
+        assert_eq!(ms(limiter.reserve(100, now)), 600);
+        let later = now + Duration::from_secs(10);
+        assert_eq!(ms(limiter.reserve(2_000, later)), 10_000);
+        assert_eq!(ms(limiter.reserve(1, later)), 12_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_throttled_groups_wait_and_only_while_throttled() {
+        let throttle = ReplicationThrottle::new();
+        let (slow, other) = (GroupId(1), GroupId(2));
+        throttle.set(1_000, [slow].into());
+        assert_eq!(throttle.chunk_bytes(slow, 1 << 20), 4 << 10);
+        assert_eq!(throttle.chunk_bytes(other, 1 << 20), 1 << 20);
+        let started_at = Instant::now();
+        for group in [slow, other, slow] {
+            throttle.wait_for(group, 5_000).await;
+        }
+        assert_eq!(started_at.elapsed().as_secs(), 5);
+        throttle.set(0, [slow].into());
+        throttle.wait_for(slow, 5_000).await;
+        let waits = throttle.wait_for(slow, 1);
+        let lifted = async {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            throttle.set(u64::MAX, HashSet::new());
+        };
+        tokio::join!(waits, lifted);
+        assert_eq!(started_at.elapsed().as_secs(), 65);
+    }
+}

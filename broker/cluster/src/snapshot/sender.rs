@@ -1,0 +1,439 @@
+//! The leader side of snapshot transfer: the queue of followers that need records, and the transfer
+//! to each.
+
+use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse, pack};
+use super::{Inner, MAX_OUTGOING_TRANSFERS, SnapshotTransfer, blocking};
+use bytes::Bytes;
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::BrokerId;
+use millrace_partition::Role;
+use millrace_replica::PartitionHandle;
+use millrace_rpc::RpcError;
+use millrace_storage as storage;
+use millrace_storage::import::ImportBatch;
+use raft::eraftpb::Message;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long the follower may take to respond to `Begin` or to a chunk.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout for a batch's last chunk, whose import waits for other work on the follower's disk.
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long reading a transfer batch may take.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to keep retrying a follower that is busy with other transfers, and how often.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
+const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// How long to keep retrying when the send queue to a broker is full.
+const QUEUE_FULL_TIMEOUT: Duration = Duration::from_secs(10);
+const QUEUE_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The delay before a failure is reported to raft. Raft retries on the next heartbeat, so without
+/// it a failing transfer would restart many times per second.
+const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
+/// Transfers at least this large or this slow are logged.
+const LARGE_TRANSFER_BYTES: u64 = 64 << 20;
+const SLOW_TRANSFER_THRESHOLD: Duration = Duration::from_secs(5);
+
+/// The recipient of a snapshot.
+type Target = (GroupId, PeerId);
+
+/// The queue of outgoing transfers. Each follower is queued at most once, with its newest snapshot,
+/// which bounds the size.
+#[derive(Default)]
+pub(super) struct TransferQueue {
+    state: Mutex<QueueState>,
+}
+
+#[derive(Default)]
+struct QueueState {
+    order: VecDeque<Target>,
+    waiting: BTreeMap<Target, Message>,
+    in_progress: BTreeSet<Target>,
+    /// The number of tasks consuming the queue.
+    workers: usize,
+}
+
+impl TransferQueue {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues a snapshot. Returns true if the caller must spawn another worker.
+    fn add(&self, target: Target, message: Message) -> bool {
+        let mut state = self.lock();
+        if state.waiting.insert(target, message).is_none() {
+            state.order.push_back(target);
+        }
+        let needs_worker = state.workers < MAX_OUTGOING_TRANSFERS;
+        state.workers += usize::from(needs_worker);
+        needs_worker
+    }
+
+    /// Returns the next target that has no transfer in progress. On `None`, the calling worker must
+    /// exit.
+    fn next(&self) -> Option<(Target, Message)> {
+        let mut state = self.lock();
+        let is_free = |target: &Target| !state.in_progress.contains(target);
+        let at = state.order.iter().position(is_free);
+        let target = at.and_then(|at| state.order.remove(at));
+        let next = target.and_then(|target| Some((target, state.waiting.remove(&target)?)));
+        match &next {
+            Some((target, _)) => {
+                state.in_progress.insert(*target);
+            }
+            None => state.workers -= 1,
+        }
+        next
+    }
+
+    /// Marks a transfer as finished. Returns true if raft has since produced a newer snapshot for
+    /// the target.
+    fn done(&self, target: Target) -> bool {
+        let mut state = self.lock();
+        state.in_progress.remove(&target);
+        state.waiting.contains_key(&target)
+    }
+
+    fn has_newer(&self, target: Target) -> bool {
+        self.lock().waiting.contains_key(&target)
+    }
+
+    pub fn in_progress(&self) -> usize {
+        self.lock().in_progress.len()
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum TransferError {
+    #[error("the broker is shutting down")]
+    Stopped,
+    #[error("this replica is no longer the leader")]
+    NotLeader,
+    #[error("the snapshot has no header")]
+    NoHeader,
+    #[error("the follower's broker is unknown")]
+    NoBroker,
+    #[error(transparent)]
+    Request(#[from] RpcError),
+    #[error("the follower's broker rejected the transfer: {0}")]
+    Rejected(String),
+    #[error("the follower's broker sent an invalid response")]
+    InvalidResponse,
+    #[error("timed out while the follower's broker was busy with other transfers")]
+    Busy,
+    #[error(
+        "the follower requested records from offset {requested} after accepting everything below {accepted}"
+    )]
+    NoProgress { requested: Offset, accepted: Offset },
+    #[error("the log start has passed offset {0}")]
+    LogStartAdvanced(Offset),
+    #[error("cannot read the records: {0}")]
+    Storage(#[from] storage::Error),
+    #[error("timed out reading the records")]
+    ReadTimeout,
+}
+
+impl TransferError {
+    /// Returns true if the error deserves a warning. Leader changes, shutdowns and disconnects are
+    /// logged elsewhere.
+    fn is_unexpected(&self) -> bool {
+        use RpcError::{ConnectionLost, NotConnected};
+        !matches!(
+            self,
+            TransferError::Stopped
+                | TransferError::NotLeader
+                | TransferError::Request(NotConnected | ConnectionLost)
+        )
+    }
+}
+
+/// One snapshot transfer in progress.
+struct OutgoingTransfer<'a> {
+    inner: &'a Inner,
+    id: u64,
+    group: GroupId,
+    from: PeerId,
+    to: PeerId,
+    header: SnapshotHeader,
+    broker: BrokerId,
+    sent: u64,
+}
+
+impl SnapshotTransfer {
+    /// Queues a partition snapshot from raft for transfer. Never blocks.
+    pub fn enqueue(&self, group: GroupId, message: Message) {
+        let inner = &self.inner;
+        if inner.stop.is_cancelled() {
+            return;
+        }
+        let target = (group, message.to);
+        if inner.queue.add(target, message) {
+            let inner = inner.clone();
+            let tasks = inner.tasks.clone();
+            let runtime = inner.runtime.clone();
+            tasks.spawn_on(async move { inner.run_worker().await }, &runtime);
+        }
+    }
+}
+
+impl Inner {
+    async fn run_worker(self: &Arc<Self>) {
+        while let Some((target, message)) = self.queue.next() {
+            let started_at = Instant::now();
+            let stopped = self.stop.cancelled();
+            let result = tokio::select! {
+                () = stopped => Err(TransferError::Stopped),
+                result = self.transfer_records(target.0, &message) => result,
+            };
+            let has_newer = self.queue.done(target);
+            match result {
+                // Raft is now waiting for the newer snapshot.
+                _ if has_newer => {}
+                Ok((broker, bytes)) => {
+                    let took = started_at.elapsed();
+                    if bytes >= LARGE_TRANSFER_BYTES || took >= SLOW_TRANSFER_THRESHOLD {
+                        tracing::info!(group = %target.0, broker, bytes, ?took, "snapshot transfer to a follower completed");
+                    }
+                    self.transport.send_raft_message(broker, target.0, message);
+                }
+                Err(error) => self.report_failure(target, &error),
+            }
+        }
+    }
+
+    fn report_failure(self: &Arc<Self>, target: Target, error: &TransferError) {
+        let (group, to) = target;
+        match error.is_unexpected() {
+            true => {
+                tracing::warn!(%group, replica = to, %error, "snapshot transfer to a follower failed")
+            }
+            false => {
+                tracing::debug!(%group, replica = to, %error, "snapshot transfer to a follower stopped")
+            }
+        }
+        let inner = self.clone();
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = inner.stop.cancelled() => return,
+                () = tokio::time::sleep(FAILURE_BACKOFF) => {}
+            }
+            if !inner.queue.has_newer(target)
+                && let Some(engine) = inner.engine()
+            {
+                engine.snapshot_sent(group, to, false);
+            }
+        });
+    }
+
+    /// Transfers all records that the snapshot refers to. Returns the follower's broker and the
+    /// number of bytes sent.
+    async fn transfer_records(
+        &self,
+        group: GroupId,
+        message: &Message,
+    ) -> Result<(BrokerId, u64), TransferError> {
+        let header = SnapshotHeader::decode(&message.get_snapshot().data);
+        let broker = self
+            .leader_handle(group, message.from)?
+            .broker_of(message.to)
+            .ok_or(TransferError::NoBroker)?;
+        let mut transfer = OutgoingTransfer {
+            inner: self,
+            id: uuid::Uuid::new_v4().as_u64_pair().0,
+            group,
+            from: message.from,
+            to: message.to,
+            header: header.ok_or(TransferError::NoHeader)?,
+            broker,
+            sent: 0,
+        };
+        transfer.run().await?;
+        Ok((broker, transfer.sent))
+    }
+
+    /// Returns the local replica if it is still the leader.
+    fn leader_handle(
+        &self,
+        group: GroupId,
+        peer: PeerId,
+    ) -> Result<PartitionHandle, TransferError> {
+        let handle = self.handle(group).ok_or(TransferError::NotLeader)?;
+        let is_leader = handle.positions().role == Role::Leader && handle.peer() == peer;
+        is_leader.then_some(handle).ok_or(TransferError::NotLeader)
+    }
+}
+
+impl OutgoingTransfer<'_> {
+    async fn run(&mut self) -> Result<(), TransferError> {
+        let mut accepted = None;
+        let mut reply = self.begin().await?;
+        loop {
+            let requested = match reply {
+                TransferResponse::Complete => return Ok(()),
+                TransferResponse::Needs(offset) => Offset(offset),
+                TransferResponse::Rejected(reason) => return Err(TransferError::Rejected(reason)),
+                TransferResponse::More | TransferResponse::Busy => {
+                    return Err(TransferError::InvalidResponse);
+                }
+            };
+            match accepted {
+                Some(accepted) if requested < accepted => {
+                    return Err(TransferError::NoProgress {
+                        requested,
+                        accepted,
+                    });
+                }
+                Some(_) => {}
+                None => self.log_if_large(requested)?,
+            }
+            if requested >= self.header.next_offset {
+                return Err(TransferError::InvalidResponse);
+            }
+            let batch = self.read(requested).await?;
+            accepted = Some(batch.next_offset);
+            reply = self.send(&batch).await?;
+        }
+    }
+
+    fn log_if_large(&self, from: Offset) -> Result<(), TransferError> {
+        let handle = self.inner.leader_handle(self.group, self.from)?;
+        let bytes = handle.bytes_between(from, self.header.next_offset, u64::MAX);
+        if bytes >= LARGE_TRANSFER_BYTES {
+            let (group, broker) = (self.group, self.broker);
+            tracing::info!(%group, broker, %from, bytes, "follower is far behind; starting snapshot transfer");
+        }
+        Ok(())
+    }
+
+    async fn begin(&self) -> Result<TransferResponse, TransferError> {
+        let request = TransferRequest::Begin(Begin {
+            transfer_id: self.id,
+            group: self.group,
+            from: self.from,
+            to: self.to,
+            next_offset: self.header.next_offset.0,
+            log_start: self.header.log_start.0,
+        });
+        let request = request.encode(&[]);
+        let deadline = Instant::now() + BUSY_TIMEOUT;
+        loop {
+            let reply = self.call(request.clone(), RESPONSE_TIMEOUT).await?;
+            if reply != TransferResponse::Busy {
+                return Ok(reply);
+            }
+            if Instant::now() >= deadline {
+                return Err(TransferError::Busy);
+            }
+            tokio::time::sleep(BUSY_RETRY_INTERVAL).await;
+            self.inner.leader_handle(self.group, self.from)?;
+        }
+    }
+
+    /// Reads the next transfer batch, starting at `from`.
+    async fn read(&self, from: Offset) -> Result<ImportBatch, TransferError> {
+        let handle = self.inner.leader_handle(self.group, self.from)?;
+        let upto = self.header.next_offset;
+        let max_bytes = self.inner.settings.batch_bytes;
+        let read = blocking(READ_TIMEOUT, move || handle.export(from, upto, max_bytes)).await;
+        let batch = read.ok_or(TransferError::ReadTimeout)??;
+        batch.ok_or(TransferError::LogStartAdvanced(from))
+    }
+
+    async fn send(&mut self, import: &ImportBatch) -> Result<TransferResponse, TransferError> {
+        let batch = pack(import);
+        let throttle = &self.inner.throttled_out;
+        let mut at = 0;
+        loop {
+            let chunk_bytes = throttle.chunk_bytes(self.group, self.inner.settings.chunk_bytes);
+            let data = batch.slice(at..batch.len().min(at + chunk_bytes));
+            let is_last = at + data.len() == batch.len();
+            let request = TransferRequest::Chunk(Chunk {
+                transfer_id: self.id,
+                group: self.group,
+                base: import.base_offset.0,
+                next: import.next_offset.0,
+                batch_bytes: batch.len() as u64,
+                at: at as u64,
+            });
+            throttle.wait_for(self.group, data.len() as u64).await;
+            self.inner.rate_limiter.wait_for(data.len() as u64).await;
+            self.inner.leader_handle(self.group, self.from)?;
+            let timeout = if is_last {
+                IMPORT_TIMEOUT
+            } else {
+                RESPONSE_TIMEOUT
+            };
+            let reply = self.call(request.encode(&data), timeout).await?;
+            self.sent += data.len() as u64;
+            let sent = &self.inner.counters.sent_bytes;
+            sent.fetch_add(data.len() as u64, Ordering::Relaxed);
+            if is_last || reply != TransferResponse::More {
+                return Ok(reply);
+            }
+            at += data.len();
+        }
+    }
+
+    async fn call(
+        &self,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<TransferResponse, TransferError> {
+        let deadline = Instant::now() + QUEUE_FULL_TIMEOUT;
+        let response = loop {
+            let transport = &self.inner.transport;
+            match transport
+                .request(self.broker, request.clone(), timeout)
+                .await
+            {
+                // The request was never sent, so retrying is safe.
+                Err(RpcError::Busy) if Instant::now() < deadline => {
+                    tokio::time::sleep(QUEUE_FULL_RETRY_INTERVAL).await;
+                }
+                result => break result?,
+            }
+        };
+        TransferResponse::decode(&response).ok_or(TransferError::InvalidResponse)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(index: u64) -> Message {
+        let mut message = Message::default();
+        message.index = index;
+        message
+    }
+
+    #[test]
+    fn follower_is_queued_once_and_has_one_transfer_at_a_time() {
+        let queue = TransferQueue::default();
+        let (a, b) = ((GroupId(1), 2), (GroupId(1), 3));
+        assert!(queue.add(a, message(1)), "spawns the first worker");
+        assert!(queue.add(a, message(2)), "spawns the second worker");
+        assert!(!queue.add(b, message(3)), "the worker limit is reached");
+        let next = || {
+            queue
+                .next()
+                .map(|(target, message)| (target, message.index))
+        };
+        assert_eq!(next(), Some((a, 2)));
+        queue.add(a, message(4));
+        assert_eq!(next(), Some((b, 3)));
+        assert_eq!(queue.in_progress(), 2);
+        assert!(!queue.done(b));
+        assert_eq!(next(), None, "target a still has a transfer in progress");
+        assert!(queue.done(a), "a newer snapshot is queued");
+        assert_eq!(next(), Some((a, 4)));
+        assert!(!queue.done(a));
+        assert_eq!(next(), None);
+        assert!(queue.add(b, message(5)), "exited workers are replaced");
+    }
+}

@@ -1,0 +1,402 @@
+//! Snapshot transfer tests with several engines in one process, connected either by direct calls
+//! with fault injection or by sockets.
+
+mod harness;
+mod sockets;
+
+use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse};
+use harness::{ChunkFault, GROUP, Harness, SnapshotMode, peer_of, readable};
+use millrace_partition::Role;
+use millrace_replica::test_util::{add_learner, wait_until};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Returns an injector that applies `fault` to `count` chunks, starting with chunk number `first`.
+fn from_chunk(
+    first: usize,
+    count: usize,
+    fault: ChunkFault,
+) -> impl FnMut(&Chunk) -> ChunkFault + Send {
+    let seen = AtomicUsize::new(0);
+    move |_| {
+        let at = seen.fetch_add(1, Ordering::Relaxed);
+        match (first..first + count).contains(&at) {
+            true => fault,
+            false => ChunkFault::None,
+        }
+    }
+}
+
+#[test]
+fn lagging_follower_receives_the_records_and_then_the_snapshot() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    // Leave some records unsealed in the log.
+    harness.fill(2);
+    let expected = harness.contents_of_leader();
+    harness.restart(follower);
+    harness.await_contents(follower, &expected);
+    assert!(
+        harness.net.chunks().len() > 8,
+        "several transfer batches, each in several chunks"
+    );
+    assert!(harness.stats(follower).received_bytes > 800_000);
+    // From here on, normal log replication takes over.
+    harness.fill(1);
+    let expected = harness.contents_of_leader();
+    harness.await_contents(follower, &expected);
+    harness.stop(follower);
+    harness.restart(follower);
+    harness.await_contents(follower, &expected);
+}
+
+#[test]
+fn empty_learner_receives_all_records() {
+    let harness = Harness::new(&[0, 1]);
+    harness.fill(40);
+    harness.seal();
+    let expected = harness.contents_of_leader();
+    wait_until("the learner to be added", || {
+        add_learner(&harness.handle(harness.leader()), peer_of(2))
+    });
+    harness.await_contents(2, &expected);
+}
+
+#[test]
+fn interrupted_transfer_resumes_where_it_stopped() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    let expected = harness.contents_of_leader();
+    harness.net.inject(from_chunk(10, 1, ChunkFault::Lost));
+    harness.restart(follower);
+    harness.await_contents(follower, &expected);
+    let chunks = harness.net.chunks();
+    let transfer_id = chunks[0].0.transfer_id;
+    let arrived = chunks
+        .iter()
+        .filter(|(chunk, _)| chunk.transfer_id == transfer_id);
+    let arrived = arrived.filter_map(|(_, reply)| match reply {
+        TransferResponse::Needs(offset) => Some(*offset),
+        _ => None,
+    });
+    let arrived = arrived
+        .max()
+        .expect("a batch completed before the interruption");
+    assert!(arrived > 0);
+    let later = chunks
+        .iter()
+        .filter(|(chunk, _)| chunk.transfer_id != transfer_id);
+    let first = later.map(|(chunk, _)| chunk.base).min();
+    assert_eq!(
+        first,
+        Some(arrived),
+        "the next transfer resumes at that offset"
+    );
+}
+
+#[test]
+fn transfer_resumes_after_a_follower_restart() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    let expected = harness.contents_of_leader();
+    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness.restart(follower);
+    wait_until("a held chunk", || harness.net.held() == 1);
+    let arrived = harness.net.chunks().len();
+    harness.stop(follower);
+    harness.net.release();
+    harness.restart(follower);
+    harness.await_contents(follower, &expected);
+    let again = &harness.net.chunks()[arrived..];
+    let first = again.iter().map(|(chunk, _)| chunk.base).min();
+    assert!(first > Some(0), "durable records are not sent again");
+}
+
+#[test]
+fn new_leader_completes_an_interrupted_transfer() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    let expected = harness.contents_of_leader();
+    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness.restart(follower);
+    wait_until("a held chunk", || harness.net.held() == 1);
+    let leader = harness.net.held_sender();
+    let other = 3 - leader - follower;
+    wait_until("another leader", || {
+        if harness.leader() == leader {
+            harness.engines[&leader].transfer_leadership(GROUP, peer_of(other));
+            std::thread::sleep(std::time::Duration::from_millis(100));
+        }
+        harness.leader() != leader
+    });
+    let transfer_id = harness.net.chunks()[0].0.transfer_id;
+    let before = harness.net.chunks().len();
+    harness.net.release();
+    harness.await_contents(follower, &expected);
+    let after = harness.net.chunks();
+    let from_old_leader = after[before..].iter();
+    let from_old_leader = from_old_leader
+        .filter(|(chunk, _)| chunk.transfer_id == transfer_id)
+        .count();
+    assert!(
+        from_old_leader <= 1,
+        "the old leader sends at most the chunk that was in flight: {from_old_leader}"
+    );
+}
+
+#[test]
+fn follower_adopts_a_log_start_that_advanced_during_the_transfer() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness.restart(follower);
+    wait_until("a held chunk", || harness.net.held() == 1);
+    let leader = harness.net.held_sender();
+    let mut start = None;
+    // Retry, because the leader may change.
+    wait_until("records to be deleted", || {
+        let deletion = harness.handle(harness.leader());
+        start = harness.runtime.block_on(deletion.delete_records(None)).ok();
+        start.is_some()
+    });
+    wait_until("the sender to drop the deleted records", || {
+        // An in-flight entry from an election may have blocked sealing.
+        harness.engines[&leader].seal_all();
+        harness.engines[&leader].run_retention();
+        harness
+            .handle(leader)
+            .size_bytes()
+            .is_ok_and(|bytes| bytes == 0)
+    });
+    harness.net.release();
+    harness.fill(2);
+    let expected = harness.contents_of_leader();
+    // An append is duplicated if its response was lost in a leader change.
+    assert!(
+        (2..10).contains(&expected.len()),
+        "the older records are deleted"
+    );
+    harness.await_contents(follower, &expected);
+    assert_eq!(Some(harness.handle(follower).positions().log_start), start);
+}
+
+#[test]
+fn corrupt_chunk_is_rejected_and_resent() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    let expected = harness.contents_of_leader();
+    harness.net.inject(from_chunk(5, 1, ChunkFault::Corrupted));
+    harness.restart(follower);
+    harness.await_contents(follower, &expected);
+    let rejections = harness
+        .net
+        .chunks()
+        .into_iter()
+        .filter_map(|(_, reply)| match reply {
+            TransferResponse::Rejected(reason) => Some(reason),
+            _ => None,
+        });
+    let rejections: Vec<String> = rejections.collect();
+    assert_eq!(rejections, ["the request's checksum does not match"]);
+}
+
+/// Demonstrates the data loss that snapshot transfer prevents.
+#[test]
+fn installing_a_snapshot_without_its_records_loses_them() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (leader, follower) = harness.make_follower_lag();
+    harness.net.set_mode(SnapshotMode::Unchecked);
+    harness.restart(follower);
+    let end = harness.handle(leader).positions().high_watermark;
+    wait_until("the snapshot to be installed", || {
+        harness.handle(follower).positions().high_watermark == end
+    });
+    assert!(readable(&harness.handle(leader)) > readable(&harness.handle(follower)));
+}
+
+#[test]
+fn snapshot_with_missing_records_is_not_installed() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (leader, follower) = harness.make_follower_lag();
+    harness.net.set_mode(SnapshotMode::CheckedByFollower);
+    harness.restart(follower);
+    wait_until("several snapshot attempts", || {
+        harness.net.unchecked_snapshots() >= 3
+    });
+    let end = harness.handle(leader).positions().high_watermark;
+    assert!(harness.handle(follower).positions().high_watermark < end);
+    harness.net.set_mode(SnapshotMode::Transfer);
+    let expected = harness.contents_of_leader();
+    harness.await_contents(follower, &expected);
+}
+
+#[test]
+fn records_are_accepted_only_from_a_member_and_without_gaps() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    // Drop snapshots, so that the only requests are those of this test.
+    harness.net.set_mode(SnapshotMode::Dropped);
+    harness.restart(follower);
+    wait_until("the follower to learn its leader", || {
+        matches!(
+            harness.handle(follower).positions().role,
+            Role::Follower { .. }
+        )
+    });
+    let leader = harness.leader();
+    let begin = Begin {
+        transfer_id: 7,
+        group: GROUP,
+        from: peer_of(leader),
+        to: peer_of(follower),
+        next_offset: 1_000,
+        log_start: 0,
+    };
+    let request =
+        |to, from, message: &TransferRequest| harness.call(to, from, message.encode(b"data"));
+    let is_rejected = |reply| matches!(reply, TransferResponse::Rejected(_));
+    let other = 3 - leader - follower;
+    for (to, from, begin) in [
+        (follower, other, begin.clone()),
+        (
+            follower,
+            leader,
+            Begin {
+                to: 9,
+                ..begin.clone()
+            },
+        ),
+        (
+            follower,
+            leader,
+            Begin {
+                log_start: -1,
+                ..begin.clone()
+            },
+        ),
+        (
+            follower,
+            leader,
+            Begin {
+                next_offset: -1,
+                ..begin.clone()
+            },
+        ),
+        (
+            follower,
+            leader,
+            Begin {
+                group: millrace_common::ports::GroupId(5),
+                ..begin.clone()
+            },
+        ),
+        (
+            leader,
+            follower,
+            Begin {
+                to: peer_of(leader),
+                from: peer_of(follower),
+                ..begin.clone()
+            },
+        ),
+    ] {
+        assert!(
+            is_rejected(request(to, from, &TransferRequest::Begin(begin.clone()))),
+            "{begin:?}"
+        );
+    }
+    let chunk = Chunk {
+        transfer_id: 7,
+        group: GROUP,
+        base: 0,
+        next: 10,
+        batch_bytes: 100,
+        at: 0,
+    };
+    for (from, chunk) in [
+        (other, chunk.clone()),
+        (
+            leader,
+            Chunk {
+                transfer_id: 8,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                base: 1,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                next: 0,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                next: 1_001,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                at: 4,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                batch_bytes: 1 << 40,
+                ..chunk.clone()
+            },
+        ),
+        (
+            leader,
+            Chunk {
+                batch_bytes: 3,
+                ..chunk.clone()
+            },
+        ),
+        // The data is not a valid record batch.
+        (
+            leader,
+            Chunk {
+                batch_bytes: 4,
+                ..chunk.clone()
+            },
+        ),
+    ] {
+        let begun = request(follower, leader, &TransferRequest::Begin(begin.clone()));
+        assert_eq!(begun, TransferResponse::Needs(0));
+        assert!(
+            is_rejected(request(
+                follower,
+                from,
+                &TransferRequest::Chunk(chunk.clone())
+            )),
+            "{chunk:?}"
+        );
+    }
+    let begun = request(follower, leader, &TransferRequest::Begin(begin.clone()));
+    assert_eq!(begun, TransferResponse::Needs(0));
+    assert_eq!(
+        request(follower, leader, &TransferRequest::Chunk(chunk.clone())),
+        TransferResponse::More
+    );
+    let elsewhere = Chunk { at: 8, ..chunk };
+    assert!(is_rejected(request(
+        follower,
+        leader,
+        &TransferRequest::Chunk(elsewhere)
+    )));
+    assert!(
+        readable(&harness.handle(follower)) <= 1,
+        "no records were imported"
+    );
+}

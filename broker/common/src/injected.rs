@@ -1,0 +1,89 @@
+//! Bugs injected on purpose, to check that the chaos tests in `e2e/chaos` would detect them in real
+//! processes. The simulation injects its own bugs under the same names.
+//!
+//! They only exist with the `fault-injection` feature, which also enables a disk that loses
+//! unsynced writes. The feature cannot be enabled in a release build.
+
+#[cfg(all(feature = "fault-injection", not(debug_assertions)))]
+compile_error!(
+    "the `fault-injection` feature builds a broker that loses data on purpose, and must not be used in a release build"
+);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InjectedBug {
+    /// Batches are reported as persisted before they are synced, and the log is only synced once
+    /// per second.
+    AckBeforeSync,
+    /// Readers see uncommitted records.
+    ReadAboveCommit,
+    /// A replica that lost its volume rejoins as the same voter.
+    EmptyVoter,
+}
+
+#[cfg(not(feature = "fault-injection"))]
+pub const fn is_active(_: InjectedBug) -> bool {
+    false
+}
+
+/// Returns whether the log writer should skip the current sync.
+#[cfg(not(feature = "fault-injection"))]
+pub const fn should_skip_sync() -> bool {
+    false
+}
+
+#[cfg(feature = "fault-injection")]
+pub use enabled::{init_from_env, is_active, should_skip_sync};
+
+#[cfg(feature = "fault-injection")]
+mod enabled {
+    use super::InjectedBug;
+    use std::sync::{Mutex, OnceLock, PoisonError};
+    use std::time::{Duration, Instant};
+
+    const ALL: [InjectedBug; 3] = [
+        InjectedBug::AckBeforeSync,
+        InjectedBug::ReadAboveCommit,
+        InjectedBug::EmptyVoter,
+    ];
+
+    const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+    static ACTIVE_BUG: OnceLock<InjectedBug> = OnceLock::new();
+    static LAST_SYNC: Mutex<Option<Instant>> = Mutex::new(None);
+
+    pub fn is_active(bug: InjectedBug) -> bool {
+        ACTIVE_BUG.get() == Some(&bug)
+    }
+
+    pub fn should_skip_sync() -> bool {
+        let mut synced = LAST_SYNC.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = synced.is_none_or(|at| at.elapsed() >= SYNC_INTERVAL);
+        if is_due {
+            *synced = Some(Instant::now());
+        }
+        is_active(InjectedBug::AckBeforeSync) && !is_due
+    }
+
+    /// Enables the bug named by `MILLRACE_INJECTED_BUG`. An unknown name is an error, because a
+    /// typo would look like a bug that the tests fail to detect.
+    pub fn init_from_env() -> Result<(), String> {
+        let Some(name) = std::env::var_os("MILLRACE_INJECTED_BUG") else {
+            tracing::warn!(
+                "fault injection build, for tests only: unsynced writes are lost on a crash"
+            );
+            return Ok(());
+        };
+        let found = ALL
+            .into_iter()
+            .find(|one| name == format!("{one:?}").as_str());
+        let bug = found.ok_or_else(|| {
+            format!("MILLRACE_INJECTED_BUG={name:?} is not a known bug; expected one of {ALL:?}")
+        })?;
+        tracing::warn!(
+            ?bug,
+            "fault injection build, for tests only: unsynced writes are lost on a crash, and a bug is injected"
+        );
+        ACTIVE_BUG.get_or_init(|| bug);
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! OffsetCommit, OffsetFetch, OffsetDelete.
+
+use super::{Group, GroupStateMachine};
+use crate::classic::{ClassicGroup, MemberIdentity};
+use crate::consumer::CommitValidator;
+use crate::effects::Effects;
+use crate::offsets::{CommittedOffset, OffsetsByTopic, tombstone};
+use crate::{Name, Now};
+use millrace_wire::ErrorCode;
+use millrace_wire::messages::StrBytes;
+use uuid::Uuid;
+
+/// An OffsetCommit request.
+#[derive(Clone, Debug)]
+pub struct CommitParams<'a> {
+    pub identity: MemberIdentity<'a>,
+    /// The request's API version.
+    pub version: i16,
+    /// The retention time chosen by the client, or -1 for the broker's default.
+    pub retention_ms: i64,
+    pub partitions: Vec<CommitPartition>,
+}
+
+#[derive(Clone, Debug)]
+pub struct CommitPartition {
+    pub topic: Name,
+    pub topic_id: Uuid,
+    pub partition: i32,
+    pub offset: i64,
+    pub leader_epoch: i32,
+    pub metadata: Option<StrBytes>,
+}
+
+/// The first OffsetCommit version that reports a missing group as `GROUP_ID_NOT_FOUND`.
+const MIN_VERSION_WITH_GROUP_NOT_FOUND: i16 = 9;
+
+impl GroupStateMachine {
+    /// Commits offsets and returns one result per partition, in request order. Returns an error if
+    /// the group rejects the whole request.
+    pub fn commit(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        commit: CommitParams<'_>,
+    ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        let id = match self.groups.get_key_value(group) {
+            Some((id, _)) => id.clone(),
+            // A client that is not a member commits under this group ID, so create an empty group.
+            None if commit.identity.generation < 0 => {
+                let id = Name::from(group);
+                let group = ClassicGroup::new(id.clone(), -1);
+                self.groups.insert(id.clone(), Group::Classic(group));
+                id
+            }
+            None if commit.version >= MIN_VERSION_WITH_GROUP_NOT_FOUND => {
+                return Err(ErrorCode::GroupIdNotFound);
+            }
+            None => return Err(ErrorCode::IllegalGeneration),
+        };
+        let catalog = self.catalog.clone();
+        let validator = match self.group_with_context(now, effects, &id) {
+            None => return Err(ErrorCode::UnknownServerError),
+            Some((Group::Classic(group), mut ctx)) => {
+                group.check_commit(&mut ctx, commit.identity, false)?;
+                CommitValidator::AcceptAll
+            }
+            Some((Group::Consumer(group), _)) => {
+                group.check_commit(commit.identity, commit.version)?
+            }
+        };
+        let rejection: Vec<Option<ErrorCode>> = commit
+            .partitions
+            .iter()
+            .map(|entry| {
+                let topic = catalog
+                    .topic_by_name(&entry.topic)
+                    .map_or(entry.topic_id, |topic| topic.id);
+                validator.check(&topic, entry.partition).err()
+            })
+            .collect();
+        let expire_ms =
+            (commit.retention_ms >= 0).then(|| now.wall_ms.saturating_add(commit.retention_ms));
+        let mut results = Vec::with_capacity(commit.partitions.len());
+        for (entry, rejection) in commit.partitions.into_iter().zip(rejection) {
+            if rejection.is_some() {
+                results.push(rejection);
+                continue;
+            }
+            let metadata = entry.metadata.unwrap_or_default();
+            if metadata.len() > self.settings.max_offset_metadata_bytes {
+                results.push(Some(ErrorCode::OffsetMetadataTooLarge));
+                continue;
+            }
+            let committed = CommittedOffset {
+                offset: entry.offset,
+                leader_epoch: entry.leader_epoch,
+                metadata,
+                commit_ms: now.wall_ms,
+                expire_ms,
+                topic_id: entry.topic_id,
+            };
+            let record = committed.record(&id, &entry.topic, entry.partition);
+            effects.records.push(record);
+            self.offsets
+                .set(&id, entry.topic, entry.partition, committed);
+            results.push(None);
+        }
+        Ok(results)
+    }
+
+    /// Returns a group's committed offsets, or `None` if it has none. For a consumer group, the
+    /// member ID and epoch are validated if given.
+    pub fn fetch(
+        &self,
+        group: &str,
+        member_id: Option<&str>,
+        epoch: i32,
+    ) -> Result<Option<&OffsetsByTopic>, ErrorCode> {
+        if let Some(Group::Consumer(group)) = self.groups.get(group) {
+            group.check_fetch(member_id, epoch)?;
+        }
+        Ok(self.offsets.for_group(group))
+    }
+
+    /// Deletes offsets and returns one result per partition, in request order.
+    pub fn delete_offsets(
+        &mut self,
+        effects: &mut Effects,
+        group: &str,
+        partitions: &[(Name, i32)],
+    ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        let found = self.groups.get_key_value(group);
+        let (id, group) = found.ok_or(ErrorCode::GroupIdNotFound)?;
+        let uses_consumer_protocol = group.uses_consumer_protocol();
+        if group.member_count() > 0 && !uses_consumer_protocol {
+            return Err(ErrorCode::NonEmptyGroup);
+        }
+        let topics = group.subscribed_topics();
+        let is_subscribed = |topic: &Name| match &topics {
+            Some(topics) => topics.contains(topic),
+            None => uses_consumer_protocol,
+        };
+        let id = id.clone();
+        let mut results = Vec::with_capacity(partitions.len());
+        for (topic, partition) in partitions {
+            if is_subscribed(topic) {
+                results.push(Some(ErrorCode::GroupSubscribedToTopic));
+                continue;
+            }
+            if self.offsets.remove(&id, topic, *partition).is_some() {
+                effects.records.push(tombstone(&id, topic, *partition));
+            }
+            results.push(None);
+        }
+        Ok(results)
+    }
+}

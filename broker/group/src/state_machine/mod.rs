@@ -1,0 +1,302 @@
+//! The state machine for all groups in one `__consumer_offsets` partition. It takes a request and
+//! the current time, and produces records to append and responses to send.
+//!
+//! It never blocks, reads a clock or uses randomness, so the same calls always have the same
+//! effects.
+
+mod admin;
+mod commit;
+mod consumer;
+mod expiry;
+mod replay;
+
+pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
+pub use commit::{CommitParams, CommitPartition};
+
+use super::catalog::TopicCatalog;
+use super::classic::{
+    self, ClassicGroup, JoinParams, LeaveResult, LeavingMember, MemberIdentity, SyncParams,
+};
+use super::consumer::{ConsumerGroup, GroupState};
+use super::effects::{Effects, JoinResult, SyncResult};
+use super::offsets::OffsetStore;
+use super::settings::CoordinatorSettings;
+use super::timers::{Timer, Timers};
+use super::{GroupRejection, Name, Now, StepContext};
+use millrace_wire::ErrorCode;
+use millrace_wire::group_records::GroupRecord;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub struct GroupStateMachine {
+    settings: Arc<CoordinatorSettings>,
+    catalog: Arc<TopicCatalog>,
+    groups: HashMap<Name, Group>,
+    offsets: OffsetStore,
+    timers: Timers,
+}
+
+/// A group of either protocol.
+#[derive(Debug)]
+pub enum Group {
+    Classic(ClassicGroup),
+    Consumer(ConsumerGroup),
+}
+
+impl Group {
+    /// Returns the state's name as Kafka's tools print it.
+    pub fn state(&self) -> &'static str {
+        match self {
+            Group::Classic(group) => group.state().name(),
+            Group::Consumer(group) => group.state().name(),
+        }
+    }
+
+    pub fn member_count(&self) -> usize {
+        match self {
+            Group::Classic(group) => group.members().len(),
+            Group::Consumer(group) => group.members().len(),
+        }
+    }
+
+    /// Returns true if the group has neither members nor pending members.
+    fn is_empty(&self) -> bool {
+        match self {
+            Group::Classic(group) => {
+                group.state() == classic::ClassicGroupState::Empty && group.has_no_pending_members()
+            }
+            Group::Consumer(group) => group.state() == GroupState::Empty,
+        }
+    }
+
+    /// Returns true if the members are consumers, whose subscriptions the coordinator can read.
+    fn uses_consumer_protocol(&self) -> bool {
+        match self {
+            Group::Classic(group) => group.uses_consumer_protocol(),
+            Group::Consumer(_) => true,
+        }
+    }
+
+    /// Returns the subscribed topics, or `None` if they cannot be determined.
+    fn subscribed_topics(&self) -> Option<BTreeSet<Name>> {
+        match self {
+            Group::Classic(group) => group.subscribed_topics(),
+            Group::Consumer(group) => Some(group.subscribed_topics()),
+        }
+    }
+
+    /// Returns the tombstones that delete the group from the log.
+    fn tombstones(&self, id: &Name) -> Vec<GroupRecord> {
+        match self {
+            Group::Classic(_) => vec![classic::tombstone(id)],
+            Group::Consumer(group) => group.tombstones(),
+        }
+    }
+}
+
+impl GroupStateMachine {
+    pub fn new(
+        settings: impl Into<Arc<CoordinatorSettings>>,
+        catalog: Arc<TopicCatalog>,
+    ) -> GroupStateMachine {
+        GroupStateMachine {
+            settings: settings.into(),
+            catalog,
+            groups: HashMap::new(),
+            offsets: OffsetStore::default(),
+            timers: Timers::default(),
+        }
+    }
+
+    /// Installs a newer topic catalog. Each group reacts to it on its next heartbeat.
+    pub fn set_catalog(&mut self, catalog: &Arc<TopicCatalog>) {
+        if catalog.version > self.catalog.version {
+            self.catalog = catalog.clone();
+        }
+    }
+
+    pub fn settings(&self) -> &CoordinatorSettings {
+        &self.settings
+    }
+
+    /// Replaces the settings. Timers that are already running keep their deadlines.
+    pub fn set_settings(&mut self, settings: &Arc<CoordinatorSettings>) {
+        if !Arc::ptr_eq(&self.settings, settings) {
+            self.settings = settings.clone();
+        }
+    }
+
+    pub fn join(&mut self, now: Now, effects: &mut Effects, group: &str, join: JoinParams) {
+        if !(self.settings.min_session_timeout_ms..=self.settings.max_session_timeout_ms)
+            .contains(&join.session_timeout_ms)
+        {
+            let response = JoinResult::failed(ErrorCode::InvalidSessionTimeout, join.member_id);
+            return effects.respond_to_join(join.ticket, response);
+        }
+        if let Some(Group::Consumer(existing)) = self.groups.get(group) {
+            if existing.state() == GroupState::Empty {
+                // A new member replaces the empty consumer group with a classic one. A request that
+                // has a member ID gets `UNKNOWN_MEMBER_ID` below.
+                if join.member_id.is_empty() {
+                    effects.records.extend(existing.tombstones());
+                    self.groups.remove(group);
+                }
+            } else if let Some((Group::Consumer(group), mut ctx)) =
+                self.group_with_context(now, effects, group)
+            {
+                let id = group.id.clone();
+                group.join(&mut ctx, join);
+                return self.maybe_downgrade(now, effects, &id);
+            }
+        }
+        if !self.groups.contains_key(group) {
+            if !join.member_id.is_empty() {
+                let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
+                return effects.respond_to_join(join.ticket, response);
+            }
+            let id = Name::from(group);
+            let group = ClassicGroup::new(id.clone(), now.wall_ms);
+            self.groups.insert(id, Group::Classic(group));
+        }
+        match self.group_with_context(now, effects, group) {
+            Some((Group::Classic(group), mut ctx)) => group.join(&mut ctx, join),
+            _ => {
+                let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
+                effects.respond_to_join(join.ticket, response);
+            }
+        }
+    }
+
+    pub fn sync(&mut self, now: Now, effects: &mut Effects, group: &str, sync: SyncParams) {
+        match self.group_with_context(now, effects, group) {
+            Some((Group::Classic(group), mut ctx)) => group.sync(&mut ctx, sync),
+            Some((Group::Consumer(group), mut ctx)) => group.sync(&mut ctx, &sync),
+            None => {
+                effects.respond_to_sync(sync.ticket, SyncResult::failed(ErrorCode::UnknownMemberId))
+            }
+        }
+    }
+
+    pub fn heartbeat(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        identity: MemberIdentity<'_>,
+    ) -> Result<(), ErrorCode> {
+        match self.group_with_context(now, effects, group) {
+            Some((Group::Classic(group), mut ctx)) => group.heartbeat(&mut ctx, identity),
+            Some((Group::Consumer(group), mut ctx)) => group.classic_heartbeat(&mut ctx, identity),
+            None => Err(ErrorCode::UnknownMemberId),
+        }
+    }
+
+    pub fn leave(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        leaving: Vec<LeavingMember>,
+    ) -> Result<Vec<LeaveResult>, ErrorCode> {
+        match self.group_with_context(now, effects, group) {
+            Some((Group::Classic(group), mut ctx)) => Ok(group.leave(&mut ctx, leaving)),
+            Some((Group::Consumer(group), mut ctx)) => {
+                let id = group.id.clone();
+                let results = group.classic_leave(&mut ctx, leaving);
+                self.maybe_downgrade(now, effects, &id);
+                Ok(results)
+            }
+            None => Err(ErrorCode::UnknownMemberId),
+        }
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.groups.values()
+    }
+
+    pub fn offsets(&self) -> &OffsetStore {
+        &self.offsets
+    }
+
+    /// Returns the time at which [`Self::tick`] must next be called.
+    pub fn next_ms(&self) -> Option<u64> {
+        self.timers.next_ms()
+    }
+
+    /// Fires all expired timers.
+    pub fn tick(&mut self, now: Now, effects: &mut Effects) {
+        while let Some(timer) = self.timers.pop(now.monotonic_ms) {
+            let (Timer::Session { group, .. }
+            | Timer::Revocation { group, .. }
+            | Timer::Rejoining { group, .. }
+            | Timer::Syncing { group, .. }
+            | Timer::Pending { group, .. }
+            | Timer::Join { group }
+            | Timer::Sync { group }) = &timer;
+            match self.group_with_context(now, effects, group) {
+                None => {}
+                Some((Group::Classic(group), mut ctx)) => match &timer {
+                    Timer::Session { member, .. } => group.session_timed_out(&mut ctx, member),
+                    Timer::Pending { member, .. } => group.pending_timed_out(&mut ctx, member),
+                    Timer::Join { .. } => group.join_timed_out(&mut ctx),
+                    Timer::Sync { .. } => group.sync_timed_out(&mut ctx),
+                    Timer::Revocation { .. } | Timer::Rejoining { .. } | Timer::Syncing { .. } => {}
+                },
+                Some((Group::Consumer(group), mut ctx)) => {
+                    match &timer {
+                        Timer::Session { member, .. } => {
+                            group.session_timed_out(&mut ctx, member);
+                        }
+                        Timer::Revocation { member, .. } => {
+                            group.revocation_timed_out(&mut ctx, member);
+                        }
+                        Timer::Rejoining { member, .. } | Timer::Syncing { member, .. } => {
+                            group.classic_timed_out(&mut ctx, member);
+                        }
+                        Timer::Pending { .. } | Timer::Join { .. } | Timer::Sync { .. } => {}
+                    }
+                    let id = group.id.clone();
+                    self.maybe_downgrade(now, effects, &id);
+                }
+            }
+        }
+    }
+
+    /// Downgrades a consumer group to a classic group if only classic members remain.
+    fn maybe_downgrade(&mut self, now: Now, effects: &mut Effects, id: &Name) {
+        let Some(Group::Consumer(group)) = self.groups.get(id) else {
+            return;
+        };
+        if !group.can_downgrade(&self.settings) {
+            return;
+        }
+        if let Some((group, mut ctx)) = self.group_with_context(now, effects, id)
+            && let Group::Consumer(consumer_group) = group
+        {
+            *group = Group::Classic(consumer_group.downgraded(&mut ctx));
+        }
+    }
+
+    fn group_with_context<'a>(
+        &'a mut self,
+        now: Now,
+        effects: &'a mut Effects,
+        group: &str,
+    ) -> Option<(&'a mut Group, StepContext<'a>)> {
+        let group = self.groups.get_mut(group)?;
+        let ctx = StepContext {
+            now,
+            settings: &self.settings,
+            catalog: &self.catalog,
+            timers: &mut self.timers,
+            effects,
+        };
+        Some((group, ctx))
+    }
+}
+
+fn not_found(group: &str) -> GroupRejection {
+    let message = format!("Group {group} not found.");
+    GroupRejection::new(ErrorCode::GroupIdNotFound, message)
+}

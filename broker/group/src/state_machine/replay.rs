@@ -1,0 +1,92 @@
+//! Rebuilds the state machine from its log.
+
+use super::{Group, GroupStateMachine};
+use crate::classic::ClassicGroup;
+use crate::consumer::ConsumerGroup;
+use crate::effects::Effects;
+use crate::{Name, Now, StepContext};
+use millrace_wire::group_records::{GroupRecord, OffsetCommitKey};
+
+impl GroupStateMachine {
+    /// Applies the next record of the log.
+    pub fn replay(&mut self, record: &GroupRecord) {
+        if let Some(group) = ConsumerGroup::group_id_of(record) {
+            return self.replay_consumer(&Name::from(group), record);
+        }
+        match record {
+            GroupRecord::OffsetCommit(key, value) => {
+                self.offsets.replay(key, value.as_ref());
+                let has_value = value.is_some();
+                self.ensure_group_for_offset(key, has_value);
+            }
+            GroupRecord::GroupMetadata(key, value) => {
+                let id = Name::from(&*key.group);
+                match value {
+                    Some(value) => {
+                        let group = ClassicGroup::from_record(id.clone(), value);
+                        self.groups.insert(id, Group::Classic(group));
+                    }
+                    // This tombstone only deletes a classic group. An upgraded group must stay.
+                    None => {
+                        if let Some(Group::Classic(_)) = self.groups.get(&id) {
+                            self.groups.remove(&id);
+                        }
+                    }
+                }
+            }
+            // Ignore key versions older than Kafka 0.8.2, and records of unsupported group types.
+            _ => {}
+        }
+    }
+
+    /// Creates an empty group for offsets that have no group record, as when a group never had
+    /// members.
+    fn ensure_group_for_offset(&mut self, key: &OffsetCommitKey, has_value: bool) {
+        if has_value && !self.groups.contains_key(&*key.group) {
+            let id = Name::from(&*key.group);
+            // With no state timestamp, each offset expires by its own commit time.
+            let group = ClassicGroup::new(id.clone(), -1);
+            self.groups.insert(id, Group::Classic(group));
+        }
+    }
+
+    fn replay_consumer(&mut self, id: &Name, record: &GroupRecord) {
+        let exists = matches!(self.groups.get(id), Some(Group::Consumer(_)));
+        if !exists {
+            if ConsumerGroup::is_tombstone(record) {
+                return;
+            }
+            let group = ConsumerGroup::new(id.clone());
+            self.groups.insert(id.clone(), Group::Consumer(group));
+        }
+        if let Some(Group::Consumer(group)) = self.groups.get_mut(id)
+            && !group.replay(record)
+        {
+            self.groups.remove(id);
+        }
+    }
+
+    /// Starts the timers of all groups. Call this after replaying the last record.
+    pub fn resume(&mut self, now: Now, effects: &mut Effects) {
+        let GroupStateMachine {
+            settings,
+            catalog,
+            groups,
+            timers,
+            ..
+        } = self;
+        for group in groups.values_mut() {
+            let mut ctx = StepContext {
+                now,
+                settings,
+                catalog,
+                timers,
+                effects,
+            };
+            match group {
+                Group::Classic(group) => group.resume(&mut ctx),
+                Group::Consumer(group) => group.resume(&mut ctx),
+            }
+        }
+    }
+}

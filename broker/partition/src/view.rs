@@ -1,0 +1,504 @@
+//! [`PartitionView`], a cheap handle for reading a partition's offsets and waiting for them to
+//! advance (long polling).
+
+use super::aborted::{AbortedIndex, AbortedTransaction};
+use super::command::PartitionRejection;
+use super::epochs::{LeaderEpochs, leader_epoch_of};
+use super::producer::{ProducerBatch, is_ahead};
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_raft::RaftError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::{Notify, Semaphore};
+
+/// The maximum number of fetches waiting on one partition. Further waits fail immediately, and
+/// those fetches must return the data that is available.
+pub const MAX_WAITERS: usize = 10_000;
+
+/// How long a retry of a rejected batch is expected. It matches the time producers wait for a
+/// response before retrying (`request.timeout.ms`).
+pub(super) const RETRY_WINDOW: Duration = Duration::from_secs(30);
+
+/// The maximum number of deferred producers that are tracked.
+const MAX_DEFERRED_PRODUCERS: usize = 1_000;
+
+/// Keeps a producer's later batches from overtaking an earlier batch that was rejected with a
+/// retriable error or lost in a leader change (KAFKA-14359).
+#[derive(Debug, Default)]
+struct RetryOrderGuard {
+    /// When a batch was last rejected with a retriable error.
+    last_rejection: Option<Instant>,
+    /// By producer id and epoch: the first sequence that the producer was told to retry, and when.
+    deferred: BTreeMap<(i64, i16), (i32, Instant)>,
+}
+
+impl RetryOrderGuard {
+    /// Returns true if `batch` must be rejected so that an earlier batch is retried first.
+    fn defer(&mut self, batch: &ProducerBatch, now: Instant) -> bool {
+        let (producer, first_sequence) = ((batch.producer_id, batch.epoch), batch.first_sequence);
+        let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
+        if let Some((first, at)) = self.deferred.get(&producer)
+            && is_recent(at)
+            && is_ahead(first_sequence, *first)
+        {
+            // This applies even if the partition's retry window expired between the two batches.
+            return true;
+        }
+        if !self.last_rejection.as_ref().is_some_and(is_recent) {
+            self.deferred.remove(&producer);
+            return false;
+        }
+        if self.deferred.len() >= MAX_DEFERRED_PRODUCERS {
+            self.deferred.retain(|_, (_, at)| is_recent(at));
+        }
+        if self.deferred.len() < MAX_DEFERRED_PRODUCERS || self.deferred.contains_key(&producer) {
+            self.deferred.insert(producer, (first_sequence, now));
+        }
+        true
+    }
+}
+
+/// The current raft role of this replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Role {
+    Leader,
+    Follower {
+        leader: PeerId,
+    },
+    /// No leader is known.
+    #[default]
+    Leaderless,
+}
+
+/// The offsets and leadership state of a replica. `log_start <= last_stable <= high_watermark <=
+/// log_end` always holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Positions {
+    pub log_start: Offset,
+    /// Every transaction below this offset has ended. read_committed consumers stop here.
+    pub last_stable: Offset,
+    /// Every record below this offset is committed. Consumers stop here.
+    pub high_watermark: Offset,
+    /// The end of this replica's log. On the leader it includes proposed entries.
+    pub log_end: Offset,
+    pub role: Role,
+    pub term: u64,
+    /// True if this replica is the leader and has committed an entry in its own term, so it knows
+    /// that every acknowledged record is committed. Until then, a new leader's high watermark may
+    /// be below offsets that consumers have already read.
+    pub has_committed_in_term: bool,
+}
+
+impl Positions {
+    /// Returns true if this replica is the leader and may serve clients.
+    pub fn is_serving_leader(&self) -> bool {
+        self.role == Role::Leader && self.has_committed_in_term
+    }
+
+    /// Returns the leader epoch of the current term, even if the leader is unknown, or -1 before
+    /// the first leader.
+    pub fn leader_epoch(&self) -> i32 {
+        leader_epoch_of(self.term).unwrap_or(-1)
+    }
+
+    pub fn at(&self, isolation: FetchIsolation) -> Offset {
+        match isolation {
+            FetchIsolation::LastStable => self.last_stable,
+            FetchIsolation::HighWatermark => self.high_watermark,
+            FetchIsolation::LogEnd => self.log_end,
+        }
+    }
+
+    fn check(&self) {
+        debug_assert!(
+            Offset(0) <= self.log_start
+                && self.log_start <= self.last_stable
+                && self.last_stable <= self.high_watermark
+                && self.high_watermark <= self.log_end,
+            "positions out of order: {self:?}"
+        );
+    }
+}
+
+/// The isolation level of a fetch, which selects the offset it reads up to and waits on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchIsolation {
+    LastStable,
+    HighWatermark,
+    LogEnd,
+}
+
+/// The reason a wait ended before the offset advanced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WaitError {
+    #[error("the partition's leader or term changed")]
+    LeaderChanged,
+    #[error("the partition is closed")]
+    Closed,
+    #[error("more than {MAX_WAITERS} fetches are waiting on this partition")]
+    TooManyWaiters,
+}
+
+/// State that rarely changes and is rarely read. Its lock is held only long enough to copy data.
+#[derive(Debug, Default)]
+struct History {
+    /// On the leader, this includes the current epoch.
+    epochs: LeaderEpochs,
+    aborted: AbortedIndex,
+}
+
+/// The set of partitions whose role has changed. Its size is bounded by the number of partitions.
+#[derive(Debug, Default)]
+pub struct RoleChanges {
+    changed: Mutex<BTreeSet<GroupId>>,
+    notify: Notify,
+}
+
+impl RoleChanges {
+    fn insert(&self, group: GroupId) {
+        self.lock().insert(group);
+        self.notify.notify_one();
+    }
+
+    /// Waits until the set is not empty. Supports only one waiter.
+    pub async fn wait(&self) {
+        while self.lock().is_empty() {
+            self.notify.notified().await;
+        }
+    }
+
+    /// Removes and returns the partitions that changed since the last call.
+    pub fn take(&self) -> BTreeSet<GroupId> {
+        std::mem::take(&mut *self.lock())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Debug)]
+struct Shared {
+    positions: Mutex<Positions>,
+    /// Signaled when the positions change or the partition is closed.
+    moved: Notify,
+    history: Mutex<History>,
+    waiters: Semaphore,
+    /// The subscriber to role changes.
+    role_changes: OnceLock<(GroupId, Arc<RoleChanges>)>,
+    retry_guard: Mutex<RetryOrderGuard>,
+}
+
+/// A shared handle to one partition. Readers block the raft worker only for as long as it takes to
+/// copy a value.
+#[derive(Clone, Debug)]
+pub struct PartitionView {
+    shared: Arc<Shared>,
+}
+
+impl PartitionView {
+    pub(super) fn new(
+        positions: Positions,
+        epochs: LeaderEpochs,
+        aborted: AbortedIndex,
+    ) -> PartitionView {
+        positions.check();
+        PartitionView {
+            shared: Arc::new(Shared {
+                positions: Mutex::new(positions),
+                moved: Notify::new(),
+                history: Mutex::new(History { epochs, aborted }),
+                waiters: Semaphore::new(MAX_WAITERS),
+                role_changes: OnceLock::new(),
+                retry_guard: Mutex::default(),
+            }),
+        }
+    }
+
+    /// Reports this replica to `role_changes` now and whenever its role changes.
+    pub fn subscribe_role_changes(&self, group: GroupId, role_changes: &Arc<RoleChanges>) {
+        let _ = self.shared.role_changes.set((group, role_changes.clone()));
+        role_changes.insert(group);
+    }
+
+    /// Records that a client's batch was, or may have been, rejected with a retriable error. For
+    /// [`RETRY_WINDOW`], the producer's later batches cannot overtake it. Must be called before any
+    /// later request on the same connection is processed.
+    pub fn record_retriable_rejection(&self) {
+        self.record_retriable_rejection_at(Instant::now());
+    }
+
+    /// Records a retriable rejection if `result` is one. Must be called before the client receives
+    /// the response.
+    pub fn record_result<T>(&self, result: &Result<T, RaftError<PartitionRejection>>) {
+        if matches!(result, Err(failure) if !matches!(failure, RaftError::Rejected(_))) {
+            self.record_retriable_rejection();
+        }
+    }
+
+    pub(super) fn record_retriable_rejection_at(&self, at: Instant) {
+        self.retry_guard().last_rejection = Some(at);
+    }
+
+    /// Returns true if `batch` must wait for the retry of an earlier batch. Call this only for a
+    /// batch that is not next in its producer's sequence.
+    pub(super) fn must_await_earlier_batch(&self, batch: &ProducerBatch) -> bool {
+        self.retry_guard().defer(batch, Instant::now())
+    }
+
+    fn retry_guard(&self) -> MutexGuard<'_, RetryOrderGuard> {
+        let retry_guard = &self.shared.retry_guard;
+        retry_guard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn positions(&self) -> Positions {
+        *self.lock()
+    }
+
+    /// Returns the end of `epoch` for OffsetForLeaderEpoch. See [`LeaderEpochs::end_offset_for`].
+    pub fn end_offset_for(&self, epoch: i32) -> Option<(i32, Offset)> {
+        let log_end = self.positions().log_end;
+        self.history().epochs.end_offset_for(epoch, log_end)
+    }
+
+    /// Returns the epoch of the record at `offset`.
+    pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
+        self.history().epochs.epoch_at(offset)
+    }
+
+    /// Returns the aborted transactions with records in `from..to`, for a read_committed fetch.
+    pub fn aborted_in(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
+        self.history().aborted.overlapping(from, to)
+    }
+
+    /// Waits until the offset selected by `isolation` is above `offset`. Fails if the leader
+    /// changes or the partition is closed. Dropping the future cancels the wait, and the caller is
+    /// responsible for a timeout.
+    pub async fn wait_past(
+        &self,
+        isolation: FetchIsolation,
+        offset: Offset,
+    ) -> Result<Positions, WaitError> {
+        let before = self.positions();
+        if before.at(isolation) > offset {
+            return Ok(before);
+        }
+        let Ok(_permit) = self.shared.waiters.try_acquire() else {
+            return Err(if self.shared.waiters.is_closed() {
+                WaitError::Closed
+            } else {
+                WaitError::TooManyWaiters
+            });
+        };
+        loop {
+            // Register for notifications before checking, so that no wakeup is lost.
+            let mut moved = pin!(self.shared.moved.notified());
+            moved.as_mut().enable();
+            let now = self.positions();
+            if now.at(isolation) > offset {
+                return Ok(now);
+            }
+            if self.shared.waiters.is_closed() {
+                return Err(WaitError::Closed);
+            }
+            if (now.role, now.term) != (before.role, before.term) {
+                return Err(WaitError::LeaderChanged);
+            }
+            moved.await;
+        }
+    }
+
+    /// Sets the log end reported by the storage layer. A leader ignores it, because its log end
+    /// includes proposals that are not yet on disk.
+    pub fn set_log_end(&self, log_end: Offset) {
+        self.publish(|positions| {
+            if positions.role != Role::Leader {
+                positions.log_end = log_end.max(positions.high_watermark);
+            }
+        });
+    }
+
+    /// Ends all current and future waits. Called when the partition leaves this broker or fails.
+    pub fn close(&self) {
+        self.shared.waiters.close();
+        self.shared.moved.notify_waiters();
+    }
+
+    pub(super) fn publish(&self, change: impl FnOnce(&mut Positions)) {
+        let mut positions = self.lock();
+        let before = *positions;
+        change(&mut positions);
+        positions.check();
+        let has_moved = *positions != before;
+        let leadership = |positions: &Positions| {
+            (
+                positions.role,
+                positions.term,
+                positions.has_committed_in_term,
+            )
+        };
+        let role_changed = leadership(&positions) != leadership(&before);
+        drop(positions);
+        if role_changed && let Some((group, role_changes)) = self.shared.role_changes.get() {
+            role_changes.insert(*group);
+        }
+        // A waiter takes its permit before it reads the positions under the lock, so it either sees
+        // this change or is counted here.
+        if has_moved && self.shared.waiters.available_permits() < MAX_WAITERS {
+            self.shared.moved.notify_waiters();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Positions> {
+        self.shared
+            .positions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn publish_epochs(&self, epochs: &LeaderEpochs) {
+        self.history().epochs.clone_from(epochs);
+    }
+
+    pub(super) fn publish_abort(&self, transaction: AbortedTransaction) {
+        self.history().aborted.push(transaction);
+    }
+
+    pub(super) fn publish_aborted(&self, aborted: &AbortedIndex) {
+        self.history().aborted.clone_from(aborted);
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.shared
+            .history
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::future::Future;
+    use std::pin::pin;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::{Context, Poll, Wake, Waker};
+
+    struct Wakes(AtomicUsize);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
+    fn view() -> PartitionView {
+        PartitionView::new(
+            Positions::default(),
+            LeaderEpochs::default(),
+            AbortedIndex::default(),
+        )
+    }
+
+    fn commit(view: &PartitionView, offset: i64) {
+        view.publish(|p| {
+            p.log_end = Offset(offset);
+            p.high_watermark = Offset(offset);
+        });
+    }
+
+    #[test]
+    fn wait_ends_when_the_position_passes_the_offset() {
+        let view = view();
+        let wakes = Arc::new(Wakes(AtomicUsize::new(0)));
+        let waker = Waker::from(wakes.clone());
+        let mut context = Context::from_waker(&waker);
+        let mut wait = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(5)));
+        assert!(wait.as_mut().poll(&mut context).is_pending());
+        commit(&view, 5);
+        assert!(wait.as_mut().poll(&mut context).is_pending());
+        let before = wakes.0.load(Ordering::SeqCst);
+        commit(&view, 6);
+        assert_eq!(wakes.0.load(Ordering::SeqCst), before + 1);
+        let Poll::Ready(Ok(positions)) = wait.as_mut().poll(&mut context) else {
+            panic!("the high watermark is past 5");
+        };
+        assert_eq!(positions.high_watermark, Offset(6));
+        let mut stable = pin!(view.wait_past(FetchIsolation::LastStable, Offset(0)));
+        assert!(stable.as_mut().poll(&mut context).is_pending());
+    }
+
+    #[test]
+    fn a_position_already_past_needs_no_wait() {
+        let view = view();
+        commit(&view, 3);
+        let mut context = Context::from_waker(Waker::noop());
+        let mut wait = pin!(view.wait_past(FetchIsolation::LogEnd, Offset(2)));
+        assert!(matches!(
+            wait.as_mut().poll(&mut context),
+            Poll::Ready(Ok(_))
+        ));
+    }
+
+    #[test]
+    fn leader_change_or_close_ends_waits() {
+        let view = view();
+        let mut context = Context::from_waker(Waker::noop());
+        let mut wait = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
+        assert!(wait.as_mut().poll(&mut context).is_pending());
+        view.publish(|p| p.role = Role::Follower { leader: 2 });
+        assert_eq!(
+            wait.as_mut().poll(&mut context),
+            Poll::Ready(Err(WaitError::LeaderChanged))
+        );
+        let mut wait = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
+        assert!(wait.as_mut().poll(&mut context).is_pending());
+        view.close();
+        assert_eq!(
+            wait.as_mut().poll(&mut context),
+            Poll::Ready(Err(WaitError::Closed))
+        );
+        let mut wait = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
+        assert_eq!(
+            wait.as_mut().poll(&mut context),
+            Poll::Ready(Err(WaitError::Closed))
+        );
+    }
+
+    #[test]
+    fn waiters_are_bounded_and_a_dropped_wait_releases_its_permit() {
+        let view = view();
+        let mut context = Context::from_waker(Waker::noop());
+        let mut waits: Vec<_> = (0..MAX_WAITERS)
+            .map(|_| Box::pin(view.wait_past(FetchIsolation::HighWatermark, Offset(0))))
+            .collect();
+        for wait in &mut waits {
+            assert!(wait.as_mut().poll(&mut context).is_pending());
+        }
+        let mut late = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
+        assert_eq!(
+            late.as_mut().poll(&mut context),
+            Poll::Ready(Err(WaitError::TooManyWaiters))
+        );
+        waits.pop();
+        let mut late = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
+        assert!(late.as_mut().poll(&mut context).is_pending());
+    }
+
+    #[test]
+    fn storage_moves_the_log_end_of_a_follower_but_not_of_a_leader() {
+        let view = view();
+        commit(&view, 4);
+        view.set_log_end(Offset(9));
+        assert_eq!(view.positions().log_end, Offset(9));
+        view.set_log_end(Offset(2));
+        assert_eq!(view.positions().log_end, Offset(4));
+        view.publish(|p| p.role = Role::Leader);
+        view.set_log_end(Offset(9));
+        assert_eq!(view.positions().log_end, Offset(4));
+    }
+}

@@ -1,0 +1,173 @@
+//! Tests of quiescence.
+
+use super::network::{Cluster, GROUP};
+use crate::RaftRole;
+
+const PEERS: [u64; 3] = [1, 2, 3];
+
+/// Longer than the longest election timeout of a quiesced group.
+const LONG: usize = 32 * 25;
+
+/// Returns three replicas led by peer 1, with all brokers reported as alive.
+fn cluster() -> Cluster {
+    let mut cluster = Cluster::new(&PEERS, &[]);
+    cluster.wire.1.borrow_mut().extend(PEERS);
+    cluster.elect(1);
+    cluster
+}
+
+fn quiesced(cluster: &Cluster) -> Vec<u64> {
+    let is_quiesced = |peer: &u64| cluster.nodes[peer].worker.quiesced() == 1;
+    PEERS.into_iter().filter(is_quiesced).collect()
+}
+
+/// Runs `ticks` ticks and counts the messages sent.
+fn messages_in(cluster: &mut Cluster, ticks: usize) -> usize {
+    let mut messages = 0;
+    for _ in 0..ticks {
+        for node in cluster.nodes.values_mut() {
+            node.worker.tick();
+            while node.worker.run_ready() {}
+        }
+        messages += cluster.wire.0.borrow().len();
+        cluster.settle();
+    }
+    messages
+}
+
+#[test]
+fn idle_group_quiesces_and_keeps_its_leader() {
+    let mut cluster = cluster();
+    let term = cluster.status(1).term;
+    cluster.tick(20);
+    assert_eq!(quiesced(&cluster), PEERS);
+    let messages = messages_in(&mut cluster, LONG);
+    // One heartbeat per follower on every second tick that the quiesced leader gets.
+    assert!((20..=30).contains(&messages), "{messages} messages");
+    assert_eq!(quiesced(&cluster), PEERS);
+    assert_eq!((cluster.leaders(), cluster.status(1).term), (vec![1], term));
+    assert!(cluster.worker(1).leader_status(GROUP, false).is_none());
+    assert!(cluster.worker(1).leader_status(GROUP, true).is_some());
+}
+
+#[test]
+fn group_stays_active_without_broker_liveness() {
+    let mut cluster = Cluster::new(&PEERS, &[]);
+    cluster.elect(1);
+    cluster.tick(50);
+    assert!(quiesced(&cluster).is_empty());
+}
+
+#[test]
+fn command_wakes_group_until_committed_everywhere() {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    let response = cluster.append(1, "a", 3);
+    cluster.settle();
+    assert!(quiesced(&cluster).is_empty());
+    assert_eq!(response.get(), Some(Ok("a".to_owned())));
+    cluster.tick(20);
+    assert_eq!(quiesced(&cluster), PEERS);
+    for peer in PEERS {
+        assert_eq!(cluster.ledger(peer).commands(), ["a"]);
+    }
+}
+
+#[test]
+fn lagging_follower_keeps_leader_active() {
+    let mut cluster = cluster();
+    cluster.partitioned.insert(3);
+    cluster.append(1, "a", 2);
+    cluster.tick(50);
+    assert!(quiesced(&cluster).is_empty());
+    cluster.partitioned.clear();
+    cluster.tick(50);
+    assert_eq!(cluster.ledger(3).commands(), ["a"]);
+    assert_eq!(quiesced(&cluster), PEERS);
+}
+
+#[test]
+fn down_follower_does_not_block_quiescence_and_catches_up_later() {
+    let mut cluster = cluster();
+    cluster.partitioned.insert(3);
+    cluster.wire.1.borrow_mut().remove(&3);
+    cluster.append(1, "a", 2);
+    cluster.tick(50);
+    assert_eq!(quiesced(&cluster), [1, 2]);
+    cluster.partitioned.clear();
+    cluster.wire.1.borrow_mut().insert(3);
+    for peer in PEERS {
+        cluster.worker(peer).wake([GROUP]);
+    }
+    cluster.tick(50);
+    assert_eq!(cluster.ledger(3).commands(), ["a"]);
+    assert_eq!(quiesced(&cluster), PEERS);
+    assert_eq!(cluster.leaders(), [1]);
+}
+
+#[test]
+fn quiesced_leader_steps_down_after_losing_its_majority() {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    cluster.partitioned.extend([2, 3]);
+    cluster.wire.1.borrow_mut().clear();
+    cluster.worker(1).wake([GROUP]);
+    cluster.tick(25);
+    assert!(!cluster.leaders().contains(&1));
+}
+
+#[test]
+fn followers_elect_new_leader_promptly_after_leader_lost() {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    cluster.partitioned.insert(1);
+    cluster.wire.1.borrow_mut().remove(&1);
+    for peer in [2, 3] {
+        cluster.worker(peer).wake([GROUP]);
+        cluster.worker(peer).leader_lost(GROUP, 1);
+    }
+    cluster.tick(25);
+    assert!(cluster.leaders().iter().any(|leader| *leader != 1));
+}
+
+#[test]
+fn quiesced_followers_eventually_time_out_without_notification() {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    cluster.partitioned.insert(1);
+    cluster.tick(LONG);
+    assert!(cluster.leaders().iter().any(|leader| *leader != 1));
+}
+
+#[test]
+fn leader_going_offline_wakes_its_followers() {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    cluster.worker(1).take_offline(GROUP, "damaged");
+    cluster.settle();
+    assert!(quiesced(&cluster).is_empty());
+    cluster.tick(25);
+    assert!(matches!(cluster.status(1).role, RaftRole::Offline(_)));
+    assert_eq!(cluster.leaders().len(), 1);
+}
+
+#[test]
+fn follower_that_missed_quiesce_request_does_not_depose_leader() {
+    let mut cluster = cluster();
+    let term = cluster.status(1).term;
+    // Replica 3 is still reported as alive, but the messages sent to it are lost.
+    while quiesced(&cluster) != [1, 2] {
+        for node in cluster.nodes.values_mut() {
+            node.worker.tick();
+        }
+        let was_quiesced = cluster.nodes[&1].worker.quiesced() == 1;
+        if was_quiesced {
+            cluster.partitioned.insert(3);
+        }
+        cluster.settle();
+    }
+    cluster.partitioned.clear();
+    cluster.tick(100);
+    assert_eq!(quiesced(&cluster), PEERS);
+    assert_eq!((cluster.leaders(), cluster.status(1).term), (vec![1], term));
+}

@@ -1,0 +1,58 @@
+//! Tracks corrupt replicas in otherwise healthy log directories. A replica is corrupt if its data
+//! is invalid or its log contradicts what it acknowledged. It stops participating in its raft
+//! group, and is rebuilt if the partition has other replicas.
+
+use super::log_dir_host::LogDirHost;
+use super::{Engine, LOCK};
+use millrace_common::ports::GroupId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The corrupt replicas of one directory, each with the first error found. Clones share the same
+/// set.
+#[derive(Clone, Default)]
+pub(super) struct CorruptReplicas(Arc<Mutex<BTreeMap<GroupId, Arc<str>>>>);
+
+impl CorruptReplicas {
+    pub fn insert(&self, group: GroupId, reason: &str) {
+        let mut replicas = self.0.lock().expect(LOCK);
+        replicas.entry(group).or_insert_with(|| reason.into());
+    }
+
+    pub fn remove(&self, group: GroupId) {
+        self.0.lock().expect(LOCK).remove(&group);
+    }
+
+    pub fn contains(&self, group: GroupId) -> bool {
+        self.0.lock().expect(LOCK).contains_key(&group)
+    }
+
+    fn list(&self) -> Vec<(GroupId, Arc<str>)> {
+        let replicas = self.0.lock().expect(LOCK);
+        let all = replicas
+            .iter()
+            .map(|(group, reason)| (*group, reason.clone()));
+        all.collect()
+    }
+}
+
+impl Engine {
+    /// Returns the corrupt replicas and their errors. Replicas in a failed directory are left out,
+    /// because the directory may come back.
+    pub fn corrupt_replicas(&self) -> Vec<(GroupId, Arc<str>)> {
+        self.healthy_log_dirs()
+            .flat_map(|host| host.corrupt.list())
+            .collect()
+    }
+
+    pub fn is_corrupt(&self, group: GroupId) -> bool {
+        let mut log_dirs = self.log_dirs.iter();
+        log_dirs.any(|dir| dir.host.corrupt.contains(group))
+    }
+
+    /// Returns the directories that have not failed.
+    pub(super) fn healthy_log_dirs(&self) -> impl Iterator<Item = &Arc<LogDirHost>> {
+        let log_dirs = self.log_dirs.iter().map(|dir| &dir.host);
+        log_dirs.filter(|host| !host.log_thread.has_failed())
+    }
+}

@@ -1,0 +1,585 @@
+//! [`LogDirHost`] runs one log directory: its storage, raft workers, log thread and partitions.
+
+use super::catch_up::ImportQueue;
+use super::corruption::CorruptReplicas;
+use super::failure::MetadataFailure;
+use super::handle::PartitionHandle;
+use super::metadata_host::MetadataHost;
+use super::network::WorkerTransport;
+use super::shared::{ReplicaLocation, SharedPartition};
+use super::{EngineOptions, Error, LOCK, LogDirStatus, ReplicaSpec};
+use bytes::Bytes;
+use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_metadata as metadata;
+use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};
+use millrace_raft::runtime::{self, RuntimeSettings, WorkerThread};
+use millrace_raft::{GroupConfig, RaftRole, RaftStatus, Worker};
+use millrace_rocksdb::RocksColumnFamilies;
+use millrace_storage as storage;
+use millrace_storage::disk::OsDisk;
+use millrace_storage::log_dir::LogDir;
+use millrace_storage::writer::{LogThread, Submitter};
+use raft::eraftpb::ConfState;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, Hasher};
+use std::path::Path;
+use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::time::Duration;
+
+/// How long to wait for a raft worker to add or remove a partition.
+const WORKER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A directory whose in-progress write is this old is considered stalled, and is not waited for.
+const STALLED_WRITE_THRESHOLD: Duration = Duration::from_secs(2);
+
+pub(super) type RaftWorker = Worker<Submitter, Partition, WorkerTransport>;
+pub(super) type RaftHandle = runtime::WorkerHandle<Submitter, Partition, WorkerTransport>;
+
+pub(super) struct LogDirHost {
+    pub path: String,
+    workers: Vec<WorkerThread<Submitter, Partition, WorkerTransport>>,
+    /// Present in the directory that holds the metadata raft group.
+    pub metadata: Option<MetadataHost>,
+    pub log_thread: LogThread,
+    pub log_dir: Arc<LogDir>,
+    column_families: Arc<RocksColumnFamilies>,
+    partitions: RwLock<BTreeMap<GroupId, Arc<SharedPartition>>>,
+    max_entry_bytes: usize,
+    role_changes: Arc<RoleChanges>,
+    pub imports: ImportQueue,
+    pub corrupt: CorruptReplicas,
+    this: Weak<LogDirHost>,
+}
+
+/// A partition's state machine and raft state, borrowed on its worker's thread.
+pub(super) struct PartitionVisit<'a> {
+    pub machine: &'a mut Partition,
+    pub applied: u64,
+    pub conf_state: &'a ConfState,
+}
+
+/// A partition that has been removed from its worker.
+pub(super) struct ReleasedPartition {
+    pub log: storage::GroupLog,
+    pub machine: Partition,
+    pub status: RaftStatus,
+}
+
+impl PartitionVisit<'_> {
+    pub fn machine_snapshot(&mut self) -> Result<Bytes, PartitionFault> {
+        self.machine.snapshot()
+    }
+}
+
+impl Drop for LogDirHost {
+    /// Stops the workers before the log thread. A stopped worker has dropped its submitter, and
+    /// with it its reference to the storage. Afterwards only outstanding [`PartitionHandle`]s keep
+    /// the directory open.
+    fn drop(&mut self) {
+        for worker in self.workers.drain(..) {
+            if worker.stop().is_err() {
+                tracing::error!(path = %self.path, "a raft worker panicked");
+            }
+        }
+        if let Some(Err(_)) = self.metadata.take().map(MetadataHost::stop) {
+            tracing::error!(path = %self.path, "the metadata raft worker panicked");
+        }
+    }
+}
+
+impl LogDirHost {
+    pub fn status(&self) -> LogDirStatus {
+        LogDirStatus {
+            path: self.path.clone(),
+            stats: self.log_dir.stats(),
+            log_bytes: self.log_dir.log_bytes(),
+            column_family_bytes: self.log_dir.column_family_bytes().ok(),
+            trash_bytes: self.column_families.trash_bytes(),
+            free_bytes: self.log_dir.free_bytes(),
+            has_free_space: self.log_dir.has_free_space(),
+            has_failed: self.log_thread.has_failed(),
+            queued_events: self
+                .workers
+                .iter()
+                .map(|worker| worker.handle().queued())
+                .sum(),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.log_dir.group_ids().is_empty() && self.log_dir.corrupt_groups().is_empty()
+    }
+
+    /// Opens a directory and starts its threads. `others_are_empty` is true if all other
+    /// directories are known to be empty.
+    pub fn open(
+        path: &Path,
+        options: &EngineOptions,
+        others_are_empty: bool,
+        role_changes: &Arc<RoleChanges>,
+    ) -> Result<Arc<LogDirHost>, Error> {
+        let name = path.display().to_string();
+        let io = |error: std::io::Error| Error::Io {
+            path: name.clone(),
+            reason: error.to_string(),
+        };
+        let storage_error = |error: storage::Error| Error::Storage {
+            path: name.clone(),
+            error,
+        };
+        std::fs::create_dir_all(path).map_err(io)?;
+        let disk = OsDisk::open(path.join("log")).map_err(io)?;
+        #[cfg(feature = "fault-injection")]
+        let disk = storage::disk::VolatileCacheDisk(disk);
+        let column_families = Arc::new(RocksColumnFamilies::open_with(
+            path.join("families"),
+            &options.column_families,
+        )?);
+        let log_dir = LogDir::open(
+            Arc::new(disk),
+            column_families.clone(),
+            options.log_dir.clone(),
+            random_salt(),
+        )
+        .map_err(storage_error)?;
+        let log_dir = Arc::new(log_dir);
+        // Any failed write in this directory counts as a metadata failure, because the next
+        // metadata write would fail too.
+        let failure = MetadataFailure::default();
+        let log_failed = failure.clone();
+        let log_failed = move |error: &storage::Error| log_failed.signal(&error.to_string());
+        let log_thread = LogThread::spawn(log_dir.clone(), &name, log_failed).map_err(io)?;
+        let corrupt = CorruptReplicas::default();
+        for (group, error) in log_dir.corrupt_groups() {
+            corrupt.insert(group, &error.to_string());
+        }
+        let mut workers = Vec::new();
+        for n in 0..options.workers.max(1) {
+            let runtime = RuntimeSettings {
+                name: format!("raft-{n} {name}"),
+                tick: options.tick,
+                ..Default::default()
+            };
+            let (settings, submitters) = (options.raft.clone(), log_thread.submitters());
+            let transport = WorkerTransport::for_partitions(options);
+            let faults = corrupt.clone();
+            let new_worker = move |handle: RaftHandle| {
+                let submitter = submitters.submitter(Arc::new(move |token, result| {
+                    handle.persisted(token, result)
+                }));
+                Worker::new(settings, submitter, transport)
+                    .on_fault(move |group, reason| faults.insert(group, reason))
+            };
+            workers.push(WorkerThread::spawn(&runtime, new_worker, |_, _| ()).map_err(io)?);
+        }
+        let metadata = match options.metadata_directory.as_deref() == Some(path) {
+            true => Some(MetadataHost::open(
+                &name,
+                &log_dir,
+                &log_thread,
+                options,
+                others_are_empty,
+                failure,
+            )?),
+            false => None,
+        };
+        let max_entry_bytes = log_dir
+            .max_entry_bytes()
+            .min(options.raft.max_uncommitted_bytes as usize);
+        Ok(Arc::new_cyclic(|this| LogDirHost {
+            path: name,
+            workers,
+            metadata,
+            log_thread,
+            log_dir,
+            column_families,
+            partitions: RwLock::default(),
+            max_entry_bytes,
+            role_changes: role_changes.clone(),
+            imports: ImportQueue::default(),
+            corrupt,
+            this: this.clone(),
+        }))
+    }
+
+    /// Returns the partitions stored in this directory, except those in `excluded`.
+    pub fn stored_partitions(&self, excluded: &BTreeSet<GroupId>) -> Vec<GroupId> {
+        let mut found = self.log_dir.group_ids();
+        found.retain(|group| *group != metadata::GROUP && !excluded.contains(group));
+        found
+    }
+
+    /// Returns true if a write has been in progress for too long, because the disk is hung or full.
+    pub fn is_stalled(&self) -> bool {
+        self.log_thread.current_write_duration() >= STALLED_WRITE_THRESHOLD
+    }
+
+    /// Creates replicas on disk without starting them.
+    pub fn create_replicas(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
+        // A joining replica may replace a replica that was just deleted. Drain the log first, so
+        // that the old replica's last writes are not attributed to the new replica.
+        let joining = new.iter().find(|(_, voters)| voters.is_empty());
+        if let Some((group, _)) = joining
+            && (self.is_stalled() || !self.log_thread.drain(WORKER_TIMEOUT))
+        {
+            return Err(Error::Group {
+                group: *group,
+                reason: "timed out waiting for pending log writes".to_owned(),
+            });
+        }
+        let created = self.log_dir.create(new);
+        created.map_err(|error| self.storage_error(error))
+    }
+
+    /// Starts replicas stored in this directory.
+    pub fn start(
+        &self,
+        new: Vec<(GroupId, ReplicaSpec)>,
+    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
+        let (sender, receiver) = channel();
+        let mut views = BTreeMap::new();
+        let mut failed = Vec::new();
+        for (group, spec) in new {
+            let ReplicaSpec {
+                peer,
+                members,
+                config,
+            } = spec;
+            match self.load(group, peer, config) {
+                Ok((machine, group_config, log)) => {
+                    let parts = (machine.view(), machine.config().clone(), peer);
+                    views.insert(group, (parts, members.clone()));
+                    let sender = sender.clone();
+                    let add = move |worker: &mut RaftWorker| {
+                        worker.transport().set_route(group, &members);
+                        let added = worker.add(&group_config, log, machine);
+                        let _ = sender.send((group, added.map_err(|error| error.to_string())));
+                    };
+                    self.call(group, add);
+                }
+                Err(error) => failed.push((group, Err(error))),
+            }
+        }
+        drop(sender);
+        let mut started = failed;
+        let mut partitions = self.partitions.write().expect(LOCK);
+        while let Ok((group, added)) = receiver.recv_timeout(WORKER_TIMEOUT) {
+            let Some(((view, config, peer), members)) = views.remove(&group) else {
+                continue;
+            };
+            if let Err(reason) = &added {
+                self.corrupt.insert(group, reason);
+            }
+            started.push((
+                group,
+                added
+                    .map_err(|reason| Error::Group { group, reason })
+                    .map(|()| {
+                        let shared = Arc::new(SharedPartition::new(
+                            group,
+                            view,
+                            config,
+                            self.max_entry_bytes,
+                            (peer, members),
+                            self.location(group),
+                        ));
+                        partitions.insert(group, shared.clone());
+                        shared
+                            .view
+                            .subscribe_role_changes(group, &self.role_changes);
+                        PartitionHandle { shared }
+                    }),
+            ));
+        }
+        let timed_out = |group| {
+            (
+                group,
+                Err(Error::Group {
+                    group,
+                    reason: "timed out waiting for the raft worker".to_owned(),
+                }),
+            )
+        };
+        started.extend(views.into_keys().map(timed_out));
+        started
+    }
+
+    fn load(
+        &self,
+        group: GroupId,
+        peer: PeerId,
+        config: TopicConfig,
+    ) -> Result<(Partition, GroupConfig, storage::GroupLog), Error> {
+        let start = self
+            .log_dir
+            .start_state(group)
+            .map_err(|error| self.storage_error(error))?;
+        let machine = match start.state_machine.is_empty() {
+            true => Partition::new(config, self.max_entry_bytes),
+            false => {
+                Partition::from_snapshot_row(config, self.max_entry_bytes, &start.state_machine)
+                    .map_err(|error| {
+                        let reason = error.to_string();
+                        self.corrupt.insert(group, &reason);
+                        Error::Group { group, reason }
+                    })?
+            }
+        };
+        let applied = start.applied;
+        Ok((machine, group_config(group, peer, applied), start.log))
+    }
+
+    /// Deletes replicas in one durable write. If there are several, all of them must be in this
+    /// directory.
+    pub fn delete(&self, groups: &BTreeSet<GroupId>) -> Result<(), Error> {
+        let mut removed = Vec::new();
+        for group in groups.iter().copied() {
+            let partition = self.partitions.write().expect(LOCK).remove(&group);
+            let (sender, receiver) = channel();
+            self.call(group, move |worker| {
+                drop(worker.remove(group));
+                worker.transport().remove_route(group);
+                let _ = sender.send(());
+            });
+            removed.push((group, partition, receiver));
+        }
+        let mut unresponsive = None;
+        for (group, partition, receiver) in removed {
+            if receiver.recv_timeout(WORKER_TIMEOUT).is_err() {
+                unresponsive = Some(group);
+            }
+            if let Some(shared) = partition {
+                shared.view.close();
+            }
+        }
+        if let Some(group) = unresponsive {
+            return Err(Error::Group {
+                group,
+                reason: "timed out waiting for the raft worker".to_owned(),
+            });
+        }
+        let deleted = match groups.first() {
+            Some(group) if groups.len() == 1 => self.log_dir.delete(*group),
+            _ => self.log_dir.delete_all(groups),
+        };
+        deleted.map_err(|error| self.storage_error(error))?;
+        groups.iter().for_each(|group| self.corrupt.remove(*group));
+        Ok(())
+    }
+
+    /// Removes a partition from its worker, if it has no work in progress.
+    pub fn release(&self, group: GroupId) -> Option<ReleasedPartition> {
+        let (sender, receiver) = channel();
+        let cancelled = Arc::new(Mutex::new(false));
+        let is_cancelled = cancelled.clone();
+        self.call(group, move |worker| {
+            // Hold the lock until the send, so that the caller cannot time out and lose the removed
+            // partition.
+            let is_cancelled = is_cancelled.lock().expect(LOCK);
+            let released = (!*is_cancelled)
+                .then(|| worker.remove_idle(group))
+                .flatten();
+            if let Some((log, machine, status)) = released {
+                worker.transport().remove_route(group);
+                let _ = sender.send(ReleasedPartition {
+                    log,
+                    machine,
+                    status,
+                });
+            }
+        });
+        let released = receiver.recv_timeout(WORKER_TIMEOUT);
+        *cancelled.lock().expect(LOCK) = true;
+        released.or_else(|_| receiver.try_recv()).ok()
+    }
+
+    /// Starts running a partition in this directory. `log` and `machine` reflect the state at index
+    /// `applied`.
+    pub fn adopt(
+        &self,
+        shared: &Arc<SharedPartition>,
+        log: storage::GroupLog,
+        machine: Partition,
+        applied: u64,
+    ) -> Result<(), Error> {
+        let group = shared.group;
+        let config = group_config(group, shared.peer, applied);
+        let (sender, receiver) = channel();
+        let members = shared.members();
+        self.call(group, move |worker| {
+            worker.transport().set_route(group, &members);
+            let added = worker.add(&config, log, machine);
+            let _ = sender.send(added.map_err(|error| error.to_string()));
+        });
+        let added = receiver
+            .recv_timeout(WORKER_TIMEOUT)
+            .unwrap_or_else(|_| Err("timed out waiting for the raft worker".to_owned()));
+        let mut partitions = self.partitions.write().expect(LOCK);
+        partitions.insert(group, shared.clone());
+        drop(partitions);
+        // Update the location even if the start failed, because the data is now in this directory.
+        shared.set_location(self.location(group));
+        shared.apply_config();
+        added.map_err(|reason| Error::Group { group, reason })
+    }
+
+    /// Resumes a partition in this directory after an aborted move.
+    pub fn resume(&self, shared: &SharedPartition) {
+        shared.set_location(self.location(shared.group));
+    }
+
+    /// Unregisters a partition that has moved to another directory.
+    pub fn unregister(&self, group: GroupId) {
+        self.partitions.write().expect(LOCK).remove(&group);
+    }
+
+    pub fn find(&self, group: GroupId) -> Option<Arc<SharedPartition>> {
+        self.partitions.read().expect(LOCK).get(&group).cloned()
+    }
+
+    pub fn partitions(&self) -> Vec<Arc<SharedPartition>> {
+        self.partitions
+            .read()
+            .expect(LOCK)
+            .values()
+            .cloned()
+            .collect()
+    }
+
+    /// Asynchronously calls `visitor` with each group's state machine, on its worker's thread.
+    pub fn visit(
+        &self,
+        groups: Vec<GroupId>,
+        visitor: impl FnMut(GroupId, &mut PartitionVisit<'_>) + Clone + Send + 'static,
+    ) {
+        let mut by_worker: Vec<Vec<GroupId>> = vec![Vec::new(); self.workers.len()];
+        for group in groups {
+            by_worker[self.worker_of(group)].push(group);
+        }
+        for (runtime, groups) in self
+            .workers
+            .iter()
+            .zip(by_worker)
+            .filter(|(_, groups)| !groups.is_empty())
+        {
+            let mut visitor = visitor.clone();
+            // If the worker's queue is full, this work is left for a later round.
+            let _ = runtime.handle().call(move |worker| {
+                for group in groups {
+                    let Some(status) = worker
+                        .status(group)
+                        .filter(|s| !matches!(s.role, RaftRole::Offline(_)))
+                    else {
+                        continue;
+                    };
+                    if let Some(machine) = worker.machine_mut(group) {
+                        visitor(
+                            group,
+                            &mut PartitionVisit {
+                                machine,
+                                applied: status.applied,
+                                conf_state: &status.membership,
+                            },
+                        );
+                    }
+                }
+            });
+        }
+    }
+
+    /// See [`super::Engine::wake`]. If a worker's queue is full, its groups are busy and need no
+    /// wakeup.
+    pub fn wake(&self, groups: &[GroupId]) {
+        for runtime in &self.workers {
+            let groups = groups.to_vec();
+            let _ = runtime.handle().call(move |worker| worker.wake(groups));
+        }
+    }
+
+    /// See [`super::Engine::query_leaders`].
+    pub fn query_leaders(
+        &self,
+        groups: &Arc<Vec<(GroupId, bool)>>,
+        report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
+    ) {
+        for runtime in &self.workers {
+            let (groups, mut report) = (groups.clone(), report.clone());
+            let _ = runtime.handle().call(move |worker| {
+                for (group, include_quiesced) in &*groups {
+                    if let Some(status) = worker.leader_status(*group, *include_quiesced) {
+                        report(*group, status);
+                    }
+                }
+            });
+        }
+    }
+
+    /// Calls [`SharedPartition::check_corruption`] on the partition of `group`.
+    pub fn check_corruption(&self, group: GroupId, error: &storage::Error) {
+        if let Some(shared) = self.find(group) {
+            shared.check_corruption(error);
+        }
+    }
+
+    pub fn report_fault(&self, message: &str, error: &storage::Error) {
+        tracing::error!(path = %self.path, %error, "{message}");
+    }
+
+    pub fn storage_error(&self, error: storage::Error) -> Error {
+        Error::Storage {
+            path: self.path.clone(),
+            error,
+        }
+    }
+
+    fn worker_of(&self, group: GroupId) -> usize {
+        (group.0 % self.workers.len() as u64) as usize
+    }
+
+    fn location(&self, group: GroupId) -> ReplicaLocation {
+        ReplicaLocation::new(&self.this, self.log_dir.clone(), self.raft(group))
+    }
+
+    fn raft(&self, group: GroupId) -> RaftHandle {
+        self.workers[self.worker_of(group)].handle()
+    }
+
+    /// Runs `call` on the group's worker. Retries while the queue is full, because starting and
+    /// stopping partitions must not be dropped.
+    pub fn call(&self, group: GroupId, call: impl FnOnce(&mut RaftWorker) + Send + 'static) {
+        let handle = self.raft(group);
+        let call = Mutex::new(Some(call));
+        let call = Arc::new(call);
+        loop {
+            let once = call.clone();
+            let queued = handle.call(move |worker| {
+                if let Some(call) = once.lock().expect(LOCK).take() {
+                    call(worker);
+                }
+            });
+            if queued.is_ok() {
+                return;
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+fn group_config(group: GroupId, peer: PeerId, applied: u64) -> GroupConfig {
+    GroupConfig {
+        group,
+        peer,
+        applied,
+        membership_index: applied,
+        seed: group.0,
+    }
+}
+
+/// Returns a random salt. It differs each time a directory is opened, so that stale bytes in a
+/// recycled file never validate.
+pub(super) fn random_salt() -> u64 {
+    std::collections::hash_map::RandomState::new()
+        .build_hasher()
+        .finish()
+}

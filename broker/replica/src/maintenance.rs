@@ -1,0 +1,549 @@
+//! The maintenance thread of a log directory. It seals records when the shared log exceeds its
+//! budget, runs retention and log compaction, imports runs from other brokers, and expires idle
+//! producers.
+//!
+//! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
+//! each replica drops the records below it after applying the entry.
+
+use super::LOCK;
+use super::catch_up::process_imports;
+use super::log_dir_host::{LogDirHost, random_salt};
+use super::shared::SharedPartition;
+use super::throttle::IoThrottle;
+use crate::compaction;
+use millrace_common::ports::{Ack, GroupId};
+use millrace_metadata as metadata;
+use millrace_partition::cleaner::LastProducerBatch;
+use millrace_partition::{Command, Role, SetLogStart};
+use millrace_storage as storage;
+use millrace_storage::retention::Retention;
+use millrace_storage::seal::{Checkpoint, SealReport, SealScope};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The delay before sealing is retried after a failure. It limits a full disk to one log line per
+/// second.
+const SEAL_RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// A sealing slice starts no new round after it has sealed 1/N of the log budget.
+const SEAL_SLICES_PER_BUDGET: u64 = 4;
+
+/// How long a retention round waits for its proposed log starts to be applied.
+const LOG_START_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Limits for one retention step, which is a single metadata row update: roughly this many bytes
+/// (or the log limit, if larger) from at most `EXPIRE_STEP_GROUPS` partitions.
+const EXPIRE_STEP_BYTES: u64 = 1 << 30;
+const EXPIRE_STEP_GROUPS: usize = 256;
+/// The maximum number of consecutive steps that find every partition busy.
+const MAX_BUSY_EXPIRE_STEPS: usize = 16;
+
+/// The pause between releasing two log segments, since each release takes the log's lock.
+const SEGMENT_RELEASE_PAUSE: Duration = Duration::from_millis(2);
+
+/// How often the log size is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Debug)]
+pub struct MaintenanceOptions {
+    /// `log.initial.task.delay.ms`: the delay before the first retention round, capped at the check
+    /// interval. It keeps the disk from filling on a broker that restarts often.
+    pub initial_delay: Duration,
+    /// `log.retention.check.interval.ms`
+    pub retention_check_interval: Duration,
+    /// `log.cleaner.backoff.ms`: how often compacted topics are checked.
+    pub cleaner_backoff: Duration,
+    /// `log.cleaner.dedupe.buffer.size`
+    pub cleaner_buffer_bytes: usize,
+    /// The bytes that one compaction step rewrites and holds in memory.
+    pub cleaner_step_bytes: u64,
+    /// `producer.id.expiration.check.interval.ms`
+    pub producer_expiry_check_interval: Duration,
+}
+
+impl Default for MaintenanceOptions {
+    fn default() -> Self {
+        MaintenanceOptions {
+            initial_delay: Duration::from_secs(30),
+            retention_check_interval: Duration::from_secs(300),
+            cleaner_backoff: Duration::from_secs(15),
+            cleaner_buffer_bytes: 128 << 20,
+            cleaner_step_bytes: 64 << 20,
+            producer_expiry_check_interval: Duration::from_secs(600),
+        }
+    }
+}
+
+/// On-demand work for the maintenance thread. The sender in a request is signaled when the work is
+/// done.
+pub(super) enum MaintenanceRequest {
+    /// Seals all committed records.
+    SealAll(Sender<()>),
+    /// Tries to seal one run of a group.
+    Seal(GroupId, Sender<()>),
+    /// One round of retention.
+    Retention(Sender<()>),
+    /// One round of log compaction.
+    Compaction(Sender<()>),
+    /// Imports from other brokers are queued.
+    Import,
+    Stop,
+}
+
+pub(super) struct MaintenanceThread {
+    requests: Sender<MaintenanceRequest>,
+    /// Set while a caller is waiting. It disables throttling of the current work.
+    urgent: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl MaintenanceThread {
+    pub fn spawn(
+        host: Arc<LogDirHost>,
+        options: MaintenanceOptions,
+        name: &str,
+    ) -> std::io::Result<MaintenanceThread> {
+        let (requests, receiver) = channel();
+        host.imports.set_waker(requests.clone());
+        let urgent = Arc::new(AtomicBool::new(false));
+        let thread_urgent = urgent.clone();
+        let thread = std::thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || run(&host, &options, &receiver, &thread_urgent))?;
+        Ok(MaintenanceThread {
+            requests,
+            urgent,
+            thread: Some(thread),
+        })
+    }
+
+    /// Returns the request channel, for callers that need their own way of waiting.
+    pub fn requests(&self) -> Sender<MaintenanceRequest> {
+        self.requests.clone()
+    }
+
+    /// Submits a request and waits until it is done.
+    pub fn run_and_wait(&self, request: impl FnOnce(Sender<()>) -> MaintenanceRequest) {
+        let (done, wait) = channel();
+        let request = request(done);
+        if matches!(request, MaintenanceRequest::SealAll(_)) {
+            self.urgent.store(true, Ordering::Relaxed);
+        }
+        if self.requests.send(request).is_ok() {
+            let _ = wait.recv();
+        }
+    }
+}
+
+impl Drop for MaintenanceThread {
+    fn drop(&mut self) {
+        self.urgent.store(true, Ordering::Relaxed);
+        let _ = self.requests.send(MaintenanceRequest::Stop);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn run(
+    host: &LogDirHost,
+    options: &MaintenanceOptions,
+    requests: &Receiver<MaintenanceRequest>,
+    urgent: &AtomicBool,
+) {
+    let start = Instant::now();
+    let mut failed_at: Option<Instant> = None;
+    let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
+    let mut spares_released_at = start;
+    let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
+    let mut wait = POLL_INTERVAL;
+    loop {
+        match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
+            Ok(MaintenanceRequest::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+            Ok(MaintenanceRequest::SealAll(done)) => {
+                if seal_all(host, urgent).is_err() {
+                    failed_at = Some(Instant::now());
+                }
+                urgent.store(false, Ordering::Relaxed);
+                let _ = done.send(());
+            }
+            Ok(MaintenanceRequest::Seal(group, done)) => {
+                if seal(host, vec![group], SealScope::All, urgent).is_err() {
+                    failed_at = Some(Instant::now());
+                }
+                let _ = done.send(());
+            }
+            Ok(MaintenanceRequest::Retention(done)) => {
+                run_retention(host, urgent);
+                let _ = done.send(());
+            }
+            Ok(MaintenanceRequest::Compaction(done)) => {
+                compact(host, options, urgent);
+                let _ = done.send(());
+            }
+            Ok(MaintenanceRequest::Import) | Err(RecvTimeoutError::Timeout) => {}
+        }
+        process_imports(host);
+        if failed_at.is_none_or(|at| at.elapsed() >= SEAL_RETRY_BACKOFF) {
+            match seal_slice(host, urgent) {
+                Ok(SealSlice::Done) => {}
+                Ok(SealSlice::Exhausted) => wait = Duration::ZERO,
+                Err(NoProgress) => failed_at = Some(Instant::now()),
+            }
+        }
+        if !host.log_dir.has_free_space() && due(&mut spares_released_at, SEAL_RETRY_BACKOFF) {
+            // Free the spare segments that the log keeps for reuse.
+            if let Err(error) = release_segments(host) {
+                host.report_fault("cannot release spare log segments", &error);
+            }
+        }
+        if due(&mut retention_at, retention_wait) {
+            // Keep the short initial interval until partitions have started, which may take longer
+            // in a cluster.
+            if !host.partitions().is_empty() {
+                retention_wait = options.retention_check_interval;
+            }
+            run_retention(host, urgent);
+        }
+        if due(&mut cleaner_at, options.cleaner_backoff) {
+            compact(host, options, urgent);
+        }
+        if due(&mut producers_at, options.producer_expiry_check_interval) {
+            let now_ms = now_ms();
+            let ids = host.log_dir.group_ids();
+            host.visit(ids, move |_, visit| {
+                visit.machine.expire_producers(now_ms);
+            });
+        }
+    }
+}
+
+fn due(last: &mut Instant, interval: Duration) -> bool {
+    let due = last.elapsed() >= interval;
+    if due {
+        *last = Instant::now();
+    }
+    due
+}
+
+pub(super) fn now_ms() -> i64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_millis() as i64)
+}
+
+/// Sealing failed (already logged) or freed nothing. It is retried after a backoff.
+struct NoProgress;
+
+/// The reason a sealing slice ended.
+enum SealSlice {
+    Done,
+    /// The slice is used up, but the log may still be over budget. Producers can keep it there
+    /// indefinitely, so sealing must yield to retention before the disk fills.
+    Exhausted,
+}
+
+/// Seals until the log is within its budget or the slice is used up. It also processes queued
+/// imports, so that both are interleaved with the steps of all other maintenance.
+fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoProgress> {
+    let sealed_bytes = || host.log_dir.stats().sealed_bytes;
+    let until = sealed_bytes() + host.log_dir.options().log_budget_bytes / SEAL_SLICES_PER_BUDGET;
+    while sealed_bytes() <= until {
+        process_imports(host);
+        if !host.log_dir.over_budget() {
+            return Ok(SealSlice::Done);
+        }
+        let before = host.log_dir.log_bytes();
+        let ids = host.log_dir.groups_pinning_oldest_segment();
+        let SealCounts { groups, shortened } = seal(host, ids, SealScope::OlderHalf, urgent)?;
+        if groups == 0 {
+            return Ok(SealSlice::Done);
+        }
+        // The oldest segment is pinned by entries that cannot be committed.
+        if shortened == 0 && host.log_dir.log_bytes() >= before {
+            return Err(NoProgress);
+        }
+    }
+    Ok(SealSlice::Exhausted)
+}
+
+/// Seals all committed records, even if a run is smaller than a segment and frees none.
+fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
+    let options = host.log_dir.options();
+    // Any two consecutive runs hold more than `run_bytes`. The rounds are bounded because
+    // concurrent appends could otherwise keep this running forever.
+    let rounds = 1 + 2 * host.log_dir.log_bytes() / options.max_run_bytes.max(1);
+    for _ in 0..rounds {
+        let ids = host.log_dir.group_ids();
+        let before = host.log_dir.log_bytes();
+        let SealCounts { groups, shortened } = seal(host, ids, SealScope::All, urgent)?;
+        if groups == 0 || (shortened == 0 && host.log_dir.log_bytes() >= before) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The result of a sealing round. Both counts are zero if nothing could be sealed.
+struct SealCounts {
+    groups: u64,
+    shortened: u64,
+}
+
+/// Releases unneeded log segments, letting the log thread run after each.
+fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
+    // This fails only if the log has failed, after which nothing can be written.
+    let next = || {
+        let released = host.log_dir.release_oldest_segment();
+        released.inspect_err(|error| host.log_thread.mark_failed(error))
+    };
+    while next()? {
+        std::thread::sleep(SEGMENT_RELEASE_PAUSE);
+    }
+    Ok(())
+}
+
+/// Seals one run of each group.
+fn seal(
+    host: &LogDirHost,
+    ids: Vec<GroupId>,
+    reach: SealScope,
+    urgent: &AtomicBool,
+) -> Result<SealCounts, NoProgress> {
+    let checkpoints = host.checkpoints(ids);
+    let bytes = host.log_dir.max_seal_bytes(checkpoints.len(), reach);
+    let mut throttle = IoThrottle::new(&host.log_dir, urgent, bytes);
+    let sealed = host
+        .log_dir
+        .seal_throttled(&checkpoints, reach, &mut |bytes| {
+            throttle.pause(bytes);
+            host.log_thread
+                .set_write_allowance(Some(throttle.allowance()));
+        });
+    host.log_thread.set_write_allowance(None);
+    match sealed.and_then(|report| release_segments(host).map(|()| report)) {
+        Ok(SealReport {
+            groups,
+            truncated: shortened,
+            runs,
+            bytes,
+            busy,
+            corrupt,
+        }) => {
+            for (group, error) in corrupt {
+                host.check_corruption(group, &error);
+            }
+            tracing::debug!(groups, runs, bytes, busy, "sealed");
+            Ok(SealCounts { groups, shortened })
+        }
+        Err(error) => {
+            host.report_fault("cannot seal records", &error);
+            Err(NoProgress)
+        }
+    }
+}
+
+fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
+    advance_log_starts(host, now_ms());
+    let log_start = |shared: &SharedPartition| shared.view.positions().log_start;
+    let partitions = host.partitions();
+    let expired = partitions
+        .iter()
+        .filter(|p| host.log_dir.has_expired_runs(p.group, log_start(p)));
+    let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
+    for ids in expired.chunks(EXPIRE_STEP_GROUPS) {
+        expire_all(host, ids.to_vec(), urgent);
+    }
+    if let Err(error) = host.log_dir.reset_quarantined_families() {
+        host.report_fault("cannot recreate a packed column family", &error);
+    }
+}
+
+/// Drops expired records in steps, until none remain or the remaining partitions stay busy. The
+/// next round handles those.
+fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
+    // A step must drop at least as much as a sealing slice adds, or retention would never catch up.
+    let step_bytes = EXPIRE_STEP_BYTES.max(host.log_dir.options().log_limit_bytes);
+    let mut busy_steps = 0;
+    while !ids.is_empty() && busy_steps < MAX_BUSY_EXPIRE_STEPS {
+        // Take new checkpoints for each step, because sealing runs in between.
+        let checkpoints = host.checkpoints(ids.clone());
+        match host.log_dir.expire_groups(&checkpoints, step_bytes) {
+            // Every remaining partition has log writes in flight.
+            Ok(0) => {
+                busy_steps += 1;
+                std::thread::sleep(POLL_INTERVAL);
+            }
+            Ok(_) => busy_steps = 0,
+            Err(error) => {
+                host.report_fault("cannot drop expired records", &error);
+                return;
+            }
+        }
+        // Errors are logged by the callee, and the main loop retries after this round.
+        let _ = seal_slice(host, urgent);
+        let expired = |checkpoint: &Checkpoint| {
+            host.log_dir
+                .has_expired_runs(checkpoint.group, checkpoint.log_start())
+        };
+        let left = checkpoints.iter().filter(|checkpoint| expired(checkpoint));
+        ids = left.map(|checkpoint| checkpoint.group).collect();
+        // Rotate, so that a partition that stays busy does not block the others.
+        let next = 1.min(ids.len());
+        ids.rotate_left(next);
+    }
+}
+
+/// Proposes new log start offsets according to retention, and waits until they are applied or the
+/// timeout expires.
+fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
+    let (applied_tx, applied_rx) = channel();
+    for shared in host.partitions() {
+        let config = shared.config.read().expect(LOCK).clone();
+        let positions = shared.view.positions();
+        if positions.role != Role::Leader || !config.cleanup_policy.is_delete() {
+            continue;
+        }
+        let retention = Retention {
+            max_age_ms: config.retention_ms,
+            max_bytes: config.retention_bytes,
+        };
+        let group = shared.group;
+        let (start, end) = (positions.log_start, positions.high_watermark);
+        if let Ok(Some(offset)) = host
+            .log_dir
+            .retention_start_offset(group, retention, now_ms, start, end)
+        {
+            tracing::info!(%group, %offset, "advancing log start for retention");
+            let command = Command::SetLogStart(SetLogStart {
+                offset: Some(offset),
+            });
+            let applied_tx = applied_tx.clone();
+            shared.command(command, Ack::Committed { voters: 1 }, move |result| {
+                if let Err(error) = result {
+                    tracing::debug!(%group, %error, "cannot advance log start");
+                }
+                let _ = applied_tx.send(());
+            });
+        }
+    }
+    drop(applied_tx);
+    let deadline = Instant::now() + LOG_START_TIMEOUT;
+    // Log starts that are applied later are handled in the next round.
+    while applied_rx
+        .recv_timeout(deadline.saturating_duration_since(Instant::now()))
+        .is_ok()
+    {}
+}
+
+fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) {
+    let now_ms = now_ms();
+    let mut sealed_at = Instant::now();
+    for shared in host.partitions() {
+        let config = shared.config.read().expect(LOCK).clone();
+        if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
+            continue;
+        }
+        let mut params = compaction::CompactionParams {
+            now_ms,
+            last_stable: shared.view.positions().last_stable,
+            buffer_bytes: options.cleaner_buffer_bytes,
+            step_bytes: options.cleaner_step_bytes,
+            hash_key: [random_salt(), random_salt()],
+            is_overdue: false,
+        };
+        let due = compaction::seal_due(&host.log_dir, shared.group, &config, &params);
+        let due = due.unwrap_or(compaction::SealDue::No);
+        params.is_overdue = due == compaction::SealDue::Overdue;
+        if due != compaction::SealDue::No {
+            // Ignore errors: a failure is already logged, or the partition was deleted. The runs
+            // that are already sealed can still be compacted.
+            let _ = seal(host, vec![shared.group], SealScope::All, urgent);
+        }
+        // Between steps, keep sealing because the log keeps filling, and check for shutdown so that
+        // it need not wait for a large partition.
+        let mut should_continue = || {
+            // Rate-limit sealing, because there may be thousands of partitions with nothing to
+            // compact.
+            if sealed_at.elapsed() >= POLL_INTERVAL {
+                // Errors are logged by the callee, and the main loop retries after this round.
+                let _ = seal_slice(host, urgent);
+                sealed_at = Instant::now();
+            }
+            !urgent.load(Ordering::Relaxed)
+        };
+        if !should_continue() {
+            return;
+        }
+        let producers = host.last_producer_batches(shared.group);
+        let aborted = |from, to| shared.view.aborted_in(from, to);
+        match compaction::compact(
+            &host.log_dir,
+            shared.group,
+            &config,
+            &params,
+            &producers,
+            &aborted,
+            &mut should_continue,
+        ) {
+            Ok(Some(report)) => {
+                let compaction::CompactionReport {
+                    bytes_before,
+                    bytes_after,
+                    cleaned_to,
+                    is_complete,
+                } = report;
+                tracing::info!(group = %shared.group, bytes_before, bytes_after, %cleaned_to, is_complete, "compacted");
+            }
+            // Nothing to compact, or the partition was deleted during the round.
+            Ok(None) | Err(compaction::Error::Storage(storage::Error::UnknownGroup(_))) => {}
+            Err(error) => {
+                tracing::error!(group = %shared.group, %error, "cannot compact");
+                if let compaction::Error::Storage(error) = &error {
+                    shared.check_corruption(error);
+                }
+            }
+        }
+    }
+}
+
+impl LogDirHost {
+    /// Returns a checkpoint of each group's state machine. Groups whose worker is overloaded are
+    /// left out.
+    pub(super) fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
+        if ids.is_empty() {
+            return Vec::new();
+        }
+        let (sender, receiver) = channel();
+        if let (Some(metadata), true) = (&self.metadata, ids.contains(&metadata::GROUP)) {
+            metadata.checkpoint(sender.clone());
+        }
+        self.visit(ids, move |group, visit| match visit.machine_snapshot() {
+            Ok(machine) => {
+                let conf_state = visit.conf_state.clone();
+                let _ = sender.send(Checkpoint {
+                    group,
+                    applied: visit.applied,
+                    conf_state,
+                    state_machine: machine,
+                });
+            }
+            Err(error) => tracing::error!(%group, %error, "cannot take a checkpoint"),
+        });
+        // The iterator ends when the workers have dropped the closures.
+        receiver.into_iter().collect()
+    }
+
+    /// Returns the last batch of each active producer, which compaction must keep.
+    fn last_producer_batches(&self, group: GroupId) -> HashMap<i64, LastProducerBatch> {
+        let (sender, receiver) = channel();
+        self.visit(vec![group], move |_, visit| {
+            let _ = sender.send(visit.machine.last_producer_batches());
+        });
+        receiver.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,153 @@
+//! State shared by all of this broker's peer connections.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Instant;
+
+use bytes::Bytes;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::hello::{DialTarget, Hello, MAX_BROKER_INFO_BYTES};
+use super::log_dedup::LogDeduplicator;
+use super::peer::{Peer, lock};
+use super::settings::PeerSettings;
+use super::{BrokerId, PeerHandler};
+use millrace_common::log_limiter::LogLimiter;
+
+/// Maximum number of brokers tracked, four times the largest planned cluster. Further brokers are
+/// rejected.
+const MAX_BROKERS: usize = 4096;
+
+pub(super) struct PeerContext {
+    pub(super) settings: PeerSettings,
+    pub(super) handler: Arc<dyn PeerHandler>,
+    pub(super) instance: u128,
+    pub(super) stop: CancellationToken,
+    pub(super) tasks: TaskTracker,
+    peers: RwLock<BTreeMap<BrokerId, Arc<Peer>>>,
+    log_limiter: LogLimiter,
+    /// Deduplicates log lines about failed inbound handshakes.
+    pub(super) logged_errors: LogDeduplicator,
+    serials: AtomicU64,
+    started: Instant,
+}
+
+impl std::fmt::Debug for PeerContext {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerContext")
+            .field("broker", &self.settings.broker)
+            .finish_non_exhaustive()
+    }
+}
+
+impl PeerContext {
+    pub(super) fn new(
+        settings: PeerSettings,
+        handler: Arc<dyn PeerHandler>,
+        stop: CancellationToken,
+        tasks: TaskTracker,
+    ) -> PeerContext {
+        PeerContext {
+            settings,
+            handler,
+            instance: uuid::Uuid::new_v4().as_u128(),
+            stop,
+            tasks,
+            peers: RwLock::default(),
+            log_limiter: LogLimiter::default(),
+            logged_errors: LogDeduplicator::default(),
+            serials: AtomicU64::new(1),
+            started: Instant::now(),
+        }
+    }
+
+    pub(super) fn peer(&self, broker: BrokerId) -> Option<Arc<Peer>> {
+        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        peers.get(&broker).cloned()
+    }
+
+    pub(super) fn peers(&self) -> Vec<Arc<Peer>> {
+        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        peers.values().cloned().collect()
+    }
+
+    /// Returns the state for a broker, creating it if needed. Returns `None` if there are too many
+    /// brokers.
+    pub(super) fn get_or_add_peer(&self, broker: BrokerId) -> Option<Arc<Peer>> {
+        if let Some(peer) = self.peer(broker) {
+            return Some(peer);
+        }
+        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        if peers.len() >= MAX_BROKERS && !peers.contains_key(&broker) {
+            return None;
+        }
+        let new = || Arc::new(Peer::new(broker, &self.settings));
+        Some(peers.entry(broker).or_insert_with(new).clone())
+    }
+
+    /// Returns the hosts at which a broker is known to be reachable.
+    pub(super) fn hosts(&self, broker: BrokerId) -> Vec<String> {
+        let Some(peer) = self.peer(broker) else {
+            return Vec::new();
+        };
+        let dialing = lock(&peer.dialer);
+        let addresses = dialing.iter().flat_map(|it| it.addresses.borrow().clone());
+        addresses.map(|address| address.host).collect()
+    }
+
+    pub(super) fn hello(&self, target: Option<DialTarget>) -> Hello {
+        Hello {
+            cluster_id: self.settings.cluster_id.clone(),
+            broker: self.settings.broker,
+            instance: self.instance,
+            broker_info: self.bounded(
+                self.handler.broker_info(),
+                MAX_BROKER_INFO_BYTES,
+                "description",
+            ),
+            advertised_address: self.settings.advertised_address.clone(),
+            target,
+        }
+    }
+
+    /// Replaces an oversized payload with an empty one, so that the rest of the hello or keepalive
+    /// is still sent.
+    pub(super) fn bounded(&self, bytes: Bytes, limit: usize, what: &str) -> Bytes {
+        if bytes.len() <= limit {
+            return bytes;
+        }
+        let bytes = bytes.len();
+        self.log_limited(|| {
+            tracing::error!(
+                what,
+                bytes,
+                limit,
+                "payload is too large to send to other brokers"
+            )
+        });
+        Bytes::new()
+    }
+
+    /// Writes a log line subject to rate limiting. Used for lines that remote peers can trigger.
+    pub(super) fn log_limited(&self, line: impl FnOnce()) {
+        if let Some(suppressed) = self.log_limiter.try_acquire() {
+            line();
+            if suppressed > 0 {
+                tracing::warn!(suppressed, "suppressed log lines about peer connections");
+            }
+        }
+    }
+
+    pub(super) fn next_serial(&self) -> u64 {
+        self.serials.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Returns the nanoseconds since startup, at least 1.
+    pub(super) fn now(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_nanos())
+            .unwrap_or(u64::MAX)
+            .max(1)
+    }
+}

@@ -1,0 +1,154 @@
+//! Executes a recovery plan on one broker. The plan is recorded first, and each step is idempotent
+//! and durable before the next one starts:
+//!
+//! 1. Record the recovery as started.
+//! 2. Rewrite the replicas that become sole voters.
+//! 3. Delete the replicas that will be rebuilt, and reset the metadata replica if it is one of
+//!    them.
+//! 4. Write a reset metadata replica's new ID to `meta.properties`. Its old ID is fenced, so it
+//!    could not rejoin with that.
+//! 5. Record the recovery as done.
+//!
+//! The broker refuses to start between the first step and the last.
+
+use super::survey::{OfflineLogDirs, for_each_entry};
+use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_metadata::{self as metadata, MetadataStateMachine};
+use millrace_partition::{Partition, TopicConfig};
+use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage, RecoveryStep};
+use millrace_storage::log_dir::{GroupRewrite, GroupStartState};
+use raft::Storage as _;
+use raft::eraftpb::{ConfState, EntryType};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// The entry size limit for the partition state machine. It only affects appends, which recovery
+/// never makes.
+const MAX_ENTRY_BYTES: usize = 1 << 20;
+
+pub fn execute(
+    log_dirs: OfflineLogDirs,
+    mut recovery: Recovery,
+    directory: &Path,
+) -> Result<(), String> {
+    let failed = |error: &dyn std::fmt::Display| error.to_string();
+    recovery.write(directory).map_err(|error| failed(&error))?;
+    let mut rewrites: Vec<Vec<GroupRewrite>> = log_dirs.dirs.iter().map(|_| Vec::new()).collect();
+    for order in &recovery.steps {
+        let group = GroupId(order.group);
+        if let (RecoveryAction::ForceSoleVoter { .. }, Some((index, start))) =
+            (&order.action, log_dirs.find(group))
+        {
+            let rewrite = rewrite(&log_dirs, order, &start);
+            rewrites[index].extend(rewrite.map_err(|error| format!("{}: {error}", order.name))?);
+        }
+    }
+    for ((path, log_dir), rewrites) in log_dirs.dirs.iter().zip(rewrites) {
+        let rewritten = log_dir.rewrite(&rewrites);
+        rewritten.map_err(|error| format!("{}: {error}", path.display()))?;
+    }
+    for order in &recovery.steps {
+        let group = GroupId(order.group);
+        let Some((index, _)) = log_dirs.find(group) else {
+            continue;
+        };
+        let (path, log_dir) = &log_dirs.dirs[index];
+        let result = match order.action {
+            RecoveryAction::ForceSoleVoter { .. } => Ok(()),
+            RecoveryAction::Delete => log_dir.delete(group),
+            RecoveryAction::Rejoin { .. } => log_dir.reset(group),
+        };
+        result.map_err(|error| format!("{}: {}: {error}", path.display(), order.name))?;
+    }
+    for order in &recovery.steps {
+        if let RecoveryAction::Rejoin { metadata_replica } = order.action {
+            let mut meta = log_dirs.meta.clone();
+            meta.metadata_replica = Some(metadata_replica);
+            meta.write(directory).map_err(|error| failed(&error))?;
+        }
+    }
+    recovery.stage = RecoveryStage::Applied;
+    recovery.write(directory).map_err(|error| failed(&error))
+}
+
+/// Builds the rewrite that makes a replica the sole voter. Returns `None` if it has already been
+/// applied.
+fn rewrite(
+    log_dirs: &OfflineLogDirs,
+    order: &RecoveryStep,
+    start: &GroupStartState,
+) -> Result<Option<GroupRewrite>, String> {
+    let RecoveryAction::ForceSoleVoter {
+        peer,
+        term,
+        last_term,
+        last_index,
+        fenced_replicas: fenced,
+        ..
+    } = &order.action
+    else {
+        return Ok(None);
+    };
+    let log = &start.log;
+    // Only this recovery can take a replica to that term, so the step is already done. The broker
+    // may have run since.
+    if log.hard_state().term >= *term {
+        return Ok(None);
+    }
+    let found = (
+        log.term(log.last_index()).unwrap_or_default(),
+        log.last_index(),
+    );
+    if found != (*last_term, *last_index) {
+        return Err(format!(
+            "the log now ends at entry {} of term {}, but ended at entry {last_index} of term {last_term} when the plan was made",
+            found.1, found.0
+        ));
+    }
+    let is_metadata = order.group == metadata::GROUP.0;
+    let state_machine = match is_metadata {
+        true => metadata_snapshot(log_dirs, fenced)?,
+        false => partition_snapshot(start)?,
+    };
+    Ok(Some(GroupRewrite {
+        group: GroupId(order.group),
+        term: *term,
+        applied: *last_index,
+        conf_state: single_voter(*peer),
+        state_machine,
+        discard_entries: is_metadata,
+    }))
+}
+
+fn single_voter(peer: PeerId) -> ConfState {
+    ConfState {
+        voters: vec![peer],
+        ..ConfState::default()
+    }
+}
+
+fn metadata_snapshot(
+    log_dirs: &OfflineLogDirs,
+    fenced: &BTreeSet<PeerId>,
+) -> Result<bytes::Bytes, String> {
+    let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
+    let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;
+    state_machine.amend(|image| image.fenced_replicas.extend(fenced));
+    state_machine.snapshot().map_err(|fault| fault.to_string())
+}
+
+fn partition_snapshot(start: &GroupStartState) -> Result<bytes::Bytes, String> {
+    let config = TopicConfig::default();
+    let mut state_machine = match start.state_machine.is_empty() {
+        true => Partition::new(config, MAX_ENTRY_BYTES),
+        false => Partition::from_snapshot_row(config, MAX_ENTRY_BYTES, &start.state_machine)
+            .map_err(|fault| fault.to_string())?,
+    };
+    for_each_entry(start, |entry| match entry.get_entry_type() {
+        EntryType::EntryNormal => state_machine
+            .apply(entry)
+            .map_err(|fault| fault.to_string()),
+        EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => Ok(()),
+    })?;
+    state_machine.snapshot().map_err(|fault| fault.to_string())
+}

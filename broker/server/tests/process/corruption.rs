@@ -1,0 +1,430 @@
+//! Flips bits in the files of a closed engine. Only the smallest unit that can no longer be trusted
+//! must stop, and the error must name the file and cause.
+
+use crate::support::contents;
+use crate::support::corruption;
+use crate::support::wait;
+
+use bytes::Bytes;
+use contents::contents;
+use corruption::{files, find, flip_bit};
+use millrace_common::ids::Offset;
+use millrace_common::ports::{Ack, GroupId};
+use millrace_partition::{Role, TopicConfig};
+use millrace_raft::RaftError;
+use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle, ReadError};
+use millrace_storage::log::LogOptions;
+use millrace_wire::{BatchBuilder, BatchSettings};
+use std::io::Write;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+use tempfile::TempDir;
+use wait::wait_until;
+
+const ACKS_ALL: Ack = Ack::Committed { voters: 1 };
+
+fn options(dirs: &[&Path]) -> EngineOptions {
+    let mut options = EngineOptions::new(dirs.iter().map(|dir| dir.to_path_buf()).collect());
+    options.log_dir.log = LogOptions {
+        segment_bytes: 256 << 10,
+        spare_segments: 1,
+        max_retained_bytes: 0,
+    };
+    options.log_dir.packed_below_bytes = 16 << 10;
+    options.log_dir.min_free_bytes = 1 << 20;
+    // Delay retention, because the records written here have old timestamps.
+    options.maintenance.initial_delay = options.maintenance.retention_check_interval;
+    options
+}
+
+fn open(dirs: &[&Path]) -> Result<Engine, millrace_replica::Error> {
+    Engine::open(&options(dirs), &|_| TopicConfig::default())
+}
+
+fn temp_dir() -> TempDir {
+    log();
+    tempfile::tempdir().expect("create a temp directory")
+}
+
+/// Returns the captured log output of this process. All tests share it, so each filters by its own
+/// directory or group.
+fn log() -> &'static Log {
+    static LOG: OnceLock<Log> = OnceLock::new();
+    LOG.get_or_init(|| {
+        let log = Log::default();
+        let writer = log.clone();
+        tracing_subscriber::fmt()
+            .with_ansi(false)
+            .with_max_level(tracing::Level::WARN)
+            .with_writer(move || writer.clone())
+            .init();
+        log
+    })
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().expect("lock poisoned").write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Log {
+    fn lines_with(&self, needle: &str) -> Vec<String> {
+        let text = self.0.lock().expect("lock poisoned").clone();
+        let text = String::from_utf8(text).expect("valid UTF-8");
+        let lines = text.lines().filter(|line| line.contains(needle));
+        lines.map(str::to_owned).collect()
+    }
+}
+
+fn append(handle: &PartitionHandle, n: usize) -> Result<Offset, AppendError> {
+    let mut builder = BatchBuilder::new(BatchSettings::default());
+    let mut value = format!("{}:{n}:", handle.group()).into_bytes();
+    value.resize(1_000, b'.');
+    builder.push(1_000, None, Some(&value));
+    let batch: Bytes = builder.build().expect("a valid batch");
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    let appended = runtime
+        .expect("a runtime")
+        .block_on(handle.append(batch, 1_000, ACKS_ALL))?;
+    Ok(appended.base_offset)
+}
+
+fn wait_until_ready(handle: &PartitionHandle, records: usize) {
+    wait_until("a leader", || {
+        let positions = handle.positions();
+        positions.role == Role::Leader && positions.high_watermark == Offset(records as i64)
+    });
+}
+
+/// Creates partitions with `records` records each.
+fn create_filled(engine: &Engine, ids: &[u64], records: usize) -> Vec<PartitionHandle> {
+    let new: Vec<_> = ids
+        .iter()
+        .map(|id| (GroupId(*id), TopicConfig::default()))
+        .collect();
+    let handles = engine.create(&new).expect("created");
+    for handle in &handles {
+        wait_until_ready(handle, 0);
+        for n in 0..records {
+            append(handle, n).expect("appended");
+        }
+    }
+    handles
+}
+
+#[track_caller]
+fn check_all_records(handle: &PartitionHandle, records: usize) {
+    wait_until_ready(handle, records);
+    let found = contents(handle);
+    let found = found.unwrap_or_else(|error| panic!("{}: {error}", handle.group()));
+    assert_eq!(found.len(), records);
+    for (n, record) in found.iter().enumerate() {
+        let expected = format!("{}:{n}:", handle.group());
+        assert!(record.offset == n as i64 && record.key.is_none());
+        assert!(record.value.starts_with(expected.as_bytes()));
+    }
+}
+
+/// Opens `corrupt` alone, which must fail with an error containing all of `expected`. Then opens it
+/// together with `healthy`, which must keep working.
+#[track_caller]
+fn check_stays_offline(corrupt: &Path, healthy: &Path, online: u64, expected: &[&str]) {
+    let error = open(&[corrupt])
+        .err()
+        .expect("the corrupt directory fails to open");
+    let text = error.to_string();
+    for expected in expected {
+        assert!(text.contains(expected), "expected {expected} in: {text}");
+    }
+    let engine = open(&[corrupt, healthy]).expect("one directory is left");
+    let handles = engine.partitions();
+    let ids: Vec<u64> = handles.iter().map(|handle| handle.group().0).collect();
+    assert_eq!(ids, [online]);
+    check_all_records(&handles[0], 20);
+    append(&handles[0], 20).expect("the partition accepts appends");
+    let path = corrupt.display().to_string();
+    let reported = log().lines_with(&path);
+    assert_eq!(
+        reported.len(),
+        2,
+        "expected one log line per open: {reported:?}"
+    );
+    assert!(reported[0].contains("directory stays offline"));
+}
+
+/// Creates two log directories, each with one partition of 20 records.
+fn two_directories(ids: [u64; 2]) -> [TempDir; 2] {
+    ids.map(|id| {
+        let dir = temp_dir();
+        create_filled(&open(&[dir.path()]).expect("open"), &[id], 20);
+        dir
+    })
+}
+
+#[test]
+fn log_corruption_takes_its_directory_offline() {
+    let [corrupt, healthy] = two_directories([101, 102]);
+    let (file, at) = find(&corrupt.path().join("log"), "101:3:");
+    flip_bit(&file, at);
+    let name = file
+        .file_name()
+        .and_then(|name| name.to_str())
+        .expect("a name");
+    let expected = [
+        name,
+        "is corrupt at position",
+        corrupt.path().to_str().expect("valid UTF-8"),
+    ];
+    check_stays_offline(corrupt.path(), healthy.path(), 102, &expected);
+}
+
+#[test]
+fn manifest_corruption_takes_its_directory_offline() {
+    for (n, file) in ["MANIFEST", "CURRENT"].into_iter().enumerate() {
+        let ids = [201 + 2 * n as u64, 202 + 2 * n as u64];
+        let [corrupt, healthy] = two_directories(ids);
+        let families = corrupt.path().join("families");
+        let path = files(&families, |name| name.starts_with(file)).pop();
+        flip_bit(&path.expect("the file exists"), 9);
+        let expected = [
+            "column families",
+            corrupt.path().to_str().expect("valid UTF-8"),
+        ];
+        check_stays_offline(corrupt.path(), healthy.path(), ids[1], &expected);
+    }
+}
+
+#[test]
+fn sealed_run_corruption_takes_only_its_partition_offline() {
+    // These IDs are equal modulo 16 and modulo 2, so all groups share one record and one packed
+    // column family.
+    let (big, small, neighbors) = (316, 332, [348, 364]);
+    let dir = temp_dir();
+    {
+        let engine = open(&[dir.path()]).expect("open");
+        create_filled(&engine, &[big, neighbors[0]], 100);
+        create_filled(&engine, &[small, neighbors[1]], 10);
+        engine.seal_all();
+    }
+    let families = dir.path().join("families");
+    let mut written = [100, 10];
+    for (id, records) in [(big, 100), (small, 10)] {
+        let (file, at) = find(&families, &format!("{id}:4:"));
+        flip_bit(&file, at);
+        let engine = open(&[dir.path()]).expect("the directory opens");
+        let handle = engine
+            .partition(GroupId(id))
+            .expect("the corruption is not detected yet");
+        wait_until_ready(&handle, records);
+        append(&handle, records).expect("the corruption is not detected yet");
+        let error = contents(&handle).expect_err("the range is corrupt");
+        let name = file
+            .file_name()
+            .and_then(|name| name.to_str())
+            .expect("a name");
+        assert!(matches!(error, ReadError::Storage(_)), "{error}");
+        assert!(
+            error.to_string().contains(name),
+            "expected {name} in: {error}"
+        );
+        assert_eq!(
+            handle.fault().map(ToString::to_string),
+            Some(error.to_string())
+        );
+        wait_until("the replica to go offline", || {
+            handle.positions().role == Role::Leaderless
+        });
+        let rejected = append(&handle, 0).expect_err("the replica is offline");
+        assert!(
+            matches!(&rejected, AppendError::Failed(RaftError::Faulty(reason)) if reason.contains(name)),
+            "{rejected}"
+        );
+        contents(&handle).expect_err("the range is still corrupt");
+        let reported = log().lines_with(&format!("group={id} "));
+        assert_eq!(reported.len(), 1, "{reported:?}");
+        for (neighbor, written) in neighbors.iter().zip(&mut written) {
+            let handle = engine
+                .partition(GroupId(*neighbor))
+                .expect("the partition exists");
+            wait_until_ready(&handle, *written);
+            // Small partitions share blocks, so they are corrupted together. The block size bounds
+            // the loss.
+            if (id, *neighbor) != (small, neighbors[1]) {
+                check_all_records(&handle, *written);
+            }
+            append(&handle, *written).expect("the partition accepts appends");
+            *written += 1;
+        }
+        // Undo the flip, and check that the corruption did not spread.
+        drop((handle, engine));
+        flip_bit(&file, at);
+        let engine = open(&[dir.path()]).expect("the directory opens");
+        check_all_records(
+            &engine.partition(GroupId(id)).expect("the partition exists"),
+            records + 1,
+        );
+    }
+}
+
+/// Appends to each partition and seals everything, which adds one file to each packed column
+/// family.
+fn seal_more(engine: &Engine, ids: &[u64], written: &mut usize) {
+    for id in ids {
+        let handle = engine
+            .partition(GroupId(*id))
+            .expect("the partition exists");
+        wait_until_ready(&handle, *written);
+        for n in *written..*written + 12 {
+            append(&handle, n).expect("appended");
+        }
+    }
+    *written += 12;
+    engine.seal_all();
+}
+
+#[test]
+fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
+    // The file's first block holds the corrupt partition's records and some of the next
+    // partition's.
+    let (corrupt, adjacent) = (500, 502);
+    let neighbors = [501, 503, 504, 506];
+    let dir = temp_dir();
+    let mut written = 0;
+    {
+        let engine = open(&[dir.path()]).expect("open");
+        let ids = [corrupt, adjacent].into_iter().chain(neighbors);
+        let ids: Vec<u64> = ids.collect();
+        create_filled(&engine, &ids, 0);
+        seal_more(&engine, &ids, &mut written);
+    }
+    let packed = dir.path().join("families").join("packed-00");
+    let (file, at) = find(&packed, &format!("{corrupt}:1:"));
+    flip_bit(&file, at);
+    let name = file.file_name().and_then(|name| name.to_str());
+    let name = name.expect("a name");
+    let stopped = || {
+        let lines = log().lines_with("packed column family stopped");
+        let here = |line: &String| line.contains(&packed.display().to_string());
+        lines.into_iter().filter(here).collect::<Vec<_>>()
+    };
+    let check_neighbors = |engine: &Engine, written| {
+        for id in neighbors {
+            check_all_records(
+                &engine.partition(GroupId(id)).expect("the partition exists"),
+                written,
+            );
+        }
+    };
+    {
+        let engine = open(&[dir.path()]).expect("the directory opens");
+        // Each seal adds a file, until RocksDB compacts them.
+        wait_until("compaction to find the corruption", || {
+            seal_more(&engine, &neighbors, &mut written);
+            !stopped().is_empty()
+        });
+        assert_eq!(stopped().len(), 1);
+        assert!(stopped()[0].contains(name), "{:?}", stopped());
+        for _ in 0..6 {
+            seal_more(&engine, &neighbors, &mut written);
+        }
+        check_neighbors(&engine, written);
+    }
+    for _ in 0..2 {
+        let engine = open(&[dir.path()]).expect("the directory opens");
+        for _ in 0..6 {
+            seal_more(&engine, &neighbors, &mut written);
+        }
+        check_neighbors(&engine, written);
+        let handle = engine
+            .partition(GroupId(corrupt))
+            .expect("the partition exists");
+        let error = contents(&handle).expect_err("the partition is corrupt");
+        assert!(error.to_string().contains(name), "{error}");
+    }
+    // Delete the affected partitions, so that the corrupt data is no longer needed.
+    let engine = open(&[dir.path()]).expect("the directory opens");
+    for id in [corrupt, adjacent] {
+        engine
+            .delete(GroupId(id))
+            .expect("the partition can be deleted");
+    }
+    seal_more(&engine, &neighbors, &mut written);
+    check_neighbors(&engine, written);
+    drop(engine);
+    let engine = open(&[dir.path()]).expect("the directory opens");
+    assert_eq!(engine.partitions().len(), neighbors.len());
+    check_neighbors(&engine, written);
+}
+
+#[test]
+fn torn_tail_is_truncated_with_one_warning() {
+    let dir = temp_dir();
+    let log_dir = dir.path().join("log");
+    let segment = || {
+        files(&log_dir, |name| name.ends_with(".log"))
+            .pop()
+            .expect("a segment")
+    };
+    let before = {
+        let engine = open(&[dir.path()]).expect("open");
+        let handle = create_filled(&engine, &[401], 20).remove(0);
+        let before = std::fs::read(segment()).expect("a segment");
+        // This append represents the write in progress during a power failure.
+        append(&handle, 20).expect("appended");
+        before
+    };
+    let after = std::fs::read(segment()).expect("a segment");
+    let is_new = |at: &usize| before[*at] != after[*at];
+    let first = (0..after.len()).find(is_new).expect("a block was written");
+    let last = (0..after.len()).rfind(is_new).expect("a block was written");
+    let mut torn = after.clone();
+    torn[first + (last - first) / 2..].fill(0);
+    std::fs::write(segment(), &torn).expect("written");
+    let name = segment();
+    let name = name
+        .file_name()
+        .and_then(|name| name.to_str())
+        .expect("a name");
+    let warnings = || {
+        log()
+            .lines_with("torn tail")
+            .into_iter()
+            .filter(|line| line.contains(name))
+            .count()
+    };
+    {
+        let engine = open(&[dir.path()]).expect("a torn tail is not corruption");
+        assert_eq!(warnings(), 1);
+        let handle = engine
+            .partition(GroupId(401))
+            .expect("the partition exists");
+        check_all_records(&handle, 20);
+        append(&handle, 20).expect("appended");
+    }
+    // Garbage after the last block, or a file shorter than its preallocated size, loses nothing and
+    // causes no warning.
+    for garbage in [vec![0x5a; 3_000], Vec::new()] {
+        let mut bytes = std::fs::read(segment()).expect("a segment");
+        let end = bytes.iter().rposition(|byte| *byte != 0).expect("a block") + 1;
+        // The last byte of a Kafka record is 0, its header count, so keep one more byte.
+        bytes.truncate((end + 1).next_multiple_of(8));
+        bytes.extend(&garbage);
+        std::fs::write(segment(), bytes).expect("written");
+        let engine = open(&[dir.path()]).expect("a torn tail is not corruption");
+        check_all_records(
+            &engine
+                .partition(GroupId(401))
+                .expect("the partition exists"),
+            21,
+        );
+    }
+    assert_eq!(warnings(), 1);
+}

@@ -1,0 +1,106 @@
+//! Snapshot transfer: the records that a snapshot covers are copied to the follower before the
+//! snapshot message is delivered.
+
+use crate::network::InFlightMessage;
+use crate::oracle::{CheckResult, violation};
+use crate::world::World;
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_storage::Error;
+use millrace_storage::import::ImportBatch;
+use millrace_storage::log_dir::LogDir;
+
+impl World {
+    /// Copies the records that a snapshot covers to its recipient. Returns false if that was not
+    /// possible.
+    pub fn transfer_snapshot_records(&mut self, in_flight: &InFlightMessage) -> CheckResult<bool> {
+        let (from, to, group) = (in_flight.from, in_flight.to, in_flight.group);
+        let sender_is_alive = self.brokers[from].is_up()
+            && self.brokers[from].local_replicas.get(&group) == Some(&in_flight.message.from);
+        let snapshot = in_flight.message.get_snapshot();
+        let Some(header) = SnapshotHeader::decode(&snapshot.data) else {
+            return violation("a snapshot has no header");
+        };
+        if !sender_is_alive {
+            return Ok(false);
+        }
+        self.trace_event(format!(
+            "group {group}: snapshot {} ({header:?}) from broker {from} to {to}",
+            snapshot.get_metadata().index
+        ));
+        let source = self.brokers[from].running().log_dir.clone();
+        let target = self.brokers[to].running().log_dir.clone();
+        let covered = match target.import_start_offset(group, &header) {
+            Ok(Some(covered)) => covered,
+            Ok(None) => return Ok(true),
+            Err(error) => {
+                return self
+                    .handle_error(to, "look up sealed runs", &error)
+                    .map(|()| false);
+            }
+        };
+        let imports = match collect_imports(&source, group, covered, header.next_offset) {
+            Ok(Some(imports)) => imports,
+            // The log start offset has advanced since the snapshot was taken. The next snapshot
+            // will reflect that.
+            Ok(None) => return Ok(false),
+            Err(error) => {
+                return self
+                    .handle_error(from, "read sealed runs", &error)
+                    .map(|()| false);
+            }
+        };
+        for import in imports {
+            if let Err(error) = target.import_run(group, import) {
+                return self.handle_error(to, "import", &error).map(|()| false);
+            }
+        }
+        match target.import_start_offset(group, &header) {
+            Ok(None) => Ok(true),
+            other => violation(format!(
+                "group {group}: records are still missing after the import: {other:?}"
+            )),
+        }
+    }
+}
+
+/// Collects the leader's sealed runs and log tail from `from` to at least `upto`. Returns `None` if
+/// part of that range has been deleted.
+fn collect_imports(
+    log_dir: &LogDir,
+    group: GroupId,
+    from: Offset,
+    upto: Offset,
+) -> Result<Option<Vec<ImportBatch>>, Error> {
+    let mut covered = from;
+    let mut imports = Vec::new();
+    let (runs, _) = log_dir.sealed_runs(group)?;
+    for run in runs.iter().filter(|run| run.next_offset > from) {
+        if run.base_offset > covered {
+            return Ok(None);
+        }
+        let mut entries = Vec::new();
+        log_dir.scan_run(group, run, &mut |base, data| {
+            entries.push((base, bytes::Bytes::copy_from_slice(data)));
+            true
+        })?;
+        covered = run.next_offset;
+        imports.push(ImportBatch {
+            base_offset: run.base_offset,
+            next_offset: run.next_offset,
+            entries,
+        });
+    }
+    let tail_start = log_dir.start_state(group)?.log.tail_start();
+    if covered < upto {
+        if covered < tail_start {
+            return Ok(None);
+        }
+        match log_dir.export(group, covered, upto, u64::MAX)? {
+            Some(import) => imports.push(import),
+            None => return Ok(None),
+        }
+    }
+    Ok(Some(imports))
+}

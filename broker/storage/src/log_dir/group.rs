@@ -1,0 +1,120 @@
+//! The storage state of one raft group in a log directory.
+
+use super::LOCK_POISONED;
+use crate::column_families::ColumnFamily;
+use crate::group_log::GroupLog;
+use crate::log::{Position, Record, RecordLocation};
+use crate::rows::{GroupRow, SealedRun};
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{BOOTSTRAP_TERM, PeerId};
+use raft::eraftpb::{ConfState, HardState};
+use std::sync::Mutex;
+
+/// A group's log and its sealed state.
+pub struct GroupStorage {
+    pub(crate) log: GroupLog,
+    pub(crate) sealed: Mutex<SealedState>,
+}
+
+/// The in-memory view of the part of a group that is stored in the column families.
+pub(crate) struct SealedState {
+    /// The group row as last written.
+    pub row: GroupRow,
+    /// The sealed runs, oldest first. They do not overlap.
+    pub runs: Vec<SealedRun>,
+    /// Whether orphaned records have been removed since the directory was opened or an ingest
+    /// failed.
+    pub swept: bool,
+    /// Column families that could not be checked for orphans because of corruption. No records of
+    /// this group may be added to them.
+    pub excluded: Vec<ColumnFamily>,
+    /// Set when the group is deleted. Nothing more may be written.
+    pub deleted: bool,
+    /// Set while another directory takes the group over. Its rows and runs must not change.
+    pub frozen: bool,
+}
+
+/// The state from which a group starts after [`LogDir::open`] or [`LogDir::create`].
+pub struct GroupStartState {
+    pub log: GroupLog,
+    pub applied: u64,
+    /// The serialized state machine as of `applied`. Empty for a new group.
+    pub state_machine: Bytes,
+}
+
+impl SealedState {
+    /// Returns the offset after the last run. Imported runs can extend past the start of the log.
+    pub(crate) fn sealed_end_offset(&self) -> Offset {
+        self.runs.last().map_or(Offset(0), |run| run.next_offset)
+    }
+}
+
+impl GroupStorage {
+    /// Even a new group starts unswept. A deleted group may have had the same ID, and a crash can
+    /// restore its dropped records.
+    pub(crate) fn new(log: GroupLog, row: GroupRow, runs: Vec<SealedRun>) -> GroupStorage {
+        GroupStorage {
+            log,
+            sealed: Mutex::new(SealedState {
+                row,
+                runs,
+                swept: false,
+                excluded: Vec::new(),
+                deleted: false,
+                frozen: false,
+            }),
+        }
+    }
+
+    /// Returns the oldest position in the shared log that this group still needs.
+    pub(crate) fn oldest_needed(&self) -> Option<Position> {
+        self.log
+            .oldest_needed(&self.sealed.lock().expect(LOCK_POISONED).row)
+    }
+
+    pub(super) fn replay(&self, location: RecordLocation, record: Record) -> Result<(), String> {
+        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        match record {
+            Record::Entry { entry, .. } if location.position >= sealed.row.entries_from => {
+                self.log.replay_entry(entry, location)
+            }
+            Record::HardState { state, .. } if location.position >= sealed.row.hard_state_from => {
+                self.log.replay_hard_state(state, location.position);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the row of a new group. With `voters`, the group starts after an entry that no replica
+/// stores, so a replica that joins later needs a snapshot, which also carries the membership.
+/// Without voters, the group starts empty.
+pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
+    let (start, term) = match voters {
+        [] => (0, 0),
+        _ => (1, BOOTSTRAP_TERM),
+    };
+    GroupRow {
+        hard_state: HardState {
+            term,
+            vote: 0,
+            commit: start,
+            ..HardState::default()
+        },
+        hard_state_from: position,
+        truncated_index: start,
+        truncated_term: term,
+        next_offset: Offset(0),
+        entries_from: position,
+        conf_state: ConfState {
+            voters: voters.to_vec(),
+            ..ConfState::default()
+        },
+        generation: 0,
+        cleaned_to: Offset(0),
+        applied: start,
+        state_machine: Bytes::new(),
+    }
+}

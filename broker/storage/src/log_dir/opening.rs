@@ -1,0 +1,130 @@
+//! Loading a log directory: checks the format version, finishes interrupted deletions, and reads
+//! the metadata rows.
+
+use crate::column_families::{ColumnFamilies, ColumnFamily};
+use crate::error::Error;
+use crate::keys;
+use crate::rows::{GroupRow, SealedRun};
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use std::collections::BTreeMap;
+
+/// The format version of the log directory as a whole.
+const FORMAT_VERSION: u8 = 2;
+
+pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
+    match column_families.get(ColumnFamily::Rows, keys::FORMAT_VERSION_KEY)? {
+        Some(version) if version[..] == [FORMAT_VERSION] => Ok(()),
+        Some(version) => Err(Error::Version {
+            found: version.first().copied().unwrap_or(0),
+            supported: FORMAT_VERSION,
+        }),
+        None => {
+            column_families.put(&[(
+                keys::FORMAT_VERSION_KEY.to_vec(),
+                Some(vec![FORMAT_VERSION]),
+            )])?;
+            Ok(column_families.flush()?)
+        }
+    }
+}
+
+pub(super) fn finish_deletions(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
+    let (from, to) = keys::all_deleting();
+    let mut unfinished = Vec::new();
+    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
+        unfinished.extend(keys::parse_group(key));
+        true
+    })?;
+    for group in unfinished {
+        // A failure is harmless, because the deletion marker remains.
+        if let Err(error) = finish_deletion(column_families, group) {
+            tracing::error!(%group, %error, "cannot remove the remaining data of a deleted replica; will retry at the next start");
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn finish_deletion(
+    column_families: &dyn ColumnFamilies,
+    group: GroupId,
+) -> Result<(), Error> {
+    let from = keys::record(group, 0, Offset(0));
+    let to = keys::record(GroupId(group.0 + 1), 0, Offset(0));
+    for family in keys::column_families(group) {
+        column_families.drop_range(family, &from, &to)?;
+    }
+    column_families.put(&[(keys::deleting(group), None)])?;
+    Ok(())
+}
+
+pub(super) fn read_rows(
+    column_families: &dyn ColumnFamilies,
+    corrupt: &mut BTreeMap<GroupId, Error>,
+) -> Result<BTreeMap<GroupId, GroupRow>, Error> {
+    let mut rows = BTreeMap::new();
+    let (from, to) = keys::groups();
+    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
+        let Some(id) = keys::parse_group(key) else {
+            return true;
+        };
+        match GroupRow::decode(value) {
+            Ok(row) => {
+                rows.insert(id, row);
+            }
+            Err(error) => {
+                corrupt.insert(
+                    id,
+                    Error::Row {
+                        key: key.to_vec(),
+                        error,
+                    },
+                );
+            }
+        }
+        true
+    })?;
+    Ok(rows)
+}
+
+/// Reads the sealed runs of each group, oldest first.
+pub(super) fn read_runs(
+    column_families: &dyn ColumnFamilies,
+    rows: &BTreeMap<GroupId, GroupRow>,
+    corrupt: &mut BTreeMap<GroupId, Error>,
+) -> Result<BTreeMap<GroupId, Vec<SealedRun>>, Error> {
+    let mut runs: BTreeMap<GroupId, Vec<SealedRun>> = BTreeMap::new();
+    let (from, to) = keys::runs();
+    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
+        let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| rows.contains_key(id)) else {
+            return true;
+        };
+        match SealedRun::decode(value) {
+            Ok(run) => runs.entry(id).or_default().push(run),
+            Err(error) => {
+                corrupt.insert(
+                    id,
+                    Error::Row {
+                        key: key.to_vec(),
+                        error,
+                    },
+                );
+            }
+        }
+        true
+    })?;
+    for (id, runs) in &mut runs {
+        runs.sort_by_key(|run| run.base_offset);
+        if let Some(pair) = runs
+            .windows(2)
+            .find(|pair| pair[0].next_offset > pair[1].base_offset)
+        {
+            let reason = format!(
+                "runs overlap: the run at offset {} ends at {}, but the next one starts at {}",
+                pair[0].base_offset, pair[0].next_offset, pair[1].base_offset
+            );
+            corrupt.insert(*id, Error::Group { group: *id, reason });
+        }
+    }
+    Ok(runs)
+}

@@ -1,0 +1,124 @@
+//! Offline changes to a group that bypass raft, for recovery tools. They are needed after a
+//! majority of replicas is lost. No broker may be running on the directory.
+
+use super::group::initial_row;
+use super::{LOCK_POISONED, LogDir};
+use crate::error::Error;
+use crate::keys;
+use crate::rows::GroupRow;
+use bytes::Bytes;
+use millrace_common::ports::GroupId;
+use raft::Storage as _;
+use raft::eraftpb::{ConfState, HardState};
+
+/// A forced reconfiguration: the group's whole log becomes committed, with a later term and a new
+/// membership.
+pub struct GroupRewrite {
+    pub group: GroupId,
+    pub term: u64,
+    /// The index of the last log entry. `state_machine` is the state as of this index.
+    pub applied: u64,
+    pub conf_state: ConfState,
+    pub state_machine: Bytes,
+    /// Discards the log entries, because applying them would not produce `state_machine`. Allowed
+    /// only if no entry holds records.
+    pub discard_entries: bool,
+}
+
+impl LogDir {
+    /// Applies all `changes` in one durable update. The in-memory state is not updated, so the
+    /// directory must be reopened afterward.
+    pub fn rewrite(&self, changes: &[GroupRewrite]) -> Result<(), Error> {
+        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let _rows = self.lock_rows()?;
+        let mut rows = Vec::with_capacity(changes.len());
+        for change in changes {
+            let group = self.group(change.group)?;
+            let group_error = |reason: String| Error::Group {
+                group: change.group,
+                reason,
+            };
+            let (last, applied) = (group.log.last_index(), change.applied);
+            if last != applied {
+                let reason = format!(
+                    "its log ends at index {last}, but the new state is as of index {applied}"
+                );
+                return Err(group_error(reason));
+            }
+            let mut row = GroupRow {
+                hard_state: HardState {
+                    term: change.term,
+                    commit: applied,
+                    ..HardState::default()
+                },
+                // Supersede all hard states in the log.
+                hard_state_from: position,
+                conf_state: change.conf_state.clone(),
+                applied,
+                state_machine: change.state_machine.clone(),
+                ..group.sealed.lock().expect(LOCK_POISONED).row.clone()
+            };
+            if change.discard_entries {
+                row.next_offset = group.log.next_offset_at(applied);
+                row.truncated_term = group
+                    .log
+                    .term(applied)
+                    .map_err(|error| group_error(error.to_string()))?;
+                row.truncated_index = applied;
+                row.entries_from = position;
+            }
+            rows.push((keys::group(change.group), Some(row.encode())));
+        }
+        self.column_families.put(&rows)?;
+        Ok(self.column_families.flush()?)
+    }
+
+    /// Durably resets a group to an empty replica that waits for a leader to add it. Fails if the
+    /// group has sealed runs. The directory must be reopened afterward.
+    pub fn reset(&self, id: GroupId) -> Result<(), Error> {
+        let group = self.group(id)?;
+        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let _rows = self.lock_rows()?;
+        if !group.sealed.lock().expect(LOCK_POISONED).runs.is_empty() {
+            return Err(Error::Group {
+                group: id,
+                reason: "cannot be reset because it holds records".to_owned(),
+            });
+        }
+        let row = initial_row(&[], position);
+        self.column_families
+            .put(&[(keys::group(id), Some(row.encode()))])?;
+        Ok(self.column_families.flush()?)
+    }
+
+    /// Durably creates a group with membership `conf_state` and state `state_machine`, whose log
+    /// starts after entry `applied`.
+    pub fn create_at(
+        &self,
+        id: GroupId,
+        (term, applied): (u64, u64),
+        conf_state: ConfState,
+        state_machine: Bytes,
+    ) -> Result<(), Error> {
+        if self.groups.read().expect(LOCK_POISONED).contains_key(&id) || self.is_corrupt(id) {
+            return Err(Error::GroupExists(id));
+        }
+        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let row = GroupRow {
+            hard_state: HardState {
+                term,
+                commit: applied,
+                ..HardState::default()
+            },
+            truncated_index: applied,
+            truncated_term: term,
+            conf_state,
+            applied,
+            state_machine,
+            ..initial_row(&[], position)
+        };
+        self.column_families
+            .put(&[(keys::group(id), Some(row.encode()))])?;
+        Ok(self.column_families.flush()?)
+    }
+}

@@ -1,0 +1,72 @@
+//! Kafka tools that Millrace does not include, and what to use instead.
+
+/// Each tool's name and its alternative.
+const ALTERNATIVES: [(&str, &str); 14] = [
+    ("connect-distributed", CONNECT),
+    ("connect-mirror-maker", CONNECT),
+    ("connect-plugin-path", CONNECT),
+    ("connect-standalone", CONNECT),
+    (
+        "kafka-acls",
+        "ACLs are not supported yet, so any client that can reach a listener has full access",
+    ),
+    (
+        "kafka-delegation-tokens",
+        "delegation tokens need authentication, which is not supported yet",
+    ),
+    (
+        "kafka-console-share-consumer",
+        "share groups are not supported yet; use kafka-console-consumer with --group",
+    ),
+    (
+        "kafka-share-consumer-perf-test",
+        "share groups are not supported yet; use kafka-consumer-perf-test",
+    ),
+    (
+        "kafka-share-groups",
+        "share groups are not supported yet; use kafka-consumer-groups",
+    ),
+    (
+        "kafka-verifiable-share-consumer",
+        "share groups are not supported yet; use kafka-verifiable-consumer",
+    ),
+    (
+        "kafka-streams-groups",
+        "streams groups are not supported yet; Kafka Streams applications use the classic protocol, so kafka-consumer-groups lists them",
+    ),
+    (
+        "kafka-streams-application-reset",
+        "use kafka-consumer-groups --reset-offsets and kafka-topics --delete, or Apache Kafka's own tool, which works with Millrace",
+    ),
+    ("kafka-transactions", "transactions are not supported yet"),
+    (
+        "kafka-replica-verification",
+        "replicas cannot be compared by fetching from followers; each replica verifies the data it reads. Use kafka-topics --describe --under-replicated-partitions, the lag shown by kafka-log-dirs, or kafka-dump-log, which reports corruption in a broker's files",
+    ),
+];
+
+const CONNECT: &str = "Kafka Connect is a separate program; Apache Kafka's version runs unchanged with Millrace as its bootstrap.servers";
+
+/// Returns a message naming the alternative, if `name` is a Kafka tool that is not included.
+pub fn advice(name: &str) -> Option<String> {
+    let (name, alternative) = ALTERNATIVES.iter().find(|(known, _)| *known == name)?;
+    Some(format!("{name} is not included in Millrace: {alternative}"))
+}
+
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ALTERNATIVES.iter().map(|(name, _)| *name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_tool_names_its_alternative() {
+        let advice = advice("connect-standalone").expect("advice");
+        assert!(
+            advice.starts_with("connect-standalone is not included in Millrace: Kafka Connect")
+        );
+        assert_eq!(super::advice("kafka-topics"), None);
+    }
+}

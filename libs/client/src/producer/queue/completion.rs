@@ -1,0 +1,154 @@
+//! Handles a batch's response or timeout: the batch succeeds, is retried or fails.
+
+use super::{PartitionQueue, Payload};
+use crate::Error;
+use crate::producer::BatchAck;
+use bytes::Bytes;
+use millrace_wire::ErrorCode;
+use millrace_wire::batch::HEADER_BYTES;
+use std::time::{Duration, Instant};
+
+/// Limits on how often and for how long a batch is retried.
+#[derive(Clone, Copy, Debug)]
+pub struct RetryLimits {
+    pub retries: u32,
+    pub delivery_timeout: Duration,
+}
+
+/// The effect of completing or expiring batches.
+#[derive(Debug, Default)]
+pub struct Completion {
+    pub freed_bytes: usize,
+    /// If the batch will be retried: the error, and the number of attempts so far.
+    pub retry: Option<(Error, u32)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ErrorAction {
+    Retry,
+    RetryInNewEpoch,
+    Fail,
+}
+
+impl PartitionQueue {
+    /// Applies the result of sending a batch. `encoded` holds the sent bytes, which are kept for a
+    /// retry.
+    pub fn complete(
+        &mut self,
+        key: u64,
+        result: Result<BatchAck, Error>,
+        encoded: Bytes,
+        now: Instant,
+        backoff: &dyn Fn(u32) -> Duration,
+        limits: RetryLimits,
+    ) -> Completion {
+        let Some(index) = self.batches.iter().position(|batch| batch.key == key) else {
+            return Completion::default();
+        };
+        let error = match result {
+            Ok(ack) => {
+                self.sequences.mark_established();
+                return self.remove(index, Ok(ack));
+            }
+            Err(error) => error,
+        };
+        if error.code() == Some(ErrorCode::DuplicateSequenceNumber) {
+            // An earlier attempt wrote the batch, but the broker no longer knows at which offset.
+            let ack = BatchAck {
+                base_offset: -1,
+                log_append_time_ms: None,
+            };
+            self.sequences.mark_established();
+            return self.remove(index, Ok(ack));
+        }
+        let action = self.action_for(index, &error);
+        let batch = &mut self.batches[index];
+        let is_expired = now >= batch.created + limits.delivery_timeout;
+        if action == ErrorAction::Fail || batch.attempts >= limits.retries || is_expired {
+            if batch.sequence.is_some() {
+                self.sequences.request_epoch_bump();
+            }
+            return self.remove(index, Err(error));
+        }
+        if action == ErrorAction::RetryInNewEpoch {
+            self.sequences.request_epoch_bump();
+        }
+        batch.attempts += 1;
+        batch.retry_at = Some(now + backoff(batch.attempts - 1));
+        batch.payload = Some(Payload::Encoded(encoded));
+        Completion {
+            freed_bytes: 0,
+            retry: Some((error, batch.attempts)),
+        }
+    }
+
+    fn action_for(&self, index: usize, error: &Error) -> ErrorAction {
+        let has_sequence = self.batches[index].sequence.is_some();
+        match error.code() {
+            // An earlier batch failed. This batch's sequence will be in order again on retry.
+            Some(ErrorCode::OutOfOrderSequenceNumber)
+                if index > 0 || self.sequences.needs_epoch_bump() =>
+            {
+                ErrorAction::Retry
+            }
+            // The broker has lost the producer's state because all its records were deleted
+            // (KIP-360).
+            Some(ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch)
+                if has_sequence =>
+            {
+                ErrorAction::RetryInNewEpoch
+            }
+            _ if error.is_retriable() => ErrorAction::Retry,
+            _ => ErrorAction::Fail,
+        }
+    }
+
+    fn remove(&mut self, index: usize, result: Result<BatchAck, Error>) -> Completion {
+        let Some(batch) = self.batches.remove(index) else {
+            return Completion::default();
+        };
+        batch.outcome.complete(result);
+        Completion {
+            freed_bytes: batch.size_bytes - HEADER_BYTES,
+            retry: None,
+        }
+    }
+
+    /// Fails queued batches that have exceeded the delivery timeout. In-flight batches are failed
+    /// when their response arrives.
+    pub fn expire(&mut self, now: Instant, limits: RetryLimits) -> Completion {
+        let mut freed_bytes = 0;
+        // Check only the oldest queued batch each time, since there may be thousands.
+        while self.expires_at(limits).is_some_and(|at| now >= at)
+            && let Some(index) = self.batches.iter().position(|batch| !batch.is_in_flight())
+        {
+            if self.batches[index].sequence.is_some() {
+                self.sequences.request_epoch_bump();
+            }
+            let expired = Error::TimedOut {
+                operation: format!(
+                    "delivery of {} record(s) to {}",
+                    self.batches[index].record_count, self.partition
+                ),
+                after: limits.delivery_timeout,
+            };
+            freed_bytes += self.remove(index, Err(expired)).freed_bytes;
+        }
+        Completion {
+            freed_bytes,
+            retry: None,
+        }
+    }
+
+    pub fn fail_all(&mut self, error: &Error) {
+        for batch in self.batches.drain(..) {
+            batch.outcome.complete(Err(error.clone()));
+        }
+    }
+
+    /// Returns when the oldest queued batch expires.
+    pub fn expires_at(&self, limits: RetryLimits) -> Option<Instant> {
+        let waiting = self.batches.iter().find(|batch| !batch.is_in_flight())?;
+        Some(waiting.created + limits.delivery_timeout)
+    }
+}

@@ -1,0 +1,243 @@
+//! In-memory state kept about each cluster between reconciles. Losing it is safe, and only causes
+//! some requests to be repeated.
+
+use crate::kafka_settings::Properties;
+use crate::object_key::ObjectKey;
+use crate::observed::{ClusterSnapshot, ObservedPod};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How often to check that the Secret still exists while brokers are unavailable.
+const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+/// How often to reapply the dynamic settings, which reverts manual changes.
+const CONFIG_RESYNC_INTERVAL: Duration = Duration::from_secs(590);
+
+#[derive(Debug, Default)]
+pub struct StateCache {
+    clusters: Mutex<HashMap<ObjectKey, ClusterState>>,
+}
+
+#[derive(Debug, Default)]
+struct ClusterState {
+    /// UIDs of pods that the operator has deleted. The watch may still show them as running.
+    deleted_pods: HashSet<String>,
+    secret_checked_at: Option<Instant>,
+    applied_config: Option<AppliedConfig>,
+    /// The pod UIDs at the last rack check, and the brokers found to be running without their rack.
+    rack_check: Option<(BTreeSet<String>, BTreeSet<i32>)>,
+    /// Brokers already restarted to pick up their rack. Each is restarted for this at most once.
+    restarted_for_rack: BTreeSet<i32>,
+    topic_inputs: Option<TopicInputs>,
+}
+
+/// The properties of a cluster that affect how its topics are reconciled.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TopicInputs {
+    pub allowed_namespaces: Vec<String>,
+    pub brokers: i32,
+    pub is_reachable: bool,
+}
+
+/// The dynamic settings that were last sent to the brokers.
+#[derive(Debug)]
+struct AppliedConfig {
+    settings: Properties,
+    applied_at: Instant,
+    /// The error, if the brokers rejected the settings.
+    rejection: Option<String>,
+}
+
+impl StateCache {
+    pub fn record_pod_deletion(&self, cluster: &ObjectKey, pod: &ObservedPod) {
+        let mut clusters = self.lock();
+        let state = clusters.entry(cluster.clone()).or_default();
+        state.deleted_pods.insert(pod.uid.clone());
+        let rack_check = state.rack_check.as_ref();
+        if rack_check.is_some_and(|(_, brokers)| brokers.contains(&pod.id)) {
+            state.restarted_for_rack.insert(pod.id);
+        }
+    }
+
+    /// Marks the deleted pods in `snapshot` as terminating, and forgets those that no longer exist.
+    pub fn mark_deleted_pods(&self, cluster: &ObjectKey, snapshot: &mut ClusterSnapshot) {
+        let mut clusters = self.lock();
+        let Some(state) = clusters.get_mut(cluster) else {
+            return;
+        };
+        let existing: HashSet<&str> = snapshot.pods.values().map(|pod| pod.uid.as_str()).collect();
+        state
+            .deleted_pods
+            .retain(|uid| existing.contains(uid.as_str()));
+        for pod in snapshot.pods.values_mut() {
+            if state.deleted_pods.contains(&pod.uid) {
+                pod.is_terminating = true;
+                pod.is_ready = false;
+            }
+        }
+    }
+
+    /// Stores `inputs` and returns whether they have changed, in which case the cluster's topics
+    /// must be reconciled.
+    pub fn update_topic_inputs(&self, cluster: &ObjectKey, inputs: TopicInputs) -> bool {
+        let mut clusters = self.lock();
+        let state = clusters.entry(cluster.clone()).or_default();
+        let before = state.topic_inputs.replace(inputs);
+        before != state.topic_inputs
+    }
+
+    pub fn is_secret_check_due(&self, cluster: &ObjectKey, any_unavailable: bool) -> bool {
+        let clusters = self.lock();
+        let checked_at = clusters
+            .get(cluster)
+            .and_then(|state| state.secret_checked_at);
+        checked_at.is_none_or(|checked_at| {
+            any_unavailable && checked_at.elapsed() >= SECRET_CHECK_INTERVAL
+        })
+    }
+
+    pub fn record_secret_check(&self, cluster: &ObjectKey) {
+        let mut clusters = self.lock();
+        clusters
+            .entry(cluster.clone())
+            .or_default()
+            .secret_checked_at = Some(Instant::now());
+    }
+
+    pub fn is_config_applied(&self, cluster: &ObjectKey, desired: &Properties) -> bool {
+        let clusters = self.lock();
+        let applied = clusters
+            .get(cluster)
+            .and_then(|state| state.applied_config.as_ref());
+        applied.is_some_and(|applied| {
+            applied.settings == *desired && applied.applied_at.elapsed() < CONFIG_RESYNC_INTERVAL
+        })
+    }
+
+    pub fn record_config(
+        &self,
+        cluster: &ObjectKey,
+        settings: Properties,
+        rejection: Option<String>,
+    ) {
+        let mut clusters = self.lock();
+        clusters.entry(cluster.clone()).or_default().applied_config = Some(AppliedConfig {
+            settings,
+            applied_at: Instant::now(),
+            rejection,
+        });
+    }
+
+    /// Returns the brokers that are running without their rack, or `None` if the pods have changed
+    /// since the last check.
+    pub fn brokers_missing_rack(
+        &self,
+        cluster: &ObjectKey,
+        snapshot: &ClusterSnapshot,
+    ) -> Option<BTreeSet<i32>> {
+        let clusters = self.lock();
+        let (pods, brokers) = clusters.get(cluster)?.rack_check.as_ref()?;
+        (*pods == uids(snapshot)).then(|| brokers.clone())
+    }
+
+    pub fn record_rack_check(
+        &self,
+        cluster: &ObjectKey,
+        snapshot: &ClusterSnapshot,
+        mut missing_rack: BTreeSet<i32>,
+    ) {
+        let mut clusters = self.lock();
+        let state = clusters.entry(cluster.clone()).or_default();
+        missing_rack.retain(|broker| !state.restarted_for_rack.contains(broker));
+        state.rack_check = Some((uids(snapshot), missing_rack));
+    }
+
+    /// Returns the error with which the brokers rejected `desired`, if they did.
+    pub fn config_rejection(&self, cluster: &ObjectKey, desired: &Properties) -> Option<String> {
+        let clusters = self.lock();
+        let applied = clusters.get(cluster)?.applied_config.as_ref();
+        applied
+            .filter(|applied| applied.settings == *desired)?
+            .rejection
+            .clone()
+    }
+
+    pub fn forget(&self, cluster: &ObjectKey) {
+        self.lock().remove(cluster);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, ClusterState>> {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn uids(snapshot: &ClusterSnapshot) -> BTreeSet<String> {
+    snapshot.pods.values().map(|pod| pod.uid.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster_key() -> ObjectKey {
+        ObjectKey {
+            namespace: "kafka".to_owned(),
+            name: "events".to_owned(),
+        }
+    }
+
+    #[test]
+    fn broker_without_rack_restarts_at_most_once() {
+        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let pod = |id: i32, uid: &str| ObservedPod {
+            id,
+            uid: uid.to_owned(),
+            ..ObservedPod::default()
+        };
+        let mut snapshot = ClusterSnapshot::default();
+        snapshot
+            .pods
+            .insert("events-broker-0".to_owned(), pod(0, "a"));
+        snapshot
+            .pods
+            .insert("events-broker-1".to_owned(), pod(1, "b"));
+        memory.record_rack_check(&cluster, &snapshot, [0, 1].into());
+        memory.record_pod_deletion(&cluster, &pod(0, "a"));
+        snapshot
+            .pods
+            .insert("events-broker-0".to_owned(), pod(0, "c"));
+        assert_eq!(
+            memory.brokers_missing_rack(&cluster, &snapshot),
+            None,
+            "the pods have changed"
+        );
+        memory.record_rack_check(&cluster, &snapshot, [0, 1].into());
+        assert_eq!(
+            memory.brokers_missing_rack(&cluster, &snapshot),
+            Some([1].into())
+        );
+    }
+
+    #[test]
+    fn deleted_pod_is_terminating_even_if_the_watch_lags() {
+        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let pod = |uid: &str| ObservedPod {
+            uid: uid.to_owned(),
+            is_ready: true,
+            ..ObservedPod::default()
+        };
+        memory.record_pod_deletion(&cluster, &pod("one"));
+        let mut snapshot = ClusterSnapshot::default();
+        snapshot
+            .pods
+            .insert("events-broker-0".to_owned(), pod("one"));
+        memory.mark_deleted_pods(&cluster, &mut snapshot);
+        assert!(snapshot.pods["events-broker-0"].is_terminating);
+        snapshot
+            .pods
+            .insert("events-broker-0".to_owned(), pod("two"));
+        memory.mark_deleted_pods(&cluster, &mut snapshot);
+        assert!(snapshot.pods["events-broker-0"].is_ready);
+    }
+}

@@ -1,0 +1,331 @@
+//! Reconciles one KafkaTopic.
+
+use super::GuardedTopic;
+use super::decide::{self, AvailableBrokers, Decision, TopicAction, TopicState};
+use super::status::{self, TopicOutcome};
+use super::{finalizer, kafka};
+use crate::api::topic::TopicDeletionPolicy;
+use crate::api::{KafkaCluster, KafkaTopic, validation};
+use crate::clients::{ClusterEndpoint, KafkaClients};
+use crate::cluster;
+use crate::controller::{Reconciler, is_stale_write};
+use crate::object_key::ObjectKey;
+use crate::report::StatusReporter;
+use crate::runtime::ControllerRuntime;
+use crate::validation_cache::ValidationCache;
+use jiff::Timestamp;
+use kube::runtime::controller::Action;
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::{Client, ResourceExt as _};
+use millrace_client::wire::ErrorCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The delay before the next step, after the cluster has accepted a change.
+const NEXT_STEP_DELAY: Duration = Duration::from_millis(50);
+/// The requeue interval while waiting for the cluster or for a reassignment.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// The periodic resync interval, after which manual changes in Kafka are reverted.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(120);
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Api(#[from] kube::Error),
+    #[error("Kafka request failed: {0}")]
+    Kafka(#[from] millrace_client::Error),
+}
+
+pub struct TopicReconciler {
+    client: Client,
+    reporter: StatusReporter,
+    clusters: Store<cluster::GuardedCluster>,
+    topics: Store<GuardedTopic>,
+    clients: Arc<KafkaClients>,
+    validation: ValidationCache,
+}
+
+impl TopicReconciler {
+    pub fn new(
+        runtime: &ControllerRuntime,
+        clusters: Store<cluster::GuardedCluster>,
+        topics: Store<GuardedTopic>,
+    ) -> TopicReconciler {
+        TopicReconciler {
+            client: runtime.scope.client.clone(),
+            reporter: runtime.reporter.clone(),
+            clusters,
+            topics,
+            clients: runtime.clients.clone(),
+            validation: ValidationCache::default(),
+        }
+    }
+}
+
+impl Reconciler<KafkaTopic> for TopicReconciler {
+    type Error = Error;
+
+    async fn reconcile(&self, topic: &KafkaTopic) -> Result<Action, Error> {
+        let cluster_key = cluster_of(topic);
+        let cluster = self.cluster(&cluster_key);
+        if topic.metadata.deletion_timestamp.is_some() {
+            return self.finalize(topic, &cluster_key, cluster.as_deref()).await;
+        }
+        self.sync_finalizer(topic).await?;
+        let check = || validation::topic(topic);
+        let generation = topic.metadata.generation;
+        if let Some(message) =
+            self.validation
+                .validation_error(&ObjectKey::of(topic), generation, check)
+        {
+            let reason = "Invalid";
+            let outcome = TopicOutcome::Rejected { reason, message };
+            return self.report(topic, None, &outcome).await;
+        }
+        let endpoint = match self.resolve_endpoint(topic, &cluster_key, cluster.as_deref()) {
+            Ok(endpoint) => endpoint,
+            Err(outcome) => return self.report(topic, None, &outcome).await,
+        };
+        let name = topic.topic_name();
+        let (state, brokers) = kafka::fetch_state(&self.clients, &endpoint, name).await?;
+        let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
+        let available = AvailableBrokers {
+            brokers: &brokers,
+            expected: status.map_or(0, |status| status.replicas),
+        };
+        let Decision { action, rejections } = decide::decide(topic, state.as_ref(), available);
+        let state = state.filter(|_| !matches!(action, TopicAction::SkipAdoption));
+        let outcome = match &action {
+            TopicAction::Idle if rejections.is_empty() => TopicOutcome::Ready,
+            TopicAction::Idle | TopicAction::SkipAdoption => TopicOutcome::Rejected {
+                reason: "Refused",
+                message: rejections.join("; "),
+            },
+            TopicAction::Wait { reason, message } => TopicOutcome::Waiting {
+                reason,
+                message: message.clone(),
+            },
+            action => match kafka::execute(&self.clients, &endpoint, name, action.clone()).await {
+                Ok(()) => {
+                    tracing::info!(topic = %ObjectKey::of(topic), cluster = %cluster_key, ?action, "applied a topic change");
+                    return Ok(Action::requeue(NEXT_STEP_DELAY));
+                }
+                // The topic was just created, and the broker that described it had stale metadata.
+                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                    return Ok(Action::requeue(NEXT_STEP_DELAY));
+                }
+                Err(error) if error.is_retriable() => return Err(error.into()),
+                // The cluster's default replication factor was used, which is not checked
+                // beforehand.
+                Err(error)
+                    if error.code() == Some(ErrorCode::InvalidReplicationFactor)
+                        && available.any_down() =>
+                {
+                    TopicOutcome::Waiting {
+                        reason: "BrokersAway",
+                        message: error.to_string(),
+                    }
+                }
+                Err(error) => TopicOutcome::Rejected {
+                    reason: "RefusedByCluster",
+                    message: error.to_string(),
+                },
+            },
+        };
+        self.report(topic, state.as_ref(), &outcome).await
+    }
+
+    /// Retriable Kafka errors count as transient, because the cluster's own status reports its
+    /// problems.
+    fn is_transient(error: &Error) -> bool {
+        match error {
+            Error::Api(error) => is_stale_write(error),
+            Error::Kafka(error) => error.is_retriable(),
+        }
+    }
+
+    async fn report_failure(&self, topic: &KafkaTopic, error: &Error) {
+        let Error::Kafka(error) = error else {
+            return;
+        };
+        let cluster_key = cluster_of(topic);
+        let message = format!("requests to the brokers of {cluster_key} keep failing: {error}");
+        let reason = "ClusterDoesNotAnswer";
+        let outcome = TopicOutcome::Waiting {
+            reason,
+            message: with_retain_hint(topic, message),
+        };
+        if let Err(error) = self.report(topic, None, &outcome).await {
+            tracing::debug!(topic = %ObjectKey::of(topic), %error, "cannot write the status; will retry");
+        }
+    }
+
+    fn forget(&self, key: &ObjectKey) {
+        self.validation.forget(key);
+    }
+}
+
+impl TopicReconciler {
+    /// Returns the endpoint of the topic's cluster, or the reason why the topic cannot be
+    /// reconciled.
+    fn resolve_endpoint(
+        &self,
+        topic: &KafkaTopic,
+        cluster_key: &ObjectKey,
+        cluster: Option<&KafkaCluster>,
+    ) -> Result<ClusterEndpoint, TopicOutcome> {
+        let waiting = |reason, message| Err(TopicOutcome::Waiting { reason, message });
+        let rejected = |reason, message| Err(TopicOutcome::Rejected { reason, message });
+        let Some(cluster) = cluster else {
+            return waiting(
+                "NoCluster",
+                format!("KafkaCluster {cluster_key} does not exist"),
+            );
+        };
+        let namespace = topic.namespace().unwrap_or_default();
+        if !is_allowed(topic, cluster_key, cluster) {
+            let message = format!(
+                "KafkaCluster {cluster_key} does not allow topics from this namespace; add {namespace} to its spec.allowedNamespaces"
+            );
+            return rejected("NotAllowed", message);
+        }
+        if let Some(other) = self.older_duplicate(topic, cluster_key, cluster) {
+            let message = format!(
+                "topic {} is already managed by the older KafkaTopic {other}; delete one of the two",
+                topic.topic_name()
+            );
+            return rejected("Taken", message);
+        }
+        match ClusterEndpoint::of(cluster) {
+            Some(endpoint) => Ok(endpoint),
+            None => waiting(
+                "ClusterNotReady",
+                format!("no broker of {cluster_key} is ready"),
+            ),
+        }
+    }
+
+    /// Returns an older KafkaTopic for the same topic, considering only allowed namespaces.
+    fn older_duplicate(
+        &self,
+        topic: &KafkaTopic,
+        cluster_key: &ObjectKey,
+        cluster: &KafkaCluster,
+    ) -> Option<ObjectKey> {
+        let age = |other: &KafkaTopic| (other.metadata.creation_timestamp.clone(), other.uid());
+        let is_older_duplicate = |other: &GuardedTopic| {
+            let Ok(other) = &other.0 else {
+                return false;
+            };
+            other.topic_name() == topic.topic_name()
+                && other.uid() != topic.uid()
+                && cluster_of(other) == *cluster_key
+                && is_allowed(other, cluster_key, cluster)
+                && age(other) < age(topic)
+        };
+        let duplicate = self.topics.find(is_older_duplicate)?;
+        Some(ObjectKey::of(duplicate.as_ref()))
+    }
+
+    async fn report(
+        &self,
+        topic: &KafkaTopic,
+        state: Option<&TopicState>,
+        outcome: &TopicOutcome,
+    ) -> Result<Action, Error> {
+        let status = status::build(topic, state, outcome, Timestamp::now());
+        self.reporter
+            .report(topic, topic.status.as_ref(), &status, None)
+            .await?;
+        Ok(Action::requeue(match outcome {
+            TopicOutcome::Waiting { .. } => POLL_INTERVAL,
+            TopicOutcome::Ready | TopicOutcome::Rejected { .. } => RESYNC_INTERVAL,
+        }))
+    }
+
+    /// Ensures that the finalizer is present exactly if `deletionPolicy` is `Delete`.
+    async fn sync_finalizer(&self, topic: &KafkaTopic) -> Result<(), Error> {
+        let needs_finalizer = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
+        if finalizer::is_present(topic) != needs_finalizer {
+            finalizer::set_present(&self.client, topic, needs_finalizer).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the topic if required, and then removes the finalizer. If the cluster no longer
+    /// exists, there is nothing to delete or wait for.
+    async fn finalize(
+        &self,
+        topic: &KafkaTopic,
+        cluster_key: &ObjectKey,
+        cluster: Option<&KafkaCluster>,
+    ) -> Result<Action, Error> {
+        if !finalizer::is_present(topic) {
+            return Ok(Action::await_change());
+        }
+        let should_delete = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
+        let live_cluster = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
+        let id = topic
+            .status
+            .as_ref()
+            .and_then(|status| status.topic_id.as_ref());
+        if let (true, Some(cluster), Some(id)) = (should_delete, live_cluster, id) {
+            match self.resolve_endpoint(topic, cluster_key, Some(cluster)) {
+                Ok(endpoint) => match kafka::delete(&self.clients, &endpoint, id).await {
+                    Ok(()) => {
+                        tracing::info!(topic = %ObjectKey::of(topic), cluster = %cluster_key, id, "deleted the topic");
+                    }
+                    Err(error) if error.is_retriable() => return Err(error.into()),
+                    Err(error) => {
+                        let reason = "RefusedByCluster";
+                        let message = format!("cannot delete the topic: {error}");
+                        let outcome = TopicOutcome::Rejected {
+                            reason,
+                            message: with_retain_hint(topic, message),
+                        };
+                        return self.report(topic, None, &outcome).await;
+                    }
+                },
+                Err(TopicOutcome::Rejected { .. } | TopicOutcome::Ready) => {}
+                Err(TopicOutcome::Waiting { reason, message }) => {
+                    let message = with_retain_hint(topic, message);
+                    let outcome = TopicOutcome::Waiting { reason, message };
+                    return self.report(topic, None, &outcome).await;
+                }
+            }
+        }
+        finalizer::set_present(&self.client, topic, false).await?;
+        Ok(Action::await_change())
+    }
+
+    fn cluster(&self, cluster_key: &ObjectKey) -> Option<Arc<KafkaCluster>> {
+        let name = ObjectRef::new(&cluster_key.name).within(&cluster_key.namespace);
+        let cluster = self.clusters.get(&name)?;
+        cluster.0.as_ref().ok().cloned().map(Arc::new)
+    }
+}
+
+/// If the object is being deleted, appends a hint on how to delete it without its topic.
+fn with_retain_hint(topic: &KafkaTopic, message: String) -> String {
+    match topic.metadata.deletion_timestamp {
+        Some(_) => format!(
+            "{message}; to delete this object and keep its topic, set deletionPolicy: Retain"
+        ),
+        None => message,
+    }
+}
+
+/// Returns whether the cluster allows topics from the KafkaTopic's namespace.
+fn is_allowed(topic: &KafkaTopic, cluster_key: &ObjectKey, cluster: &KafkaCluster) -> bool {
+    let namespace = topic.namespace().unwrap_or_default();
+    namespace == cluster_key.namespace || cluster.spec.allows_namespace(&namespace)
+}
+
+pub fn cluster_of(topic: &KafkaTopic) -> ObjectKey {
+    let cluster = &topic.spec.cluster_ref;
+    let namespace = cluster.namespace.clone().or_else(|| topic.namespace());
+    ObjectKey {
+        namespace: namespace.unwrap_or_default(),
+        name: cluster.name.clone(),
+    }
+}
