@@ -32,20 +32,25 @@ const ALTERNATIVES: [(&str, &str); 14] = [
     ),
     (
         "kafka-streams-groups",
-        "streams groups are not supported yet; Kafka Streams applications use the classic protocol, so kafka-consumer-groups lists them",
+        "streams groups are not supported yet; Kafka Streams applications use the classic \
+         protocol, so kafka-consumer-groups lists them",
     ),
     (
         "kafka-streams-application-reset",
-        "use kafka-consumer-groups --reset-offsets and kafka-topics --delete, or Apache Kafka's own tool, which works with Millrace",
+        "use kafka-consumer-groups --reset-offsets and kafka-topics --delete, or Apache Kafka's \
+         own tool, which works with Millrace",
     ),
     ("kafka-transactions", "transactions are not supported yet"),
     (
         "kafka-replica-verification",
-        "replicas cannot be compared by fetching from followers; each replica verifies the data it reads. Use kafka-topics --describe --under-replicated-partitions, the lag shown by kafka-log-dirs, or kafka-dump-log, which reports corruption in a broker's files",
+        "replicas cannot be compared by fetching from followers; each replica verifies the data it \
+         reads. Use kafka-topics --describe --under-replicated-partitions, the lag shown by \
+         kafka-log-dirs, or kafka-dump-log, which reports corruption in a broker's files",
     ),
 ];
 
-const CONNECT: &str = "Kafka Connect is a separate program; Apache Kafka's version runs unchanged with Millrace as its bootstrap.servers";
+const CONNECT: &str = "Kafka Connect is a separate program; Apache Kafka's version runs unchanged \
+     with Millrace as its bootstrap.servers";
 
 /// Returns a message naming the alternative, if `name` is a Kafka tool that is not included.
 pub fn advice(name: &str) -> Option<String> {

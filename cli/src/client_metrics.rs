@@ -44,7 +44,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "match",
             "key=regex,...",
-            "Limit the subscription to clients that match every pattern. Keys: client_id, client_instance_id, client_software_name, client_software_version, client_source_address, client_source_port.",
+            "Limit the subscription to clients that match every pattern. Keys: client_id, \
+             client_instance_id, client_software_name, client_software_version, \
+             client_source_address, client_source_port.",
         ),
         value(
             "metrics",

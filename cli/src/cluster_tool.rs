@@ -7,7 +7,11 @@ use millrace_client::admin::DescribedBroker;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 
-const USAGE: &str = "usage: kafka-cluster [-h] {cluster-id,unregister,list-endpoints} ...\n\nInspect a cluster and manage its broker registrations.\n\nCommands:\n  cluster-id       Print the cluster ID.\n  unregister       Remove a broker from the cluster metadata.\n  list-endpoints   Print each broker's address, rack and state.\n\nRun a command with --help to see its options.";
+const USAGE: &str = "usage: kafka-cluster [-h] {cluster-id,unregister,list-endpoints} \
+     ...\n\nInspect a cluster and manage its broker registrations.\n\nCommands:\n  \
+     cluster-id       Print the cluster ID.\n  unregister       Remove a broker from the cluster \
+     metadata.\n  list-endpoints   Print each broker's address, rack and state.\n\nRun a command \
+     with --help to see its options.";
 
 const SPEC: ToolSpec = ToolSpec {
     about: "Inspect a cluster and manage its broker registrations.",
@@ -54,7 +58,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         "cluster-id" | "unregister" | "list-endpoints"
     ) {
         return Err(Failure::on_stderr(format!(
-            "{}\nkafka-cluster: unknown command '{command}'; expected cluster-id, unregister or list-endpoints",
+            "{}\nkafka-cluster: unknown command '{command}'; expected cluster-id, unregister or \
+             list-endpoints",
             usage_line()
         )));
     }
@@ -62,7 +67,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let bootstrap = connect::bootstrap(&args)?;
     if bootstrap.is_none() {
         return Err(Failure::on_stderr(format!(
-            "kafka-cluster {command}: missing required option --bootstrap-server (or --bootstrap-controller)"
+            "kafka-cluster {command}: missing required option --bootstrap-server (or \
+             --bootstrap-controller)"
         )));
     }
     let mut properties = connect::properties_file(&args, "config")?;
@@ -162,7 +168,8 @@ mod tests {
         };
         assert_eq!(
             format_endpoints(&[broker]),
-            "ID         HOST      PORT       RACK       STATE      ENDPOINT_TYPE  \n1          127.0.0.1 29092      null       unfenced   broker         \n"
+            "ID         HOST      PORT       RACK       STATE      ENDPOINT_TYPE  \n1          \
+             127.0.0.1 29092      null       unfenced   broker         \n"
         );
         assert_eq!(format_endpoints(&[]), "No endpoints found.\n");
     }

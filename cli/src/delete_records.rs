@@ -18,7 +18,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "offset-json-file",
             "file",
-            "Partitions and their new start offsets; -1 deletes up to the high watermark. Required. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 500}]}",
+            "Partitions and their new start offsets; -1 deletes up to the high watermark. \
+             Required. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \
+             \"partition\": 0, \"offset\": 500}]}",
         ),
         value(
             "command-config",

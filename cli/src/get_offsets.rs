@@ -24,7 +24,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "topic-partitions",
             "regex[:range],...",
-            "Select partitions by topic pattern and optional range: 'orders:1' is one partition, 'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. Replaces --topic and --partitions.",
+            "Select partitions by topic pattern and optional range: 'orders:1' is one partition, \
+             'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. \
+             Replaces --topic and --partitions.",
         ),
         value(
             "topic",
@@ -39,7 +41,10 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "time",
             "time",
-            "Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4), latest-tiered (-5), earliest-pending-upload (-6), or the first one at or after a Unix time in milliseconds. Partitions without such an offset are omitted. (default: latest)",
+            "Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local \
+             (-4), latest-tiered (-5), earliest-pending-upload (-6), or the first one at or after \
+             a Unix time in milliseconds. Partitions without such an offset are omitted. (default: \
+             latest)",
         ),
         value(
             "command-config",
@@ -154,7 +159,8 @@ fn filters_from_args(args: &Args) -> Result<Vec<PartitionFilter>, Failure> {
 fn parse_filter(pattern: &str) -> Result<PartitionFilter, Failure> {
     let invalid = || {
         Failure::on_stderr(format!(
-            "invalid pattern '{pattern}' in --topic-partitions: expected topic, topic:1 or topic:0-3"
+            "invalid pattern '{pattern}' in --topic-partitions: expected topic, topic:1 or \
+             topic:0-3"
         ))
     };
     let (topic, partitions) = pattern.split_once(':').unwrap_or((pattern, ""));
@@ -187,7 +193,9 @@ fn parse_time(text: &str) -> Result<OffsetSpec, Failure> {
         "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
         number => OffsetSpec::Timestamp(number.parse().map_err(|_| {
             Failure::on_stderr(format!(
-                "invalid value '{text}' for --time: expected a Unix time in milliseconds, or latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload"
+                "invalid value '{text}' for --time: expected a Unix time in milliseconds, or \
+                 latest, earliest, max-timestamp, earliest-local, latest-tiered or \
+                 earliest-pending-upload"
             ))
         })?),
     })

@@ -31,7 +31,8 @@ const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "consumer",
-            "Only groups of consumers: those of type consumer, and classic groups whose protocol is consumer or empty.",
+            "Only groups of consumers: those of type consumer, and classic groups whose protocol \
+             is consumer or empty.",
         ),
         flag("share", "Short for --group-type share."),
         flag("streams", "Short for --group-type streams."),

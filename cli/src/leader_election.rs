@@ -29,7 +29,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "path-to-json-file",
             "file",
-            "Hold elections for the partitions in this JSON file. Example:\n{\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}",
+            "Hold elections for the partitions in this JSON file. Example:\n{\"partitions\": \
+             [{\"topic\": \"orders\", \"partition\": 0}]}",
         ),
         value(
             "topic",
@@ -39,12 +40,14 @@ const SPEC: ToolSpec = ToolSpec {
         value("partition", "id", "The partition of --topic."),
         flag(
             "all-topic-partitions",
-            "Hold an election wherever one is needed. Use exactly one of this option, --topic and --path-to-json-file.",
+            "Hold an election wherever one is needed. Use exactly one of this option, --topic and \
+             --path-to-json-file.",
         ),
         value(
             "election-type",
             "type",
-            "'preferred' moves leadership to the first replica; 'unclean' asks for a leader for partitions that have none, even if it is out of sync. Required.",
+            "'preferred' moves leadership to the first replica; 'unclean' asks for a leader for \
+             partitions that have none, even if it is out of sync. Required.",
         ),
     ],
 };

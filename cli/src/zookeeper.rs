@@ -15,7 +15,8 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
     writeln!(
         out,
-        "Millrace does not need ZooKeeper. Run bin/kafka-server-start.sh config/server.properties in another terminal."
+        "Millrace does not need ZooKeeper. Run bin/kafka-server-start.sh config/server.properties \
+         in another terminal."
     )?;
     if args.first().is_some_and(|arg| arg == "-daemon") {
         return Ok(());

@@ -211,7 +211,7 @@ def check_kubectl_features(server):
         "kubectl scale did not change spec.replicas"
     )
     code, output = server.kubectl("scale", "kafkacluster/demo", "--replicas=3")
-    assert code and "brokers cannot be taken away yet" in output, (
+    assert code and "scaling down is not supported yet" in output, (
         f"scaling down was not rejected as expected: {output}"
     )
     assert "log.retention.hours" in server.kubectl_ok("explain", "kafkacluster.spec.config"), (

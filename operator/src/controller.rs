@@ -187,7 +187,12 @@ where
     let kind = K::kind(&());
     match error {
         Error::Reconcile(error) if P::is_transient(error) => {
-            tracing::debug!(%kind, object = %key, %error, "reconcile hit a transient error; retrying");
+            tracing::debug!(
+                %kind,
+                object = %key,
+                %error,
+                "reconcile hit a transient error; retrying"
+            );
         }
         error => {
             tracing::warn!(%kind, object = %key, %error, ?delay, "reconcile failed; retrying");

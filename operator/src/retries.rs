@@ -1,6 +1,7 @@
 //! Per-object exponential backoff for failed reconciles.
 
 use crate::object_key::ObjectKey;
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,6 +9,10 @@ use std::time::Duration;
 const INITIAL_DELAY: Duration = Duration::from_millis(250);
 /// The upper bound on the delay between attempts, before jitter.
 const MAX_DELAY: Duration = Duration::from_secs(60);
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(INITIAL_DELAY)
+    .with_max_delay(MAX_DELAY)
+    .with_max_times(16);
 
 /// Counts each object's consecutive failures.
 #[derive(Debug, Default)]
@@ -40,8 +45,8 @@ impl RetryBackoff {
 
 /// `jitter_seed` keeps objects that failed at the same time from retrying at the same time.
 fn delay(failures: u32, jitter_seed: u32) -> Duration {
-    let doubled = INITIAL_DELAY * 2u32.saturating_pow(failures.saturating_sub(1).min(16));
-    let bounded = doubled.min(MAX_DELAY);
+    let attempt = failures.saturating_sub(1) as usize;
+    let bounded = BACKOFF.build().nth(attempt).unwrap_or(MAX_DELAY);
     bounded + bounded / 32 * (jitter_seed % 8)
 }
 

@@ -31,6 +31,7 @@ async fn add(ctx: &RequestContext, request: &AddRaftVoterRequest) -> Result<(), 
     let cluster = broker.replicas.cluster();
     let deadline = ctx.deadline(request.timeout_ms);
     Ok(cluster
+        .quorum()
         .change_voters(VoterChange::Add(voter), deadline)
         .await?)
 }

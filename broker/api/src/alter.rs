@@ -171,7 +171,8 @@ fn plan_broker(
             })?;
             if id != node_id {
                 return Err(invalid_request(&format!(
-                    "This is broker {node_id}; send config changes for broker {name} to that broker."
+                    "This is broker {node_id}; send config changes for broker {name} to that \
+                     broker."
                 )));
             }
             (ConfigResource::Broker(id), DynamicLevel::Broker)

@@ -157,7 +157,8 @@ fn target_replicas(
     let (before, after) = (partition.original_replicas().len(), target.len());
     if before != after && !may_change_factor {
         let reason = format!(
-            "This assignment would change the replication factor from {before} to {after}, which the request does not allow."
+            "This assignment would change the replication factor from {before} to {after}, which \
+             the request does not allow."
         );
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, reason));
     }

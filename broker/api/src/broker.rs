@@ -153,7 +153,8 @@ impl Broker {
             Some(partition) => Err(ApiError::new(
                 ErrorCode::InvalidReplicaAssignment,
                 format!(
-                    "Every broker assigned to partition {partition} is down; assign at least one running broker."
+                    "Every broker assigned to partition {partition} is down; assign at least one \
+                     running broker."
                 ),
             )),
         }
@@ -175,7 +176,8 @@ impl Broker {
         match self.metadata.image().level(feature) {
             0 => {
                 let reason = format!(
-                    "The consumer group protocol requires feature {feature} at level 1, but it is at level 0."
+                    "The consumer group protocol requires feature {feature} at level 1, but it is \
+                     at level 0."
                 );
                 Err(ApiError::new(ErrorCode::UnsupportedVersion, reason))
             }

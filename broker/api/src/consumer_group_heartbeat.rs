@@ -41,7 +41,8 @@ async fn process(
         .static_config
         .group_coordinator_rebalance_protocols;
     if !protocols.iter().any(|protocol| protocol == "consumer") {
-        let message = "The consumer group protocol is disabled on this broker; add 'consumer' to group.coordinator.rebalance.protocols.";
+        let message = "The consumer group protocol is disabled on this broker; add 'consumer' to \
+             group.coordinator.rebalance.protocols.";
         return Err(GroupRejection::new(ErrorCode::UnsupportedVersion, message));
     }
     ctx.broker
@@ -99,7 +100,8 @@ fn validate(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(),
                 .is_none_or(|owned| !owned.is_empty()) =>
         {
             Err(
-                "A joining member owns no partitions, so it must send an empty TopicPartitions list.",
+                "A joining member owns no partitions, so it must send an empty TopicPartitions \
+                 list.",
             )
         }
         JOIN_EPOCH

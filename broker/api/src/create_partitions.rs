@@ -82,7 +82,8 @@ async fn add(
     let current = known.partitions.len();
     let Ok(total) = u32::try_from(topic.count) else {
         return Err(MetadataRejection::InvalidPartitions(format!(
-            "Topic '{}' currently has {current} partition(s); the new count must be higher, but is {}.",
+            "Topic '{}' currently has {current} partition(s); the new count must be higher, and {} \
+             would not be an increase.",
             known.name, topic.count
         ))
         .into());

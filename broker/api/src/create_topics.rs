@@ -119,7 +119,8 @@ async fn create(
             if !validate_only && topic.partitions.iter().any(|p| p.replicas.len() == 2) {
                 tracing::warn!(
                     topic = topic.name,
-                    "topic has replication factor 2 and rejects writes while either replica is down; use 3 to tolerate one failure"
+                    "topic has replication factor 2 and rejects writes while either replica is \
+                     down; use 3 to tolerate one failure"
                 );
             }
             Ok((topic, settings))

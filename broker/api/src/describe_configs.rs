@@ -85,7 +85,8 @@ impl ConfigDescriber<'_> {
             resource::BROKER if broker_id(name)? == node_id => self.config.describe(),
             resource::BROKER => {
                 return invalid(format!(
-                    "This is broker {node_id}; request the configs of broker {name} from that broker, or use an empty name for the cluster defaults."
+                    "This is broker {node_id}; request the configs of broker {name} from that \
+                     broker, or use an empty name for the cluster defaults."
                 ));
             }
             resource::BROKER_LOGGER if name.is_empty() => {
@@ -96,7 +97,8 @@ impl ConfigDescriber<'_> {
             }
             resource::BROKER_LOGGER => {
                 return invalid(format!(
-                    "This is broker {node_id}; request the loggers of broker {name} from that broker."
+                    "This is broker {node_id}; request the loggers of broker {name} from that \
+                     broker."
                 ));
             }
             resource::CLIENT_METRICS if name.is_empty() => {

@@ -31,7 +31,14 @@ pub async fn handle(
         response.topics = request.topics.into_iter().map(unknown_topic).collect();
         return Reply::Response(response);
     }
-    match ctx.broker.replicas.cluster().describe_quorum().await {
+    match ctx
+        .broker
+        .replicas
+        .cluster()
+        .quorum()
+        .describe_quorum()
+        .await
+    {
         Some(status) => {
             response.topics = vec![topic(partition(&ctx.broker, &status, ctx.version))];
             if ctx.version >= FIRST_VERSION_WITH_NODES {

@@ -89,13 +89,18 @@ async fn elect(
     let cluster = broker.replicas.cluster();
     match election {
         ElectionType::Unclean => Err(
-            match cluster.wait_for_leader(partition.group, deadline).await {
+            match cluster
+                .leadership()
+                .wait_for_leader(partition.group, deadline)
+                .await
+            {
                 Some(_) => ErrorCode::ElectionNotNeeded.into(),
                 // A replica that lacks acknowledged records is never elected.
                 None => ErrorCode::EligibleLeadersNotAvailable.into(),
             },
         ),
         ElectionType::Preferred => cluster
+            .leadership()
             .elect_preferred_leader(partition, deadline)
             .await
             .map_err(|error| {

@@ -116,8 +116,8 @@ async fn find(
     let unsupported = |message| Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     match key_type {
         KEY_TYPE_GROUP => {}
-        KEY_TYPE_TRANSACTION => return unsupported("transactions are not served yet"),
-        _ => return unsupported("share groups are not served yet"),
+        KEY_TYPE_TRANSACTION => return unsupported("transactions are not supported yet"),
+        _ => return unsupported("share groups are not supported yet"),
     }
     let topic = offsets_topic(&ctx.broker).await?;
     let partition = placement::partition_of(key, topic.partitions.len());
@@ -162,7 +162,13 @@ pub(super) async fn offsets_topic(broker: &Broker) -> Result<Arc<HostedTopic>, E
     // A new cluster waits for its expected brokers to register. A smaller cluster lowers the
     // replication factor.
     let brokers = broker.metadata.image().brokers.len();
-    let brokers = brokers.max(broker.replicas.cluster().initial_controller_count());
+    let brokers = brokers.max(
+        broker
+            .replicas
+            .cluster()
+            .discovery()
+            .initial_controller_count(),
+    );
     let replicas = u16::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
     let settings = [
         ("cleanup.policy", "compact"),

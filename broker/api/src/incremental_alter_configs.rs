@@ -54,7 +54,8 @@ fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration
             SUBTRACT => ConfigChange::Subtract(value()),
             other => {
                 let reason = format!(
-                    "Config operation {other} is not valid; use 0 (set), 1 (delete), 2 (append) or 3 (subtract)."
+                    "Config operation {other} is not valid; use 0 (set), 1 (delete), 2 (append) or \
+                     3 (subtract)."
                 );
                 return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
             }

@@ -71,7 +71,11 @@ pub async fn handle(
             response.producer_epoch = 0;
         }
         Err(api_error) => {
-            tracing::debug!(code = %api_error.code, message = api_error.message, "failed to assign a producer ID");
+            tracing::debug!(
+                code = %api_error.code,
+                message = api_error.message,
+                "failed to assign a producer ID"
+            );
             response.error_code = code(api_error.code);
             response.producer_id = ProducerId(NO_PRODUCER_ID);
             response.producer_epoch = NO_EPOCH;

@@ -116,7 +116,8 @@ fn parse_level(name: &str, value: &str) -> Result<LevelFilter, ApiError> {
         "TRACE" => LevelFilter::TRACE,
         _ => {
             let reason = format!(
-                "Invalid level '{value}' for logger {name}; use OFF, FATAL, ERROR, WARN, INFO, DEBUG or TRACE."
+                "Invalid level '{value}' for logger {name}; use OFF, FATAL, ERROR, WARN, INFO, \
+                 DEBUG or TRACE."
             );
             return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
         }

@@ -269,7 +269,10 @@ impl TopicMetadataBuilder<'_> {
             };
             for (index, partition) in (0..).zip(&mut entry.partitions) {
                 while partition.error_code == ErrorCode::LeaderNotAvailable.code()
-                    && self.cluster.is_electing(&topic.partitions[index as usize])
+                    && self
+                        .cluster
+                        .leadership()
+                        .is_electing(&topic.partitions[index as usize])
                     && Instant::now() < deadline
                 {
                     tokio::time::sleep(ELECTION_POLL_INTERVAL).await;

@@ -80,7 +80,11 @@ async fn store(
     match stored {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => {
-            tracing::debug!(error, address = %ctx.caller.address, "failed to decode client metrics");
+            tracing::debug!(
+                error,
+                address = %ctx.caller.address,
+                "failed to decode client metrics"
+            );
             Err(ErrorCode::InvalidRecord)
         }
         Err(error) => {

@@ -23,6 +23,7 @@ async fn remove(ctx: &RequestContext, request: &RemoveRaftVoterRequest) -> Resul
     let voter = voters::voter_key(broker, cluster_id, id, directory)?;
     let cluster = broker.replicas.cluster();
     Ok(cluster
+        .quorum()
         .change_voters(VoterChange::Remove(voter), ctx.deadline(0))
         .await?)
 }

@@ -225,6 +225,7 @@ impl Broker {
         let deadline = deadline.min(Instant::now() + NEW_TOPIC_LEADER_WAIT_TIMEOUT);
         self.replicas
             .cluster()
+            .leadership()
             .wait_for_leaders(&groups, deadline)
             .await;
     }
@@ -242,7 +243,8 @@ impl Broker {
         let caught_up = self.replicas.caught_up(version);
         if tokio::time::timeout_at(deadline, caught_up).await.is_err() {
             tracing::warn!(
-                "timed out waiting for replicas to be created or deleted; continuing in the background"
+                "timed out waiting for replicas to be created or deleted; continuing in the \
+                 background"
             );
         }
         // Most clients produce to a topic as soon as they learn that it exists.

@@ -18,7 +18,7 @@ pub async fn handle(
 ) -> Reply<UpdateRaftVoterResponse> {
     let broker = &ctx.broker;
     let mut response = UpdateRaftVoterResponse::default();
-    let status = broker.replicas.cluster().describe_quorum().await;
+    let status = broker.replicas.cluster().quorum().describe_quorum().await;
     let result = match &status {
         Some(status) => {
             response.current_leader = leader(broker, status);

@@ -21,7 +21,8 @@ pub fn voter_key(
         return Err(ApiError::new(ErrorCode::InconsistentClusterId, reason));
     }
     if id < 0 || directory.is_nil() {
-        let reason = "The request must identify the voter by a non-negative broker ID and the ID of its metadata directory.";
+        let reason = "The request must identify the voter by a non-negative broker ID and the ID \
+             of its metadata directory.";
         return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     }
     Ok(VoterKey {
@@ -45,7 +46,8 @@ pub fn peer_endpoint<'a>(
     let named = listeners.find(|(name, ..)| name.eq_ignore_ascii_case(&own.listener));
     let Some((_, host, port)) = named else {
         let reason = format!(
-            "The request has no endpoint for listener {}, which the controllers use to reach each other.",
+            "The request has no endpoint for listener {}, which the controllers use to reach each \
+             other.",
             own.listener
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, reason));

@@ -1,18 +1,19 @@
 //! Cluster coordination: how this broker finds the other brokers, tracks which are alive, and
 //! manages leadership and replicas together with them.
 //!
-//! - **Quorum:** discovers brokers, bootstraps and joins the metadata quorum, manages its voters,
-//!   forwards commands to the active controller, and rejects brokers whose disks were rolled back.
-//! - **Leadership:** tracks and announces partition leaders, fails over when a broker goes down,
+//! - [`quorum`] bootstraps and joins the metadata quorum, manages its voters, forwards commands to
+//!   the active controller, and rejects brokers whose disks were rolled back.
+//! - [`leadership`] tracks and announces partition leaders, fails over when a broker goes down,
 //!   transfers leadership away from a stalled disk or a broker that is shutting down, and restores
 //!   preferred leaders.
-//! - **ISR:** tracks in-sync replicas, keeps each partition's raft membership in line with the
+//! - [`isr`] tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!   metadata, and rebuilds corrupt replicas.
-//! - **Snapshot:** transfers records in bulk to followers that are too far behind to catch up from
-//!   the raft log.
+//! - `snapshot` transfers records in bulk to followers that are too far behind to catch up from the
+//!   raft log.
 //!
-//! The dispatcher routes incoming inter-broker messages to these areas. The restart impact check
-//! reports which brokers can be restarted safely.
+//! `connections` discovers brokers and routes their messages to these components. [`impact`]
+//! reports which brokers can be restarted safely, and [`reconcile`] creates and deletes local
+//! replicas to match the metadata.
 //!
 //! The decisions about bootstrap, voters, membership changes and election slots are pure functions
 //! without sockets or clocks, so the simulation can run them under injected faults.
@@ -21,45 +22,37 @@
 //! announcement sends a client to the wrong broker, which responds with an error. A broker's claim
 //! to lead a partition is accepted only if it has a replica of that partition.
 
-mod bootstrap;
-mod discovery;
-mod dispatcher;
-pub mod election_slots;
-mod failover;
-mod forward;
-mod health;
+mod connections;
+mod context;
 pub mod impact;
-mod isr;
-mod leaders;
-pub mod members;
-mod preferred_leader;
-mod quorum_status;
-mod rebuild;
+pub mod isr;
+pub mod leadership;
+pub mod quorum;
 pub mod reconcile;
 mod snapshot;
-mod stale_disk;
-mod voter_admin;
-pub mod voters;
 
-pub use bootstrap::Error as BootstrapError;
-pub use leaders::{LeaderAndIsr, LeaderCache};
-pub use preferred_leader::PreferredElectionError;
-pub use quorum_status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
+pub use connections::discovery::Discovery;
+pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
+pub use quorum::{
+    BootstrapError, LocalQuorumStatus, QuorumDescription, QuorumReplica, VoterChange,
+    VoterChangeError, VoterKey,
+};
 pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, ThrottleSpec};
-pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
-use bytes::Bytes;
-use discovery::Discovery;
-use health::DiskHealth;
-use millrace_common::ports::{GroupId, PeerId, Transport};
-use millrace_metadata::{self as metadata, BrokerId};
-use millrace_replica::{self as replica, Engine, Network, RaftTransport};
-use millrace_rpc::{self as rpc, Lane, PeerAddress, Peers, RpcError};
-use raft::eraftpb::Message;
-use snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use connections::dispatcher::{self, Dispatcher};
+use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
+use context::{Context, lock};
+use impact::ImpactReporter;
+use isr::IsrManager;
+use leadership::Leadership;
+use millrace_common::ports::PeerId;
+use millrace_metadata::{BrokerId, MetadataHandle};
+use millrace_replica::{Engine, Network};
+use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
+use quorum::Quorum;
+use snapshot::{SnapshotTransfer, TransferSettings};
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -99,153 +92,130 @@ pub struct ClusterSettings {
 /// A handle to this broker's view of the cluster. It is cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
-    inner: Arc<Inner>,
+    components: Arc<Components>,
+    /// A broker that has never connected counts as down since this time.
+    started_at: Instant,
 }
 
-struct Inner {
-    me: BrokerId,
-    metadata_replica: PeerId,
-    /// A random id for this run of the broker process.
-    incarnation: u64,
-    /// The last log index of the local metadata replica when this process started.
-    startup_last_index: OnceLock<u64>,
-    /// The incarnation most recently reported for each metadata replica.
-    incarnations: Mutex<BTreeMap<PeerId, u64>>,
-    /// The inter-broker listeners, held until networking starts.
-    listeners: Mutex<Vec<TcpListener>>,
-    controllers: Vec<InitialController>,
-    bootstrap: Vec<PeerAddress>,
-    discovery: Discovery,
-    /// Serializes updates to the set of brokers to dial.
-    dial_lock: Mutex<()>,
-    /// Whether the local metadata replica is a member of the metadata raft group.
-    has_joined: AtomicBool,
-    is_controller: bool,
-    /// Whether clients are being served. False during startup and shutdown.
-    is_serving: AtomicBool,
-    max_replica_lag: Duration,
-    leaders: LeaderCache,
-    health: DiskHealth,
-    /// The number of corrupt replicas abandoned for a rebuild since startup.
-    rebuilt_replicas: AtomicU64,
-    /// The number of times a broker has connected or disconnected.
-    connectivity_changes: AtomicU64,
-    /// The number of partition elections won by local replicas since startup.
-    elections_won: AtomicU64,
-    /// The connected brokers and their handshake information.
-    up: Mutex<BTreeMap<BrokerId, dispatcher::BrokerInfo>>,
-    /// When each broker last went down. Brokers without an entry count as down since `started_at`.
-    down_since: Mutex<BTreeMap<BrokerId, Instant>>,
-    started_at: Instant,
-    peers: OnceLock<Peers>,
-    snapshot_transfer: OnceLock<SnapshotTransfer>,
-    /// A weak reference, because the code that closes the engine must hold the last strong
-    /// reference, and the engine's raft transports point back here.
-    engine: OnceLock<Weak<Engine>>,
-    metadata: OnceLock<metadata::MetadataHandle>,
-    runtime: tokio::runtime::Handle,
-    stop: CancellationToken,
-    tasks: TaskTracker,
+/// The components, in dependency order: each refers only to components listed before it.
+struct Components {
+    context: Arc<Context>,
+    discovery: Arc<Discovery>,
+    quorum: Arc<Quorum>,
+    leadership: Arc<Leadership>,
+    isr: Arc<IsrManager>,
+    impact: ImpactReporter,
+    snapshot_transfer: SnapshotTransfer,
 }
 
 impl Cluster {
-    /// Creates the cluster state. No messages are exchanged before [`Cluster::join`], because the
+    /// Creates the components. No messages are exchanged before [`Cluster::join`], because the
     /// handshake reports the state of the local metadata replica.
     pub fn start(
         settings: ClusterSettings,
-        listeners: Vec<TcpListener>,
         stop: CancellationToken,
         tasks: &TaskTracker,
     ) -> Cluster {
-        let inner = Arc::new(Inner {
+        let context = Arc::new(Context {
             me: settings.peers.broker,
             metadata_replica: settings.metadata_replica,
-            incarnation: uuid::Uuid::new_v4().as_u64_pair().0,
-            startup_last_index: OnceLock::new(),
-            incarnations: Mutex::default(),
-            listeners: Mutex::new(listeners),
-            controllers: settings.controllers,
-            bootstrap: settings.bootstrap,
-            discovery: Discovery::default(),
-            dial_lock: Mutex::default(),
-            has_joined: AtomicBool::new(false),
             is_controller: settings.is_controller,
-            is_serving: AtomicBool::new(false),
-            max_replica_lag: settings.max_replica_lag,
-            leaders: LeaderCache::default(),
-            health: DiskHealth::default(),
-            rebuilt_replicas: AtomicU64::new(0),
-            connectivity_changes: AtomicU64::new(0),
-            elections_won: AtomicU64::new(0),
-            up: Mutex::default(),
-            down_since: Mutex::default(),
-            started_at: Instant::now(),
+            up: Default::default(),
+            down_since: Default::default(),
+            connectivity_changes: Default::default(),
             peers: OnceLock::new(),
-            snapshot_transfer: OnceLock::new(),
             engine: OnceLock::new(),
             metadata: OnceLock::new(),
-            runtime: tokio::runtime::Handle::current(),
             stop: stop.clone(),
             tasks: tasks.clone(),
         });
-        let handler = Arc::new(dispatcher::Dispatcher(inner.clone()));
-        let peers = Peers::start(settings.peers, Vec::new(), handler, stop.clone(), tasks);
-        let transport = Box::new(PeerSnapshotTransport(peers.clone()));
-        let transfer_settings = snapshot::TransferSettings::new(settings.catch_up_bytes_per_second);
-        let snapshot_transfer = SnapshotTransfer::new(transport, transfer_settings, stop, tasks);
-        // These cells are set only here.
-        let _ = inner.peers.set(peers);
-        let _ = inner.snapshot_transfer.set(snapshot_transfer);
-        Cluster { inner }
-    }
-
-    /// Starts accepting inter-broker connections and dials the brokers named in the configuration
-    /// or the metadata.
-    fn start_networking(&self) {
-        let listeners = std::mem::take(&mut *lock(&self.inner.listeners));
-        self.inner.peers().listen(listeners);
-        self.inner.dial_known_brokers();
-        self.spawn_discovery();
+        let discovery = Arc::new(Discovery::new(
+            context.clone(),
+            settings.controllers,
+            settings.bootstrap,
+        ));
+        let leadership = Arc::new(Leadership::new(context.clone()));
+        let components = Arc::new(Components {
+            quorum: Arc::new(Quorum::new(context.clone(), discovery.clone())),
+            isr: Arc::new(IsrManager::new(
+                context.clone(),
+                leadership.clone(),
+                settings.max_replica_lag,
+            )),
+            impact: ImpactReporter::new(context.clone(), leadership.clone()),
+            snapshot_transfer: SnapshotTransfer::new(
+                Box::new(PeerSnapshotTransport(context.clone())),
+                TransferSettings::new(settings.catch_up_bytes_per_second),
+                stop.clone(),
+                tasks,
+            ),
+            context,
+            discovery,
+            leadership,
+        });
+        let dispatcher = Arc::new(Dispatcher {
+            cluster: components.clone(),
+            runtime: tokio::runtime::Handle::current(),
+        });
+        let peers = Peers::start(settings.peers, Vec::new(), dispatcher, stop, tasks);
+        // This cell is set only here.
+        let _ = components.context.peers.set(peers);
+        Cluster {
+            components,
+            started_at: Instant::now(),
+        }
     }
 
     /// Returns the network for the engine's raft messages.
     pub fn network(&self) -> Arc<dyn Network> {
-        Arc::new(ClusterNetwork(self.inner.clone()))
+        Arc::new(ClusterNetwork {
+            context: self.components.context.clone(),
+            snapshot_transfer: self.components.snapshot_transfer.clone(),
+        })
     }
 
-    /// Routes incoming messages to the engine and metadata commands to the active controller.
-    /// Returns once the local metadata replica is a member of the metadata raft group.
+    /// Accepts connections from other brokers on `listeners` and dials the known brokers. Routes
+    /// their messages to the engine, and metadata commands to the active controller. Returns once
+    /// the local metadata replica is a member of the metadata raft group.
     pub async fn join(
         &self,
+        listeners: Vec<TcpListener>,
         engine: Arc<Engine>,
-        metadata: &metadata::MetadataHandle,
+        metadata: &MetadataHandle,
     ) -> Result<(), BootstrapError> {
-        let _ = self.inner.engine.set(Arc::downgrade(&engine));
-        if let Some(snapshot_transfer) = self.inner.snapshot_transfer.get() {
-            snapshot_transfer.set_engine(&engine);
-        }
-        let _ = self.inner.metadata.set(metadata.clone());
+        let Components {
+            context,
+            discovery,
+            quorum,
+            snapshot_transfer,
+            ..
+        } = &*self.components;
+        let _ = context.engine.set(Arc::downgrade(&engine));
+        snapshot_transfer.set_engine(&engine);
+        let _ = context.metadata.set(metadata.clone());
         let startup_last_index = match engine.has_metadata() {
-            true => self.metadata_last_index(metadata).await?,
+            true => quorum.metadata_last_index(metadata).await?,
             false => 0,
         };
-        let _ = self.inner.startup_last_index.set(startup_last_index);
-        self.start_networking();
-        self.enable_forwarding(metadata);
-        self.bootstrap_or_join(&engine, metadata).await?;
-        self.inner.has_joined.store(true, Ordering::Relaxed);
+        let _ = quorum.startup_last_index.set(startup_last_index);
+        context.peers().listen(listeners);
+        discovery.dial_known_brokers();
+        discovery.spawn_discovery();
+        quorum.enable_forwarding(metadata);
+        quorum.bootstrap_or_join(&engine, metadata).await?;
+        discovery.mark_joined();
         Ok(())
     }
 
     /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
     /// monitoring the ISR, the quorum, disks and corrupt replicas.
-    pub fn spawn_tasks(&self, metadata: &metadata::MetadataHandle) {
+    pub fn spawn_tasks(&self, metadata: &MetadataHandle) {
         let (cluster, mut images) = (self.clone(), metadata.watch());
-        let stop = self.inner.stop.clone();
-        self.inner.tasks.spawn(async move {
+        let stop = self.context().stop.clone();
+        self.context().tasks.spawn(async move {
             loop {
                 let image = images.borrow_and_update().clone();
-                cluster.inner.dial_known_brokers();
+                cluster.discovery().dial_known_brokers();
                 cluster.leaders().confirm(&image);
                 tokio::select! {
                     () = stop.cancelled() => return,
@@ -253,20 +223,26 @@ impl Cluster {
                 }
             }
         });
-        self.spawn_leader_announcer();
-        self.spawn_isr_monitor();
-        self.spawn_quorum_maintenance();
-        self.spawn_disk_monitor();
-        self.spawn_corruption_monitor();
+        self.leadership().spawn_leader_announcer();
+        self.components.isr.spawn_isr_monitor();
+        self.components.quorum.spawn_quorum_maintenance();
+        self.leadership().spawn_disk_monitor();
+        self.components.isr.spawn_corruption_monitor();
+    }
+
+    /// Stops counting as a serving broker and transfers this broker's leaderships to other brokers.
+    pub async fn controlled_shutdown(&self) {
+        self.impact().set_serving(false);
+        self.leadership().controlled_shutdown().await;
     }
 
     pub fn me(&self) -> BrokerId {
-        self.inner.me
+        self.context().me
     }
 
     /// Returns true if `broker` is connected or is this broker.
     pub fn is_up(&self, broker: BrokerId) -> bool {
-        self.inner.is_up(broker)
+        self.context().is_up(broker)
     }
 
     /// Probes `broker` to check that it is alive right now. A probe timeout counts as alive. If
@@ -274,7 +250,7 @@ impl Cluster {
     pub async fn is_alive(&self, broker: BrokerId) -> bool {
         if broker != self.me() && self.is_up(broker) {
             let request = dispatcher::encode(&());
-            let peers = self.inner.peers();
+            let peers = self.peers();
             let response = peers.request(broker, dispatcher::PING, request, PROBE_TIMEOUT);
             if let Err(RpcError::NotConnected | RpcError::ConnectionLost) = response.await {
                 // The disconnect is reported shortly, unless only one of the two connections to the
@@ -292,7 +268,7 @@ impl Cluster {
     /// the cluster may itself be partitioned, so it reports all brokers as up. Otherwise its
     /// clients would know of no other broker and could never leave.
     pub fn may_be_up(&self, broker: BrokerId) -> bool {
-        self.inner.is_up(broker) || self.inner.may_be_partitioned()
+        self.context().is_up(broker) || self.context().may_be_partitioned()
     }
 
     /// Returns true if `broker` is listed in Metadata responses. As in Kafka, a broker stays listed
@@ -300,266 +276,56 @@ impl Cluster {
     /// and can deadlock if it handles a leader change at the same time (librdkafka issue 5476).
     pub fn is_listed(&self, broker: BrokerId) -> bool {
         self.may_be_up(broker) || {
-            let down_since = lock(&self.inner.down_since).get(&broker).copied();
-            down_since.unwrap_or(self.inner.started_at).elapsed() < DOWN_BROKER_LISTING_PERIOD
+            let down_since = lock(&self.context().down_since).get(&broker).copied();
+            down_since.unwrap_or(self.started_at).elapsed() < DOWN_BROKER_LISTING_PERIOD
         }
     }
 
     /// Returns the connected brokers, including this broker.
     pub fn up(&self) -> BTreeSet<BrokerId> {
-        let mut up: BTreeSet<BrokerId> = self.inner.up().keys().copied().collect();
-        up.insert(self.inner.me);
+        let mut up: BTreeSet<BrokerId> = self.context().up().keys().copied().collect();
+        up.insert(self.context().me);
         up
     }
 
-    /// Returns the minimum expected cluster size, which is the number of initial controllers.
-    pub fn initial_controller_count(&self) -> usize {
-        self.inner.controllers.len()
+    fn context(&self) -> &Context {
+        &self.components.context
+    }
+
+    pub fn discovery(&self) -> &Discovery {
+        &self.components.discovery
+    }
+
+    pub fn quorum(&self) -> &Quorum {
+        &self.components.quorum
+    }
+
+    pub fn leadership(&self) -> &Arc<Leadership> {
+        &self.components.leadership
     }
 
     pub fn leaders(&self) -> &LeaderCache {
-        &self.inner.leaders
+        &self.components.leadership.leaders
     }
 
-    /// Returns the number of partition elections won by local replicas since startup.
-    pub fn elections_won(&self) -> u64 {
-        self.inner.elections_won.load(Ordering::Relaxed)
+    pub fn isr(&self) -> &IsrManager {
+        &self.components.isr
+    }
+
+    pub fn impact(&self) -> &ImpactReporter {
+        &self.components.impact
     }
 
     pub fn peers(&self) -> &Peers {
-        self.inner.peers()
+        self.context().peers()
     }
 
     /// Sets the rate limits for filling new replicas.
     pub fn set_throttles(&self, throttles: ReplicationThrottles) {
-        if let Some(snapshot_transfer) = self.inner.snapshot_transfer.get() {
-            snapshot_transfer.set_throttles(throttles);
-        }
+        self.components.snapshot_transfer.set_throttles(throttles);
     }
 
     pub fn snapshot_stats(&self) -> SnapshotTransferStats {
-        let snapshot_transfer = self.inner.snapshot_transfer.get();
-        snapshot_transfer.map_or_else(SnapshotTransferStats::default, SnapshotTransfer::stats)
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Inner {
-    fn peers(&self) -> &Peers {
-        self.peers
-            .get()
-            .expect("peers is set before the cluster is shared")
-    }
-
-    /// Dials all known brokers.
-    fn dial_known_brokers(&self) {
-        {
-            // Hold the lock so that an older address list cannot overwrite a newer list.
-            let _guard = lock(&self.dial_lock);
-            self.peers().set_addresses(self.known_addresses());
-        }
-        self.update_metadata_routes();
-    }
-
-    /// Returns the addresses of all other known brokers, most recent source first: discovery, then
-    /// the metadata, then the configuration.
-    fn known_addresses(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
-        let mut others = self.discovery.known();
-        let mut add = |broker: BrokerId, address: PeerAddress| {
-            let addresses: &mut Vec<PeerAddress> = others.entry(broker).or_default();
-            if !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        };
-        if let Some(metadata) = self.metadata.get() {
-            for broker in metadata.image().brokers.values() {
-                if let Some(peer) = &broker.peer {
-                    let (host, port) = (peer.host.clone(), peer.port);
-                    add(broker.id, PeerAddress { host, port });
-                }
-            }
-        }
-        for controller in &self.controllers {
-            add(controller.id, controller.address.clone());
-        }
-        others.remove(&self.me);
-        others
-    }
-
-    fn engine(&self) -> Option<Arc<Engine>> {
-        self.engine.get()?.upgrade()
-    }
-
-    fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, dispatcher::BrokerInfo>> {
-        lock(&self.up)
-    }
-
-    /// Returns true if `broker` is connected or is this broker.
-    fn is_up(&self, broker: BrokerId) -> bool {
-        broker == self.me || self.up().contains_key(&broker)
-    }
-
-    fn may_be_partitioned(&self) -> bool {
-        let metadata = self.metadata.get();
-        let known = metadata.map_or(0, |metadata| metadata.image().brokers.len());
-        let alive = self.up().len() + 1;
-        alive * 2 <= known
-    }
-
-    /// Returns true if another connected broker hosts this metadata replica.
-    fn is_connected(&self, metadata_replica: PeerId) -> bool {
-        let up = self.up();
-        up.values()
-            .any(|info| info.metadata_replica == metadata_replica)
-    }
-
-    fn broker_of(&self, metadata_replica: PeerId) -> Option<BrokerId> {
-        let members = self.metadata_members();
-        let found = members.iter().find(|(peer, _)| *peer == metadata_replica);
-        found.map(|(_, broker)| *broker)
-    }
-
-    /// Maps metadata replicas to brokers, using handshakes first and the metadata image second.
-    fn metadata_members(&self) -> Vec<(PeerId, BrokerId)> {
-        let mut members: Vec<(PeerId, BrokerId)> = vec![(self.metadata_replica, self.me)];
-        let up = self.up();
-        members.extend(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
-        drop(up);
-        if let Some(metadata) = self.metadata.get() {
-            for broker in metadata.image().brokers.values() {
-                if members
-                    .iter()
-                    .all(|(peer, _)| *peer != broker.metadata_replica)
-                {
-                    members.push((broker.metadata_replica, broker.id));
-                }
-            }
-        }
-        members
-    }
-
-    fn update_metadata_routes(&self) {
-        if let Some(engine) = self.engine() {
-            engine.set_metadata_members(self.metadata_members());
-        }
-    }
-
-    /// Returns the local partitions that also have a replica on `broker`.
-    fn partitions_shared_with(&self, broker: BrokerId) -> Vec<GroupId> {
-        let Some(engine) = self.engine() else {
-            return Vec::new();
-        };
-        let partitions = engine.partitions().into_iter();
-        let is_shared = |handle: &replica::PartitionHandle| {
-            let members = handle.members();
-            members.iter().any(|(_, other)| *other == broker)
-        };
-        let shared = partitions.filter(is_shared);
-        shared.map(|handle| handle.group()).collect()
-    }
-
-    /// Returns the local followers whose leader is on `broker`, each with the leader's peer id.
-    fn followers_of(&self, broker: BrokerId) -> Vec<(replica::PartitionHandle, PeerId)> {
-        let Some(engine) = self.engine() else {
-            return Vec::new();
-        };
-        let mut followers = Vec::new();
-        for handle in engine.partitions() {
-            if let millrace_partition::Role::Follower { leader } = handle.positions().role
-                && handle.broker_of(leader) == Some(broker)
-            {
-                followers.push((handle, leader));
-            }
-        }
-        followers
-    }
-}
-
-/// Provides the engine with raft transports over the peer connections.
-struct ClusterNetwork(Arc<Inner>);
-
-impl Network for ClusterNetwork {
-    fn for_partitions(&self) -> Box<dyn RaftTransport> {
-        Box::new(ClusterTransport {
-            transport: self.0.peers().transport(Lane::Bulk),
-            snapshot_transfer: self.0.snapshot_transfer.get().cloned(),
-            liveness: Some(self.0.clone()),
-        })
-    }
-
-    fn for_metadata(&self) -> Box<dyn RaftTransport> {
-        Box::new(ClusterTransport {
-            transport: self.0.peers().transport(Lane::Urgent),
-            // A metadata snapshot is self-contained and needs no record transfer.
-            snapshot_transfer: None,
-            // The metadata group never quiesces: it is a single group, and everything depends on
-            // it.
-            liveness: None,
-        })
-    }
-}
-
-struct ClusterTransport {
-    transport: rpc::PeerTransport,
-    /// Handles partition snapshots, which refer to records instead of containing them.
-    snapshot_transfer: Option<SnapshotTransfer>,
-    /// The source of broker liveness. Groups can quiesce only if it is set.
-    liveness: Option<Arc<Inner>>,
-}
-
-impl Transport for ClusterTransport {
-    fn send(&mut self, group: GroupId, mut messages: Vec<Message>) {
-        if let Some(snapshot_transfer) = &self.snapshot_transfer
-            && messages.iter().any(SnapshotTransfer::is_snapshot)
-        {
-            let snapshots =
-                messages.extract_if(.., |message| SnapshotTransfer::is_snapshot(message));
-            snapshots.for_each(|message| snapshot_transfer.enqueue(group, message));
-        }
-        self.transport.send(group, messages);
-    }
-
-    fn flush(&mut self) {
-        self.transport.flush();
-    }
-
-    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
-        let Some(liveness) = &self.liveness else {
-            return false;
-        };
-        let broker = self.transport.broker_of(group, peer);
-        broker.is_some_and(|broker| liveness.is_up(broker))
-    }
-}
-
-impl RaftTransport for ClusterTransport {
-    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
-        self.transport.set_route(group, members.iter().copied());
-    }
-
-    fn remove_route(&mut self, group: GroupId) {
-        self.transport.remove_route(group);
-    }
-}
-
-/// Carries snapshot transfers over the peer connections.
-struct PeerSnapshotTransport(Peers);
-
-impl SnapshotTransport for PeerSnapshotTransport {
-    fn request(&self, to: BrokerId, request: Bytes, timeout: Duration) -> ResponseFuture<'_> {
-        Box::pin(
-            self.0
-                .bulk_request(to, dispatcher::SNAPSHOT_TRANSFER, request, timeout),
-        )
-    }
-
-    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message) {
-        let mut transport = self.0.transport(Lane::Bulk);
-        transport.set_route(group, std::iter::once((message.to, to)));
-        transport.send(group, vec![message]);
-        transport.flush();
+        self.components.snapshot_transfer.stats()
     }
 }

@@ -93,7 +93,8 @@ impl EntryHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     #[error(
-        "malformed entry header of {bytes} bytes: expected a kind, an offset, a count and a timestamp"
+        "malformed entry header of {bytes} bytes: expected a kind, an offset, a count and a \
+         timestamp"
     )]
     Malformed { bytes: usize },
     #[error("entry has kind {0}, which this release does not support")]

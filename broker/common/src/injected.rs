@@ -6,7 +6,8 @@
 
 #[cfg(all(feature = "fault-injection", not(debug_assertions)))]
 compile_error!(
-    "the `fault-injection` feature builds a broker that loses data on purpose, and must not be used in a release build"
+    "the `fault-injection` feature builds a broker that loses data on purpose, and must not be \
+     used in a release build"
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +82,8 @@ mod enabled {
         })?;
         tracing::warn!(
             ?bug,
-            "fault injection build, for tests only: unsynced writes are lost on a crash, and a bug is injected"
+            "fault injection build, for tests only: unsynced writes are lost on a crash, and a bug \
+             is injected"
         );
         ACTIVE_BUG.get_or_init(|| bug);
         Ok(())

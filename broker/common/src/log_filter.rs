@@ -25,11 +25,13 @@ pub enum LogFilterError {
     )]
     Empty,
     #[error(
-        "{0:?} is not a log level; use error, warn, info, debug, trace or off, or target=level as in millrace_api::net=debug"
+        "{0:?} is not a log level; use error, warn, info, debug, trace or off, or target=level as \
+         in millrace_api::net=debug"
     )]
     InvalidLevel(String),
     #[error(
-        "{directive:?} is not a valid filter: {error}; use target=level, as in millrace_api::net=debug"
+        "{directive:?} is not a valid filter: {error}; use target=level, as in \
+         millrace_api::net=debug"
     )]
     Malformed { directive: String, error: String },
     #[error("logging has shut down")]

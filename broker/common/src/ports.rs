@@ -206,6 +206,7 @@ pub enum Ack {
     Proposed,
     /// When this replica has persisted it (acks=1).
     Persisted,
-    /// When it is committed, applied, and at least `voters` voters have persisted it (acks=all, `min.insync.replicas`).
+    /// When it is committed, applied, and at least `voters` voters have persisted it (acks=all,
+    /// `min.insync.replicas`).
     Committed { voters: usize },
 }

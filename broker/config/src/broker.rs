@@ -82,7 +82,8 @@ macro_rules! broker_config {
                     metrics_listener: derived.metrics_listener,
                     control_listener: derived.control_listener,
                     $($field: Field::read(plain(&layers, $name))
-                        .expect("a test checks that each setting's type and bounds fit its field"),)*
+                        .expect("a test checks that each setting's type and bounds fit its \
+                             field"),)*
                     layers,
                 }
             }

@@ -29,7 +29,8 @@ const SETTINGS: [(&str, ConfigType, &str, &str); 3] = [
         MATCH,
         ConfigType::List,
         "",
-        "Selects clients with selector=pattern entries. Every pattern must match the whole value. An empty list selects all clients.",
+        "Selects clients with selector=pattern entries. Every pattern must match the whole value. \
+         An empty list selects all clients.",
     ),
     (
         METRICS,
@@ -45,7 +46,8 @@ pub enum ClientMetricsError {
     #[error("Unknown client metrics setting {0}; use interval.ms, match or metrics")]
     Unknown(String),
     #[error(
-        "Invalid value {0} for interval.ms: expected {MIN_INTERVAL_MS} to {MAX_INTERVAL_MS} milliseconds"
+        "Invalid value {0} for interval.ms: expected {MIN_INTERVAL_MS} to {MAX_INTERVAL_MS} \
+         milliseconds"
     )]
     Interval(i32),
     #[error("Invalid value {0} for interval.ms: expected a number of type INT")]
@@ -271,7 +273,8 @@ mod tests {
             assert_eq!(
                 error,
                 format!(
-                    "Invalid match entry {invalid}: expected a known selector, '=' and a regular expression"
+                    "Invalid match entry {invalid}: expected a known selector, '=' and a regular \
+                     expression"
                 )
             );
         }

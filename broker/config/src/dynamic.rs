@@ -43,7 +43,8 @@ pub enum DynamicConfigError {
         max: &'static str,
     },
     #[error(
-        "{name} cannot be changed at runtime. Certificates are reloaded whenever their files change; to use other files, change the broker's settings and restart it"
+        "{name} cannot be changed at runtime. Certificates are reloaded whenever their files \
+         change; to use other files, change the broker's settings and restart it"
     )]
     TlsSetting { name: &'static str },
     #[error("{name} is not supported: {reason}")]

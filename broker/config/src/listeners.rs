@@ -46,7 +46,8 @@ impl HostPort {
     pub(super) fn parse(text: &str) -> Result<HostPort, String> {
         let malformed = || {
             format!(
-                "invalid address {text:?}; expected host:port, such as 127.0.0.1:9644, or :9644 for all interfaces"
+                "invalid address {text:?}; expected host:port, such as 127.0.0.1:9644, or :9644 \
+                 for all interfaces"
             )
         };
         let (host, port) = split_host_port(text).ok_or_else(malformed)?;
@@ -125,7 +126,8 @@ impl ProtocolMap {
             let protocol = protocol.trim().to_uppercase();
             if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
                 return Err(format!(
-                    "unknown protocol {protocol:?}; expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
+                    "unknown protocol {protocol:?}; expected PLAINTEXT, SSL, SASL_PLAINTEXT or \
+                     SASL_SSL"
                 ));
             }
             if pairs.iter().any(|(other, _)| *other == name) {
@@ -155,14 +157,17 @@ impl ProtocolMap {
             Some("PLAINTEXT") => Ok(SecurityProtocol::Plaintext),
             Some("SSL") if is_peer_listener => Ok(SecurityProtocol::Ssl),
             Some(other) if is_peer_listener => Err(format!(
-                "listener {name} uses {other}, but SASL is not supported between brokers; use SSL with certificates, or PLAINTEXT"
+                "listener {name} uses {other}, but SASL is not supported between brokers; use SSL \
+                 with certificates, or PLAINTEXT"
             )),
             Some(other) => Err(format!(
-                "listener {name} uses {other}, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network"
+                "listener {name} uses {other}, but TLS and SASL are not supported for clients yet; \
+                 use PLAINTEXT on a trusted network"
             )),
             None if is_peer_listener && self.is_default => Ok(SecurityProtocol::Plaintext),
             None => Err(format!(
-                "listener {name} has no protocol; add {name}:PLAINTEXT to listener.security.protocol.map"
+                "listener {name} has no protocol; add {name}:PLAINTEXT to \
+                 listener.security.protocol.map"
             )),
         }
     }
@@ -171,7 +176,8 @@ impl ProtocolMap {
     pub fn listener(&self, text: &str) -> Result<Listener, String> {
         let malformed = || {
             format!(
-                "invalid listener {text:?}; expected NAME://host:port, such as PLAINTEXT://localhost:9092"
+                "invalid listener {text:?}; expected NAME://host:port, such as \
+                 PLAINTEXT://localhost:9092"
             )
         };
         let (name, rest) = text.split_once("://").ok_or_else(malformed)?;

@@ -99,7 +99,8 @@ pub(super) fn derive(reader: &mut SettingsReader<'_>, derived: &mut DerivedConfi
     // A ZooKeeper-era configuration file has no roles.
     derived.is_controller = !has_roles || roles.iter().any(|role| role == "controller");
     if has_roles && !roles.iter().any(|role| role == "broker") {
-        let message = "dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller";
+        let message = "dedicated controllers are not supported, because every process is a broker \
+             and brokers store the metadata; use broker or broker,controller";
         reader.report_invalid(ROLES, message.to_owned());
         return;
     }
@@ -181,18 +182,22 @@ fn check_consistency(reader: &mut SettingsReader<'_>, derived: &DerivedConfig) {
     let is_voter = quorum_voters.iter().any(|voter| voter.id == *node_id);
     if !quorum_voters.is_empty() && *is_controller && !is_voter {
         let message = format!(
-            "node {node_id} is a controller, so it must be a voter; add {node_id}@host:port, or set process.roles=broker"
+            "node {node_id} is a controller, so it must be a voter; add {node_id}@host:port, or \
+             set process.roles=broker"
         );
         reader.report_invalid(VOTERS, message);
     }
     if !is_controller && is_voter {
         let message = format!(
-            "node {node_id} has only the broker role, so it must not be a voter; remove it, or set process.roles=broker,controller"
+            "node {node_id} has only the broker role, so it must not be a voter; remove it, or set \
+             process.roles=broker,controller"
         );
         reader.report_invalid(VOTERS, message);
     }
     if !is_controller && quorum_voters.is_empty() && derived.quorum_bootstrap.is_empty() {
-        let message = "a node with only the broker role needs controllers; list them in controller.quorum.bootstrap.servers or controller.quorum.voters, or use broker,controller";
+        let message = "a node with only the broker role needs controllers; list them in \
+             controller.quorum.bootstrap.servers or controller.quorum.voters, or use \
+             broker,controller";
         reader.report_invalid(ROLES, message.to_owned());
     }
     let has_others = quorum_voters.iter().any(|voter| voter.id != *node_id);
@@ -204,7 +209,9 @@ fn check_consistency(reader: &mut SettingsReader<'_>, derived: &DerivedConfig) {
         && has_listeners
         && derived.peer_listeners.is_empty()
     {
-        let message = "other voters must be able to reach this node, so this must name an entry of listeners, such as controller.listener.names=CONTROLLER with listeners=...,CONTROLLER://localhost:9093";
+        let message = "other voters must be able to reach this node, so this must name an entry of \
+             listeners, such as controller.listener.names=CONTROLLER with \
+             listeners=...,CONTROLLER://localhost:9093";
         reader.report_invalid("controller.listener.names", message.to_owned());
     }
 }

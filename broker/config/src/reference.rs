@@ -8,7 +8,7 @@ const INTRODUCTION: &str = "\
 # Settings
 
 This page is generated from the tables in `settings/src/table/`. To change it, edit them and run
-`MILLRACE_WRITE_DOCS=1 cargo test -p millrace-broker --lib config::tests::reference`.
+`MILLRACE_WRITE_DOCS=1 cargo test -p millrace-config reference`.
 
 A broker reads each setting from, in order of precedence: `--override name=value`, an environment variable, the
 settings file, and the default. `--override-from name=path` reads a value from a file, waiting for the file if needed. The variable for `num.partitions` is `MILLRACE_NUM_PARTITIONS`, and the one for
@@ -42,7 +42,8 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback:
     let rule = "|---|---|---|---|---|---|---|";
     write!(
         page,
-        "\n## {area}\n\n| Name | Description | Type | Default | Valid values | Importance |{fallback_or_dynamic} Support |\n{rule}---|\n"
+        "\n## {area}\n\n| Name | Description | Type | Default | Valid values | Importance \
+         |{fallback_or_dynamic} Support |\n{rule}---|\n"
     )
     .expect("writing to a String cannot fail");
     for row in rows {
@@ -68,7 +69,8 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback:
         let support = support(row.support);
         writeln!(
             page,
-            "| `{name}` | {doc} | {kind} | {default} | {valid} | {importance} | {fallback_or_dynamic} | {support} |"
+            "| `{name}` | {doc} | {kind} | {default} | {valid} | {importance} | \
+             {fallback_or_dynamic} | {support} |"
         )
         .expect("writing to a String cannot fail");
     }

@@ -109,7 +109,9 @@ fn reject_unused_settings(
     listener: Option<&String>,
     protocol: SecurityProtocol,
 ) {
-    let message = "no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map";
+    let message = "no listener uses TLS, which is currently supported only between brokers; remove \
+         this setting, or map the first of controller.listener.names to SSL in \
+         listener.security.protocol.map";
     if protocol == SecurityProtocol::Plaintext {
         for name in ALL {
             let is_default = |given: &StaticValue| {
@@ -133,7 +135,8 @@ fn reject_unused_settings(
                 message: match protocol {
                     SecurityProtocol::Plaintext => message.to_owned(),
                     SecurityProtocol::Ssl => format!(
-                        "TLS is currently supported only between brokers, on listener {}; remove this setting",
+                        "TLS is currently supported only between brokers, on listener {}; remove \
+                         this setting",
                         listener.map_or("", String::as_str)
                     ),
                 },
@@ -195,7 +198,8 @@ impl ListenerSettings<'_, '_> {
         let file = location.as_deref().unwrap_or("keystore.jks");
         self.check_type(TYPE, |kind| {
             let to_pkcs12 = format!(
-                "`keytool -importkeystore -srckeystore {file} -destkeystore keystore.p12 -deststoretype PKCS12`, then "
+                "`keytool -importkeystore -srckeystore {file} -destkeystore keystore.p12 \
+                 -deststoretype PKCS12`, then "
             );
             let (first, from) = match kind.eq_ignore_ascii_case("PKCS12") {
                 true => ("", file),
@@ -207,7 +211,8 @@ impl ListenerSettings<'_, '_> {
             (Some(file), None, None) => Some(Pem::File(file.into())),
             (None, Some(chain), Some(key)) => Some(Pem::Text(format!("{key}\n{chain}"))),
             (None, None, None) => {
-                let message = "inter-broker TLS needs a certificate for each broker: set this to a PEM file with this broker's key and certificate";
+                let message = "inter-broker TLS needs a certificate for each broker: set this to a \
+                     PEM file with this broker's key and certificate";
                 self.report_missing(LOCATION, message);
                 None
             }
@@ -239,7 +244,8 @@ impl ListenerSettings<'_, '_> {
             (Some(file), None) => Some(Pem::File(file.into())),
             (None, Some(text)) => Some(Pem::Text(text)),
             (None, None) => {
-                let message = "set this to a PEM file with the certificate of the CA that signs the broker certificates";
+                let message = "set this to a PEM file with the certificate of the CA that signs \
+                     the broker certificates";
                 self.report_missing(TRUST_LOCATION, message);
                 None
             }
@@ -279,7 +285,8 @@ impl ListenerSettings<'_, '_> {
         let is_given = self.listener_value(CLIENT_AUTH).is_some()
             || self.reader.static_value(CLIENT_AUTH).is_some();
         if is_given && self.text(CLIENT_AUTH).as_deref() != Some("required") {
-            let message = "brokers always require certificates from each other; use required, or remove this setting";
+            let message = "brokers always require certificates from each other; use required, or \
+                 remove this setting";
             self.report_invalid(CLIENT_AUTH, message.to_owned());
         }
     }

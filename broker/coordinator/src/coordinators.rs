@@ -424,7 +424,11 @@ impl CoordinatorLoader {
                 .view()
                 .wait_past(FetchIsolation::HighWatermark, last);
             if let Err(error) = moved.await {
-                tracing::warn!(partition = self.partition, %error, "failed to load {OFFSETS_TOPIC}: the high watermark did not reach the log end");
+                tracing::warn!(
+                    partition = self.partition,
+                    %error,
+                    "failed to load {OFFSETS_TOPIC}: the high watermark did not reach the log end"
+                );
                 return None;
             }
         }
@@ -437,11 +441,19 @@ impl CoordinatorLoader {
         let (mut state_machine, records) = match work.await {
             Ok(Ok(loaded)) => loaded,
             Ok(Err(error)) => {
-                tracing::error!(partition = self.partition, %error, "failed to load {OFFSETS_TOPIC}");
+                tracing::error!(
+                    partition = self.partition,
+                    %error,
+                    "failed to load {OFFSETS_TOPIC}"
+                );
                 return None;
             }
             Err(error) => {
-                tracing::error!(partition = self.partition, %error, "panic while loading {OFFSETS_TOPIC}");
+                tracing::error!(
+                    partition = self.partition,
+                    %error,
+                    "panic while loading {OFFSETS_TOPIC}"
+                );
                 return None;
             }
         };

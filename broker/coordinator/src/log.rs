@@ -134,7 +134,10 @@ fn replay(
             Ok(None) => {}
             // Skip the record, as Kafka does, so that one bad record does not affect every group.
             Err(error) => {
-                tracing::error!(%error, "skipping a __consumer_offsets record that cannot be decoded")
+                tracing::error!(
+                    %error,
+                    "skipping a __consumer_offsets record that cannot be decoded"
+                )
             }
         }
     }

@@ -51,7 +51,11 @@ pub(super) async fn maintain_replication_factor(
                 replicas: Some(replicas),
             };
             if let Err(error) = metadata.submit(command).await {
-                tracing::warn!(partition, %error, "failed to add {OFFSETS_TOPIC} replicas; will retry");
+                tracing::warn!(
+                    partition,
+                    %error,
+                    "failed to add {OFFSETS_TOPIC} replicas; will retry"
+                );
                 break;
             }
         }

@@ -138,7 +138,8 @@ pub enum MetadataRejection {
     #[error("a topic named '{0}' already exists")]
     TopicExists(String),
     #[error(
-        "topic name '{name}' collides with the existing topic '{other}', because metric names do not distinguish '.' from '_'"
+        "topic name '{name}' collides with the existing topic '{other}', because metric names do \
+         not distinguish '.' from '_'"
     )]
     TopicCollides { name: String, other: String },
     #[error("the topic or partition does not exist")]

@@ -76,7 +76,8 @@ pub(super) fn update(
         let FeatureUpdate { feature, level, .. } = update;
         let reject = |reason: &str| {
             Err(format!(
-                "No features were updated, because {feature} cannot be set to level {level}. {reason}"
+                "No features were updated, because {feature} cannot be set to level {level}. \
+                 {reason}"
             ))
         };
         let Some(direction) = update.direction else {

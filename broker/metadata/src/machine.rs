@@ -336,7 +336,8 @@ fn add_partitions(
     let existing = topic.partitions.len() as u32;
     if total < existing {
         return Err(MetadataRejection::InvalidPartitions(format!(
-            "cannot reduce topic {} from {existing} to {total} partition(s): the partition count can only grow",
+            "topic {} has {existing} partition(s), so {total} would not be an increase: the count \
+             can only grow",
             topic.name
         )));
     }
@@ -379,7 +380,8 @@ fn assign_replicas(
         Placement::Manual(replicas) => {
             if replicas.len() != count {
                 return Err(placement::PlacementRejection::Assignment(format!(
-                    "expected a replica assignment for each of the {count} new partition(s), but got {}",
+                    "expected a replica assignment for each of the {count} new partition(s), but \
+                     got {}",
                     replicas.len()
                 ))
                 .into());

@@ -95,7 +95,8 @@ pub fn check(
         }
         if brokers.len() > MAX_REPLICAS {
             return reject(format!(
-                "invalid replica assignment: a partition has {} replicas, but the maximum is {MAX_REPLICAS}",
+                "invalid replica assignment: a partition has {} replicas, but the maximum is \
+                 {MAX_REPLICAS}",
                 brokers.len()
             ));
         }
@@ -110,14 +111,16 @@ pub fn check(
             }
             if previous == Some(id) {
                 return reject(format!(
-                    "invalid replica assignment: broker {id} is listed more than once for a partition"
+                    "invalid replica assignment: broker {id} is listed more than once for a \
+                     partition"
                 ));
             }
             previous = Some(id);
         }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != brokers.len()) {
             return reject(format!(
-                "invalid replica assignment: a partition has {} replica(s), but the other partitions have {wanted}",
+                "invalid replica assignment: a partition has {} replica(s), but the other \
+                 partitions have {wanted}",
                 brokers.len()
             ));
         }

@@ -145,7 +145,8 @@ mod tests {
         assert_eq!(ids, producers);
     }
 
-    // Producer 1 aborts 0..=10 while producer 2 is open from 5, producer 2 aborts at 20, producer 3 aborts 30..=40.
+    // Producer 1 aborts 0..=10 while producer 2 is open from 5, producer 2 aborts at 20, producer 3
+    // aborts 30..=40.
     const THREE: [(i64, i64, i64, i64); 3] = [(1, 0, 10, 5), (2, 5, 20, 21), (3, 30, 40, 41)];
 
     #[test]

@@ -101,7 +101,8 @@ pub struct Producer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerRejection {
     #[error(
-        "producer {producer_id} in epoch {epoch} sent sequence {found} for offset {offset}, expected {expected} after {last}"
+        "producer {producer_id} in epoch {epoch} sent sequence {found} for offset {offset}, \
+         expected {expected} after {last}"
     )]
     OutOfOrderSequence {
         producer_id: i64,
@@ -113,7 +114,8 @@ pub enum ProducerRejection {
         last: i32,
     },
     #[error(
-        "producer {producer_id} sent epoch {found} for offset {offset}, but its current epoch is {current}"
+        "producer {producer_id} sent epoch {found} for offset {offset}, but its current epoch is \
+         {current}"
     )]
     InvalidProducerEpoch {
         producer_id: i64,
@@ -125,7 +127,8 @@ pub enum ProducerRejection {
     #[error("producer {producer_id} sent epoch {found}, but an epoch must not be negative")]
     NegativeEpoch { producer_id: i64, found: i16 },
     #[error(
-        "producer {producer_id} sent non-transactional records for offset {offset} while its transaction from offset {started} is open"
+        "producer {producer_id} sent non-transactional records for offset {offset} while its \
+         transaction from offset {started} is open"
     )]
     InvalidTransactionState {
         producer_id: i64,
@@ -133,7 +136,8 @@ pub enum ProducerRejection {
         started: Offset,
     },
     #[error(
-        "transaction marker for producer {producer_id} has coordinator epoch {found}, but the current coordinator epoch is {current}"
+        "transaction marker for producer {producer_id} has coordinator epoch {found}, but the \
+         current coordinator epoch is {current}"
     )]
     TransactionCoordinatorFenced {
         producer_id: i64,

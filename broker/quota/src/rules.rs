@@ -105,7 +105,8 @@ mod tests {
         assert_rejected(
             &[("ip", None), ("user", None)],
             expect![
-                "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
+                "Invalid quota entity combination, IP entity shouldnot be combined with User or \
+                 ClientId"
             ],
         );
         assert_rejected(

@@ -84,7 +84,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         }
         if change.get_transition() == ConfChangeTransition::Explicit {
             return invalid(
-                "explicit transitions are not supported, because the joint configuration would never be left",
+                "explicit transitions are not supported, because the joint configuration would \
+                 never be left",
             );
         }
         if change.changes.iter().any(|single| single.node_id == 0) {
@@ -128,7 +129,12 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                     .mut_store()
                     .log
                     .set_conf_state(entry.index, &conf_state);
-                tracing::info!(group = %self.id, index = entry.index, membership = ?conf_state, "membership changed");
+                tracing::info!(
+                    group = %self.id,
+                    index = entry.index,
+                    membership = ?conf_state,
+                    "membership changed"
+                );
                 self.schedule_confirmation(&conf_state)?;
                 if !is_joint(&conf_state)
                     && let Some(change) = self.take_change(entry.index)
@@ -137,7 +143,12 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 }
             }
             Err(error) => {
-                tracing::warn!(group = %self.id, index = entry.index, %error, "membership change skipped");
+                tracing::warn!(
+                    group = %self.id,
+                    index = entry.index,
+                    %error,
+                    "membership change skipped"
+                );
                 if let Some(change) = self.take_change(entry.index) {
                     let rejection = MembershipChangeError::Invalid(error.to_string());
                     change.reply.send(Err(RaftError::Rejected(rejection)));

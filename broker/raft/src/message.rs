@@ -33,7 +33,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 if message.term >= self.node.raft.term && message.commit > log.last_index() =>
             {
                 return Err(ReplicaFault::new(format!(
-                    "the log directories are stale (rolled back) or have lost writes: this replica acknowledged index {}, but its log ends at {}; see docs/cluster.md for how to recover from a stale disk",
+                    "the log directories are stale (rolled back) or have lost writes: this replica \
+                     acknowledged index {}, but its log ends at {}; see docs/cluster.md for how to \
+                     recover from a stale disk",
                     message.commit,
                     log.last_index()
                 )));

@@ -102,7 +102,11 @@ impl Engine {
         }
         for group in &deleted {
             if let Err(error) = self.discard_move_leftovers(*group) {
-                tracing::error!(%group, %error, "cannot delete the data left by a failed replica move");
+                tracing::error!(
+                    %group,
+                    %error,
+                    "cannot delete the data left by a failed replica move"
+                );
             }
         }
         deleted

@@ -267,7 +267,10 @@ impl Engine {
                     log_dirs.push(dir);
                 }
                 Err(error) => {
-                    tracing::error!(%error, "cannot start log directory maintenance; the directory stays offline")
+                    tracing::error!(
+                        %error,
+                        "cannot start log directory maintenance; the directory stays offline"
+                    )
                 }
             }
         }
@@ -569,14 +572,22 @@ fn recover_moves(
                 let mut excluded_by_dir = vec![BTreeSet::new(); opened.len()];
                 for aside in settled {
                     let (path, group) = (&opened[aside.log_dir].path, aside.group);
-                    tracing::error!(path, %group, reason = aside.reason, "replica stays offline in this log directory");
+                    tracing::error!(
+                        path,
+                        %group,
+                        reason = aside.reason,
+                        "replica stays offline in this log directory"
+                    );
                     excluded_by_dir[aside.log_dir].insert(group);
                 }
                 return Ok(excluded_by_dir);
             }
             Err((at, error)) => {
                 let error = opened.remove(at).storage_error(error);
-                tracing::error!(%error, "cannot recover replica moves; the log directory stays offline");
+                tracing::error!(
+                    %error,
+                    "cannot recover replica moves; the log directory stays offline"
+                );
                 all_open = false;
                 if opened.is_empty() {
                     return Err(error);

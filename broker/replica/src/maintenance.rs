@@ -497,7 +497,14 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
                     cleaned_to,
                     is_complete,
                 } = report;
-                tracing::info!(group = %shared.group, bytes_before, bytes_after, %cleaned_to, is_complete, "compacted");
+                tracing::info!(
+                    group = %shared.group,
+                    bytes_before,
+                    bytes_after,
+                    %cleaned_to,
+                    is_complete,
+                    "compacted"
+                );
             }
             // Nothing to compact, or the partition was deleted during the round.
             Ok(None) | Err(compaction::Error::Storage(storage::Error::UnknownGroup(_))) => {}

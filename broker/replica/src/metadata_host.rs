@@ -55,7 +55,8 @@ impl MetadataHost {
                 && log_dir.corrupt_groups().is_empty())
         {
             return Err(group_error(
-                "the metadata is missing, but partitions exist: restore this directory or clear all log directories",
+                "the metadata is missing, but partitions exist: restore this directory or clear \
+                 all log directories",
             ));
         }
         let machine = match is_new {

@@ -244,7 +244,10 @@ impl MoverState {
             .cancel_leaving(group)
             .and_then(|()| target.log_dir.discard(group));
         if let Err(error) = rolled_back {
-            tracing::error!(%error, "cannot remove the partial copy of a replica; it remains until the broker restarts");
+            tracing::error!(
+                %error,
+                "cannot remove the partial copy of a replica; it remains until the broker restarts"
+            );
         }
     }
 
@@ -366,7 +369,8 @@ fn log_failure(failure: &MoveError) {
         }
         MoveError::OwnerUnknown(error) => tracing::error!(
             %error,
-            "replica is offline after a failed move; its log directory is determined at the next broker start"
+            "replica is offline after a failed move; its log directory is determined at the next \
+             broker start"
         ),
     }
 }
@@ -378,7 +382,8 @@ fn check_free_space(target: &storage::log_dir::LogDir, bytes: u64) -> Result<(),
     match target.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
         true => Ok(()),
         false => Err(MoveError::Failed(format!(
-            "the target directory has {free_bytes} bytes free, but needs {bytes} for the copy plus a reserve of {min_free_bytes}"
+            "the target directory has {free_bytes} bytes free, but needs {bytes} for the copy plus \
+             a reserve of {min_free_bytes}"
         ))),
     }
 }
@@ -424,7 +429,11 @@ fn switch(
                 tracing::error!(%error, "cannot start the moved replica; it is offline");
             }
             if let Err(error) = source.log_dir.delete(group) {
-                tracing::error!(%error, "cannot remove a moved replica from its old directory; it remains until the broker restarts");
+                tracing::error!(
+                    %error,
+                    "cannot remove a moved replica from its old directory; it remains until the \
+                     broker restarts"
+                );
             }
             Ok(true)
         }

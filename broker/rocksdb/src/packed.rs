@@ -185,7 +185,8 @@ impl PackedFamily {
         }
         tracing::error!(
             path = %self.path.display(), error = %cause,
-            "packed column family stopped and is quarantined: still readable but no longer compacted; new runs go elsewhere"
+            "packed column family stopped and is quarantined: still readable but no longer \
+             compacted; new runs go elsewhere"
         );
         let stopped = database.take().ok_or_else(|| self.closed_error())?;
         let (options, family) = setup(&self.settings, &self.cache, false);

@@ -1,5 +1,4 @@
-//! RocksDB options, with one function for each kind of column family. The measurements behind them
-//! are in ARCHITECTURE.md.
+//! RocksDB options for each kind of column family.
 
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, IngestExternalFileOptions, LogLevel, Options,

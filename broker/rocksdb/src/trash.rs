@@ -121,7 +121,11 @@ impl Shared {
                 step_bytes = step_bytes.max(self.bytes.load(Ordering::Relaxed) / MAX_STEPS);
                 match self.delete_gradually(&entry, step_bytes) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                        tracing::warn!(file = %entry.path().display(), %error, "cannot remove a file of deleted records; its space is not reclaimed");
+                        tracing::warn!(
+                            file = %entry.path().display(),
+                            %error,
+                            "cannot remove a file of deleted records; its space is not reclaimed"
+                        );
                     }
                     _ => _ = self.bytes.fetch_sub(bytes, Ordering::Relaxed),
                 }

@@ -34,7 +34,8 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 enum ConnectionRejection {
     #[error(
-        "cluster ID mismatch: the listening broker is in cluster {ours}, but broker {broker} is in cluster {theirs}"
+        "cluster ID mismatch: the listening broker is in cluster {ours}, but broker {broker} is in \
+         cluster {theirs}"
     )]
     WrongCluster {
         ours: String,
@@ -106,10 +107,21 @@ pub(super) async fn accept_loop(context: Arc<PeerContext>, listener: TcpListener
                 Err(AcceptError::Handshake(HandshakeError::Closed)) => {
                     tracing::debug!(%from, "inter-broker connection closed before authentication");
                 }
-                Err(error) if task_context.logged_errors.should_log(format!("{} {error}", from.ip())) => {
-                    task_context.log_limited(|| tracing::warn!(%from, %error, "closing inter-broker connection after a failed handshake"));
+                Err(error)
+                    if task_context
+                        .logged_errors
+                        .should_log(format!("{} {error}", from.ip())) =>
+                {
+                    task_context.log_limited(|| {
+                        tracing::warn!(%from, %error, "closing \
+                         inter-broker connection after a failed handshake")
+                    });
                 }
-                Err(error) => tracing::debug!(%from, %error, "closing inter-broker connection after a failed handshake"),
+                Err(error) => tracing::debug!(
+                    %from,
+                    %error,
+                    "closing inter-broker connection after a failed handshake"
+                ),
             }
         });
     }
@@ -292,7 +304,13 @@ async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
         ended = read_frames(&connection, &mut reader) => match ended {
             Ok(()) => tracing::info!(broker, ?lane, "broker closed its connection"),
             Err(error) => connection.context.log_limited(|| {
-                tracing::warn!(broker, ?lane, ?idle_timeout, %error, "inbound connection from broker failed");
+                tracing::warn!(
+                    broker,
+                    ?lane,
+                    ?idle_timeout,
+                    %error,
+                    "inbound connection from broker failed"
+                );
             }),
         },
         () = connection.inbound.stop.cancelled() => {}

@@ -1,7 +1,8 @@
 //! A bounds-checked reader for bytes received from another broker. Every length is validated
 //! against the remaining input.
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
+use millrace_common::varint;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{field}: {problem}")]
@@ -12,6 +13,10 @@ pub struct DecodeError {
 
 pub(super) fn malformed<T>(field: &'static str, problem: &'static str) -> Result<T, DecodeError> {
     Err(DecodeError { field, problem })
+}
+
+fn truncated<T>(field: &'static str) -> Result<T, DecodeError> {
+    malformed(field, "is truncated")
 }
 
 pub(super) struct Cursor<'a> {
@@ -36,13 +41,7 @@ impl<'a> Cursor<'a> {
         count: usize,
         field: &'static str,
     ) -> Result<&'a [u8], DecodeError> {
-        match self.rest.split_at_checked(count) {
-            Some((taken, rest)) => {
-                self.rest = rest;
-                Ok(taken)
-            }
-            None => malformed(field, "is truncated"),
-        }
+        self.rest.split_off(..count).map_or(truncated(field), Ok)
     }
 
     pub(super) fn array<const N: usize>(
@@ -55,36 +54,28 @@ impl<'a> Cursor<'a> {
     }
 
     pub(super) fn u8(&mut self, field: &'static str) -> Result<u8, DecodeError> {
-        Ok(self.array::<1>(field)?[0])
+        self.rest.try_get_u8().or(truncated(field))
     }
 
     pub(super) fn u16(&mut self, field: &'static str) -> Result<u16, DecodeError> {
-        Ok(u16::from_be_bytes(self.array(field)?))
+        self.rest.try_get_u16().or(truncated(field))
     }
 
     pub(super) fn u32(&mut self, field: &'static str) -> Result<u32, DecodeError> {
-        Ok(u32::from_be_bytes(self.array(field)?))
+        self.rest.try_get_u32().or(truncated(field))
     }
 
     pub(super) fn u64(&mut self, field: &'static str) -> Result<u64, DecodeError> {
-        Ok(u64::from_be_bytes(self.array(field)?))
+        self.rest.try_get_u64().or(truncated(field))
     }
 
     /// Reads an unsigned LEB128 varint.
     pub(super) fn varint(&mut self, field: &'static str) -> Result<u64, DecodeError> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.u8(field)?;
-            let bits = u64::from(byte & 0x7f);
-            if shift == 63 && bits > 1 {
-                break;
-            }
-            value |= bits << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
+        match varint::get(&mut self.rest) {
+            Some(value) => Ok(value),
+            None if self.rest.len() < varint::MAX_LEN => truncated(field),
+            None => malformed(field, "is longer than 64 bits"),
         }
-        malformed(field, "is longer than 64 bits")
     }
 
     /// Reads a varint count of items that take at least `unit` bytes each, and checks that the
@@ -96,14 +87,6 @@ impl<'a> Cursor<'a> {
             false => Ok(count),
         }
     }
-}
-
-pub(super) fn put_varint(out: &mut impl bytes::BufMut, mut value: u64) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
 }
 
 /// Returns a part of a frame for long-term use. It shares the frame's buffer only if it is at least

@@ -1,6 +1,7 @@
 //! Outbound connections: keeps one lane to one broker connected for as long as that broker is
 //! known.
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,9 +21,13 @@ use super::secure::{self, PeerStream};
 use super::send::{CloseReason, send};
 use super::settings::PeerAddress;
 
-/// Initial reconnect backoff, doubled after each attempt.
-const MIN_BACKOFF: Duration = Duration::from_millis(20);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// Reconnect delays from 10 ms to one second. Jitter adds up to 100%, so that brokers do not
+/// reconnect in lockstep.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(10))
+    .with_max_delay(Duration::from_millis(500))
+    .with_jitter()
+    .without_max_times();
 /// A connection that lasted this long resets the backoff.
 const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
@@ -47,7 +52,7 @@ pub(super) async fn dial_loop(
         attempt: 0,
         address_states: Vec::new(),
     };
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = BACKOFF.build();
     loop {
         let to = addresses.borrow_and_update().clone();
         let connected = tokio::select! {
@@ -62,19 +67,18 @@ pub(super) async fn dial_loop(
             }
             tracing::info!(broker = peer.id, ?lane, %ended, "outbound connection to broker closed");
             if since.elapsed() >= STABLE_CONNECTION_AGE {
-                backoff = MIN_BACKOFF;
+                backoff = BACKOFF.build();
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(jittered(backoff)) => {}
+            () = tokio::time::sleep(backoff.next().unwrap_or_default()) => {}
             () = stop.cancelled() => return,
             changed = addresses.changed() => match changed {
-                Ok(()) => backoff = MIN_BACKOFF,
+                Ok(()) => backoff = BACKOFF.build(),
                 // The broker was removed.
                 Err(_) => return,
             },
         }
-        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
@@ -229,13 +233,4 @@ impl Dialer<'_> {
         });
         self.address_states[index].last_error = reason;
     }
-}
-
-/// Returns a random duration between half and all of `backoff`, so that brokers do not reconnect in
-/// lockstep.
-fn jittered(backoff: Duration) -> Duration {
-    let mut byte = [0; 1];
-    // If no randomness is available, use the shortest backoff.
-    let _ = getrandom::fill(&mut byte);
-    backoff / 2 + backoff / 2 * u32::from(byte[0]) / 255
 }

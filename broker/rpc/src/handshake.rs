@@ -57,15 +57,19 @@ pub enum HandshakeError {
     #[error("{0}")]
     Tls(String),
     #[error(
-        "the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)"
+        "the peer uses TLS, but this broker does not: configure certificates on this broker (see \
+         docs/cluster.md)"
     )]
     PeerRequiresTls,
     #[error(
-        "the peer does not use TLS, but this broker does: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS"
+        "the peer does not use TLS, but this broker does: configure certificates on the peer, or \
+         set millrace.peer.allow.plaintext on this broker while migrating to TLS"
     )]
     PeerLacksTls,
     #[error(
-        "the peer closed the connection during the TLS handshake and probably does not use TLS: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS"
+        "the peer closed the connection during the TLS handshake and probably does not use TLS: \
+         configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker \
+         while migrating to TLS"
     )]
     ClosedDuringTls,
     #[error("{0:?} is not a valid host name for a certificate")]

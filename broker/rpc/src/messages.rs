@@ -14,11 +14,12 @@
 //! ```
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use millrace_common::varint;
 use raft::eraftpb::{
     ConfState, Entry, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
 };
 
-use super::cursor::{Cursor, DecodeError, malformed, put_varint, share_or_copy};
+use super::cursor::{Cursor, DecodeError, malformed, share_or_copy};
 use super::frame::FrameBody;
 use millrace_common::ports::GroupId;
 
@@ -50,7 +51,7 @@ pub(super) fn put(body: &mut FrameBody, group: GroupId, message: &Message) {
         | flag(conf_state.is_some_and(|state| state.auto_leave), AUTO_LEAVE);
 
     let out = body.open();
-    put_varint(out, group.0);
+    varint::put(out, group.0);
     out.put_u8(message.msg_type as u8);
     out.put_u8(flags);
     for number in [
@@ -66,17 +67,17 @@ pub(super) fn put(body: &mut FrameBody, group: GroupId, message: &Message) {
         message.deprecated_priority,
         ((message.priority << 1) ^ (message.priority >> 63)) as u64,
     ] {
-        put_varint(out, number);
+        varint::put(out, number);
     }
     put_bytes(body, &message.context);
-    put_varint(body.open(), message.entries.len() as u64);
+    varint::put(body.open(), message.entries.len() as u64);
     for entry in &message.entries {
         put_entry(body, entry);
     }
     if let Some(metadata) = metadata {
         let out = body.open();
-        put_varint(out, metadata.index);
-        put_varint(out, metadata.term);
+        varint::put(out, metadata.index);
+        varint::put(out, metadata.term);
     }
     if let Some(state) = conf_state {
         let out = body.open();
@@ -108,14 +109,14 @@ fn put_entry(body: &mut FrameBody, entry: &Entry) {
 }
 
 fn put_bytes(body: &mut FrameBody, bytes: &Bytes) {
-    put_varint(body.open(), bytes.len() as u64);
+    varint::put(body.open(), bytes.len() as u64);
     body.put(bytes);
 }
 
 fn put_members(out: &mut BytesMut, members: &[u64]) {
-    put_varint(out, members.len() as u64);
+    varint::put(out, members.len() as u64);
     for member in members {
-        put_varint(out, *member);
+        varint::put(out, *member);
     }
 }
 

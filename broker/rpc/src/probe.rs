@@ -104,7 +104,8 @@ fn failure(address: &PeerAddress, error: &HandshakeError) -> ProbeResult {
         // A client listener reads the magic bytes as an oversized request and closes the
         // connection.
         HandshakeError::Closed | HandshakeError::ClosedDuringTls => {
-            "; check that the address is a listener in controller.listener.names and not a client listener"
+            "; check that the address is a listener in controller.listener.names and not a client \
+             listener"
         }
         _ => "",
     };

@@ -18,7 +18,8 @@ pub enum SecretsError {
     #[error("{0} inter-broker secrets are configured, but at most two are allowed")]
     TooMany(usize),
     #[error(
-        "inter-broker secret {position} has {bytes} bytes, but must have at least {MIN_SECRET_BYTES}"
+        "inter-broker secret {position} has {bytes} bytes, but must have at least \
+         {MIN_SECRET_BYTES}"
     )]
     TooShort { position: usize, bytes: usize },
     #[error("the two inter-broker secrets are identical: provide one, or two different ones")]

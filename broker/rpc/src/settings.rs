@@ -34,7 +34,8 @@ pub struct PeerTls {
     pub allows_plaintext: bool,
 }
 
-/// All brokers of a cluster must agree on `cluster_id`, on one of the secrets, and on `max_frame_bytes`.
+/// All brokers of a cluster must agree on `cluster_id`, on one of the secrets, and on
+/// `max_frame_bytes`.
 #[derive(Clone, Debug)]
 pub struct PeerSettings {
     pub broker: BrokerId,

@@ -49,7 +49,8 @@ pub enum IdentityError {
         node_id: i32,
     },
     #[error(
-        "{path} belongs to cluster {found}, but another log directory belongs to cluster {cluster_id}"
+        "{path} belongs to cluster {found}, but another log directory belongs to cluster \
+         {cluster_id}"
     )]
     ClusterIdMismatch {
         path: String,
@@ -58,17 +59,21 @@ pub enum IdentityError {
     },
     /// Using the directory would silently restart the partitions that it held as empty.
     #[error(
-        "{path} has no meta.properties, but other directories in log.dirs do: the disk is not mounted, was replaced, or is new. If its previous contents can be discarded, format it: kafka-storage.sh format --ignore-formatted -t {cluster_id} -c <the settings file>"
+        "{path} has no meta.properties, but other directories in log.dirs do: the disk is not \
+         mounted, was replaced, or is new. If its previous contents can be discarded, format it: \
+         kafka-storage.sh format --ignore-formatted -t {cluster_id} -c <the settings file>"
     )]
     Unformatted { path: String, cluster_id: String },
     #[error(
-        "{path} is not empty but has no meta.properties: log.dirs must name empty directories or this broker's own"
+        "{path} is not empty but has no meta.properties: log.dirs must name empty directories or \
+         this broker's own"
     )]
     NotEmpty { path: String },
     /// Formatting it automatically would create a separate cluster from that of the other
     /// controllers.
     #[error(
-        "{path} is not formatted, and the settings name other controllers: format it first, with the same cluster id on every broker: kafka-storage.sh format -t <id> -c <file>"
+        "{path} is not formatted, and the settings name other controllers: format it first, with \
+         the same cluster id on every broker: kafka-storage.sh format -t <id> -c <file>"
     )]
     MustFormatFirst { path: String },
 }
@@ -140,7 +145,12 @@ pub fn establish(
             initial_controllers: None,
         };
         meta.write(directory)?;
-        tracing::info!(directory = %directory.display(), cluster_id, node_id, "formatted log directory");
+        tracing::info!(
+            directory = %directory.display(),
+            cluster_id,
+            node_id,
+            "formatted log directory"
+        );
         first.get_or_insert(meta);
     }
     let first = first.expect("log_dirs is never empty");
@@ -347,7 +357,9 @@ mod tests {
             assert_eq!(
                 error.to_string(),
                 format!(
-                    "{path} is not formatted, and the settings name other controllers: format it first, with the same cluster id on every broker: kafka-storage.sh format -t <id> -c <file>"
+                    "{path} is not formatted, and the settings name other controllers: format it \
+                     first, with the same cluster id on every broker: kafka-storage.sh format -t \
+                     <id> -c <file>"
                 )
             );
             assert!(!node.directory("a").join(FILE).exists());

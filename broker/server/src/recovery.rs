@@ -94,11 +94,13 @@ pub enum RecoveryFileError {
     #[error("cannot parse {path}: {reason}")]
     Malformed { path: String, reason: String },
     #[error(
-        "{path}: a recovery was started but not finished: run `millrace recover` again with the same settings before starting the broker"
+        "{path}: a recovery was started but not finished: run `millrace recover` again with the \
+         same settings before starting the broker"
     )]
     Unfinished { path: String },
     #[error(
-        "{path} belongs to broker {broker} of cluster {cluster_id}: it was copied from another broker"
+        "{path} belongs to broker {broker} of cluster {cluster_id}: it was copied from another \
+         broker"
     )]
     Foreign {
         path: String,
@@ -203,17 +205,24 @@ impl Recovery {
         let forced: Vec<_> = forced.collect();
         if self.stage == RecoveryStage::Recorded {
             let groups = forced.len();
-            tracing::info!(lost = ?self.lost, at_s, groups, "this broker was previously recovered from the loss of a majority");
+            tracing::info!(
+                lost = ?self.lost,
+                at_s,
+                groups,
+                "this broker was previously recovered from the loss of a majority"
+            );
             return;
         }
         tracing::warn!(lost = ?self.lost, at_s, groups = forced.len(), others = self.steps.len() - forced.len(),
-            "RECOVERED by `millrace recover` from the loss of a majority: records that the lost brokers acknowledged may be missing");
+            "RECOVERED by `millrace recover` from the loss of a majority: records that the lost \
+             brokers acknowledged may be missing");
         for (name, known_to, end) in forced.iter().take(MAX_LOGGED_PARTITIONS) {
             tracing::warn!(
                 name,
                 known_to,
                 end,
-                "this replica's log was forced to be authoritative; records from `known_to` on may never have been acknowledged, and later ones may be lost"
+                "this replica's log was forced to be authoritative; records from `known_to` on may \
+                 never have been acknowledged, and later ones may be lost"
             );
         }
         if forced.len() > MAX_LOGGED_PARTITIONS {

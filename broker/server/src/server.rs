@@ -111,14 +111,17 @@ impl Server {
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
         let (cluster, peer_endpoint) =
-            join_peers(&config, &identity, peer_listener, &stop, &tasks).await?;
+            start_cluster(&config, &identity, peer_listener.as_ref(), &stop, &tasks).await?;
         let engine = open_engine(&config, &identity, &cluster).await?;
         let no_metadata = || ServerError::NoMetadata {
             path: config.log_dirs[0].display().to_string(),
         };
         let metadata = engine.metadata().ok_or_else(no_metadata)?;
         admin_state.set_starting("joining the cluster");
-        cluster.join(engine.clone(), &metadata).await?;
+        let peer_listeners = Vec::from_iter(peer_listener.map(|(_, socket)| socket));
+        cluster
+            .join(peer_listeners, engine.clone(), &metadata)
+            .await?;
         admin_state.set_starting("registering with the metadata");
         let broker = metadata::Broker {
             id: config.node_id,
@@ -136,7 +139,9 @@ impl Server {
         cluster.spawn_tasks(&metadata);
         if config.auto_leader_rebalance_enable {
             let seconds = config.leader_imbalance_check_interval_seconds;
-            cluster.spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
+            cluster
+                .leadership()
+                .spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
         }
         admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(
@@ -178,7 +183,7 @@ impl Server {
             addresses.push((listener.name, bound.address));
             tasks.spawn(bound.serve(broker.clone(), limits.clone(), stop.clone(), tasks.clone()));
         }
-        broker.replicas.cluster().mark_serving();
+        broker.replicas.cluster().impact().set_serving(true);
         admin_state.set_serving(&broker, &limits);
         tracing::info!(
             node_id = broker.id(),
@@ -235,7 +240,8 @@ async fn close(engine: Arc<Engine>) {
             Ok(engine) => break engine,
             Err(_) if Instant::now() >= deadline => {
                 tracing::warn!(
-                    "the log directories are still in use; they will be closed when the process exits"
+                    "the log directories are still in use; they will be closed when the process \
+                     exits"
                 );
                 return;
             }
@@ -430,10 +436,10 @@ async fn bind_for_peers(
 
 /// Starts inter-broker communication. Also returns the endpoint at which other brokers reach this
 /// one.
-async fn join_peers(
+async fn start_cluster(
     config: &BrokerConfig,
     identity: &BrokerIdentity,
-    listener: Option<(Listener, TcpListener)>,
+    listener: Option<&(Listener, TcpListener)>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
 ) -> Result<(Cluster, Option<Endpoint>), ServerError> {
@@ -464,7 +470,8 @@ async fn join_peers(
         tasks.spawn(certificates.clone().reload_loop(stop.clone()));
         if config.peer_allow_plaintext {
             tracing::warn!(
-                "millrace.peer.allow.plaintext is set, so brokers without TLS are accepted; unset it once all brokers use TLS"
+                "millrace.peer.allow.plaintext is set, so brokers without TLS are accepted; unset \
+                 it once all brokers use TLS"
             );
         }
         peers.tls = Some(rpc::PeerTls {
@@ -473,7 +480,6 @@ async fn join_peers(
         });
     }
     let mut endpoint = None;
-    let mut listeners = Vec::new();
     if let Some((listener, bound)) = listener {
         let address = bound.local_addr().map_err(|error| ServerError::Listen {
             listener: listener.to_string(),
@@ -499,7 +505,6 @@ async fn join_peers(
             port: advertised_address.port,
         });
         peers.advertised_address = Some(advertised_address);
-        listeners.push(bound);
     }
     let settings = cluster::ClusterSettings {
         peers,
@@ -512,7 +517,7 @@ async fn join_peers(
         ),
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
     };
-    let cluster = Cluster::start(settings, listeners, stop.clone(), tasks);
+    let cluster = Cluster::start(settings, stop.clone(), tasks);
     Ok((cluster, endpoint))
 }
 
@@ -545,11 +550,13 @@ fn secrets(
         let uses_tls = config.peer_tls.is_some();
         if !is_standalone && uses_tls {
             tracing::info!(
-                "millrace.peer.secret.files is not set: any process with a broker certificate from a CA in ssl.truststore can join as a broker"
+                "millrace.peer.secret.files is not set: any process with a broker certificate from \
+                 a CA in ssl.truststore can join as a broker"
             );
         } else if !is_standalone {
             tracing::warn!(
-                "millrace.peer.secret.files is not set: any process that can reach the inter-broker listener and knows the cluster ID can join as a broker"
+                "millrace.peer.secret.files is not set: any process that can reach the \
+                 inter-broker listener and knows the cluster ID can join as a broker"
             );
         }
         secrets.push(format!("millrace cluster {}", identity.cluster_id).into_bytes());

@@ -74,7 +74,13 @@ impl LogDir {
             match self.drop_orphans_in(family, id, runs) {
                 Ok(()) => {}
                 Err(error) if error.is_corruption() => {
-                    tracing::warn!(group = %id, ?family, %error, "corruption near the group's records; storing its new runs in another column family");
+                    tracing::warn!(
+                        group = %id,
+                        ?family,
+                        %error,
+                        "corruption near the group's records; storing its new runs in another \
+                         column family"
+                    );
                     excluded.push(family);
                 }
                 Err(error) => return Err(error),
@@ -99,7 +105,11 @@ impl LogDir {
         let mut from = keys::record(id, 0, Offset(0));
         for (base, next) in referenced.chain([(end.clone(), end)]) {
             if from < base && self.has_rows(family, &from, &base)? {
-                tracing::info!(group = %id, ?family, "removing orphaned sealed records left by a crash");
+                tracing::info!(
+                    group = %id,
+                    ?family,
+                    "removing orphaned sealed records left by a crash"
+                );
                 // Flush first, so that a crash cannot restore rolled-back rows that refer to these
                 // records.
                 self.column_families.flush()?;

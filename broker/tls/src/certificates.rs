@@ -95,7 +95,11 @@ impl Certificates {
                 }
                 Err(error) if error.to_string() == last_error => {}
                 Err(error) => {
-                    tracing::error!(listener, %error, "cannot load the new TLS certificates; keeping the current ones");
+                    tracing::error!(
+                        listener,
+                        %error,
+                        "cannot load the new TLS certificates; keeping the current ones"
+                    );
                     last_error = error.to_string();
                 }
             }
@@ -183,7 +187,8 @@ impl LoadedCertificates {
 
 #[expect(
     deprecated,
-    reason = "`ring` has no post-quantum key exchange; `aws-lc-rs` does, but takes three times as long to build"
+    reason = "`ring` has no post-quantum key exchange; `aws-lc-rs` does, but takes three times as \
+         long to build"
 )]
 pub(super) fn provider() -> CryptoProvider {
     ring::default_provider()

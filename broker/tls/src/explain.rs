@@ -42,7 +42,8 @@ pub fn explain_certificate(error: &Error) -> String {
         ),
         Why::UnknownIssuer => "the peer's certificate is not signed by a CA in this broker's ssl.truststore: add its CA there, or reissue it from a trusted CA".to_owned(),
         Why::NotValidForNameContext { expected, presented } => format!(
-            "the peer's certificate is for {}, but it is reached at {}: reissue it with that host in subjectAltName",
+            "the peer's certificate is for {}, but it is reached at {}: reissue it with that host \
+             in subjectAltName",
             match presented.is_empty() {
                 true => "no host".to_owned(),
                 false => presented.join(", "),
@@ -62,16 +63,19 @@ fn explain_alert(alert: AlertDescription) -> String {
             "which it considers expired or not yet valid: renew it, or check the clocks"
         }
         AlertDescription::UnknownCA => {
-            "whose CA is not in the peer's ssl.truststore: add the CA there, or reissue the certificate from a trusted CA"
+            "whose CA is not in the peer's ssl.truststore: add the CA there, or reissue the \
+             certificate from a trusted CA"
         }
         AlertDescription::BadCertificate => {
-            "which does not match the host at which this broker is reached: reissue it with that host in subjectAltName"
+            "which does not match the host at which this broker is reached: reissue it with that \
+             host in subjectAltName"
         }
         AlertDescription::CertificateRequired => {
             "because none was presented: set ssl.keystore.location on this broker"
         }
         AlertDescription::UnsupportedCertificate => {
-            "which is not valid for both server and client use: reissue it with serverAuth and clientAuth in extendedKeyUsage"
+            "which is not valid for both server and client use: reissue it with serverAuth and \
+             clientAuth in extendedKeyUsage"
         }
         AlertDescription::ProtocolVersion => {
             return "the peer did not accept TLS 1.3 from this broker".to_owned();

@@ -33,7 +33,8 @@ pub(super) enum LoadFailure {
     #[error("{0}")]
     Pem(#[from] pem::PemError),
     #[error(
-        "no private key found; put it in the same PEM as the certificate, for example with `cat tls.key tls.crt`"
+        "no private key found; put it in the same PEM as the certificate, for example with `cat \
+         tls.key tls.crt`"
     )]
     NoKey,
     #[error("found {0} private keys; keep only the key of the first certificate")]
@@ -49,7 +50,7 @@ pub(super) enum LoadFailure {
     )]
     KeyMismatch,
     #[error("cannot read a certificate's validity period: {0}")]
-    Validity(pkcs8::der::Error),
+    Validity(x509_parser::error::X509Error),
     #[error("invalid key or certificate: {0}")]
     Tls(rustls::Error),
     #[error("cannot build a certificate verifier: {0}")]

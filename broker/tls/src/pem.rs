@@ -18,7 +18,8 @@ pub enum PemError {
     #[error("PEM section {0:?} is not valid base64")]
     NotBase64(String),
     #[error(
-        "the private key uses OpenSSL's legacy encryption; convert it with `openssl pkcs8 -topk8 -in <this file> -out <new file>`"
+        "the private key uses OpenSSL's legacy encryption; convert it with `openssl pkcs8 -topk8 \
+         -in <this file> -out <new file>`"
     )]
     LegacyEncryption,
 }
@@ -61,8 +62,8 @@ mod tests {
             ("CERTIFICATE".to_owned(), b"a mill".to_vec()),
             ("PRIVATE KEY".to_owned(), b"race".to_vec()),
         ]);
-        let lines = "subject=CN = x\n-----BEGIN CERTIFICATE-----\r\nYSBt\r\naWxs\r\n-----END CERTIFICATE-----\n\
-                     -----BEGIN PRIVATE KEY-----\ncmFjZQ==\n-----END PRIVATE KEY-----\n";
+        let lines = "subject=CN = x\n-----BEGIN CERTIFICATE-----\r\nYSBt\r\naWxs\r\n-----END \
+             CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\ncmFjZQ==\n-----END PRIVATE KEY-----\n";
         assert_eq!(found(lines), expected);
         assert_eq!(found(&lines.replace(['\r', '\n'], " ")), expected);
         assert_eq!(found("no PEM at all"), Ok(Vec::new()));
@@ -80,7 +81,8 @@ mod tests {
             PemError::NotBase64("X".to_owned()),
         );
         check(
-            "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nYSBt\n-----END RSA PRIVATE KEY-----",
+            "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nYSBt\n-----END RSA PRIVATE \
+             KEY-----",
             PemError::LegacyEncryption,
         );
     }

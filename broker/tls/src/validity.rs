@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use pkcs8::der::asn1::{AnyRef, GeneralizedTime, UtcTime};
-use pkcs8::der::{self, DateTime, Decode as _, SliceReader, Tag, Tagged as _};
+use pkcs8::der::DateTime;
+use x509_parser::error::X509Error;
+use x509_parser::time::ASN1Time;
 
 /// A certificate counts as expiring soon in the last fifth of its lifetime, but for at most
 /// `MAX_NOTICE_SECONDS`.
@@ -18,25 +19,13 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// Extracts the validity period from a DER certificate. A certificate is a sequence whose first
-    /// element is a sequence of an optional version, the serial number, the algorithm, the issuer,
-    /// the validity and further fields (RFC 5280, section 4.1).
-    pub(super) fn from_der(certificate: &[u8]) -> der::Result<Validity> {
-        let certificate = AnyRef::from_der(certificate)?;
-        let signed = AnyRef::decode(&mut SliceReader::new(certificate.value())?)?;
-        let mut fields = SliceReader::new(signed.value())?;
-        if AnyRef::decode(&mut fields)?.tag() != Tag::Integer {
-            AnyRef::decode(&mut fields)?;
-        }
-        let [_algorithm, _issuer, validity] = [
-            AnyRef::decode(&mut fields)?,
-            AnyRef::decode(&mut fields)?,
-            AnyRef::decode(&mut fields)?,
-        ];
-        let mut times = SliceReader::new(validity.value())?;
+    /// Extracts the validity period from a DER certificate.
+    pub(super) fn from_der(certificate: &[u8]) -> Result<Validity, X509Error> {
+        let (_, certificate) = x509_parser::parse_x509_certificate(certificate)?;
+        let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
         Ok(Validity {
-            from: seconds(AnyRef::decode(&mut times)?)?,
-            until: seconds(AnyRef::decode(&mut times)?)?,
+            from: seconds(certificate.validity().not_before),
+            until: seconds(certificate.validity().not_after),
         })
     }
 
@@ -53,14 +42,6 @@ impl Validity {
         let notice = self.until.saturating_sub(self.from) / NOTICE_LIFETIME_DIVISOR;
         now.saturating_add(notice.min(MAX_NOTICE_SECONDS)) >= self.until
     }
-}
-
-fn seconds(time: AnyRef<'_>) -> der::Result<u64> {
-    let since_epoch = match time.tag() {
-        Tag::UtcTime => time.decode_as::<UtcTime>()?.to_unix_duration(),
-        _ => time.decode_as::<GeneralizedTime>()?.to_unix_duration(),
-    };
-    Ok(since_epoch.as_secs())
 }
 
 /// Formats a Unix time like `2026-12-18T01:00:00Z`.

@@ -308,7 +308,9 @@ mod tests {
         };
         assert_eq!(
             format_entry(&entry),
-            "  cleanup.policy=compact,delete sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:cleanup.policy=compact,delete, DEFAULT_CONFIG:log.cleanup.policy=delete}"
+            "  cleanup.policy=compact,delete sensitive=false \
+             synonyms={DYNAMIC_TOPIC_CONFIG:cleanup.policy=compact,delete, \
+             DEFAULT_CONFIG:log.cleanup.policy=delete}"
         );
     }
 }

@@ -37,7 +37,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "entity-type",
             "type",
-            "One of topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips. Give both users and clients to select a user's client.",
+            "One of topics, brokers, broker-loggers, groups, client-metrics, users, clients or \
+             ips. Give both users and clients to select a user's client.",
         ),
         value(
             "entity-name",
@@ -46,12 +47,14 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "entity-default",
-            "Act on the defaults for the entity type (brokers, users, clients or ips) instead of a named entity.",
+            "Act on the defaults for the entity type (brokers, users, clients or ips) instead of a \
+             named entity.",
         ),
         value(
             "add-config",
             "key=value,...",
-            "With --alter: configs to set. Put brackets around a list value, as in cleanup.policy=[compact,delete].",
+            "With --alter: configs to set. Put brackets around a list value, as in \
+             cleanup.policy=[compact,delete].",
         ),
         value(
             "add-config-file",
@@ -115,7 +118,8 @@ pub fn validate(args: &Args) -> Result<Vec<Entity>, Failure> {
             .any(|option| args.has(option))
         {
             return Err(Failure::on_stderr(
-                "--alter has nothing to change: add --add-config, --add-config-file or --delete-config",
+                "--alter has nothing to change: add --add-config, --add-config-file or \
+                 --delete-config",
             ));
         }
     }

@@ -181,7 +181,8 @@ mod tests {
         let quotas = [("consumer_byte_rate".to_owned(), 5.0)].into();
         assert_eq!(
             format_quotas(&entity, &quotas),
-            "Quota configs for user-principal 'alice', the default client-id are consumer_byte_rate=5.0"
+            "Quota configs for user-principal 'alice', the default client-id are \
+             consumer_byte_rate=5.0"
         );
         let entity: QuotaEntity = [("ip".to_owned(), name("1.2.3.4"))].into();
         let quotas = [("connection_creation_rate".to_owned(), 10.0)].into();

@@ -36,7 +36,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "offset",
             "offset",
-            "With --partition: where to start. An offset, 'earliest' or 'latest'. (default: latest)",
+            "With --partition: where to start. An offset, 'earliest' or 'latest'. (default: \
+             latest)",
         ),
         value(
             "bootstrap-server",
@@ -51,11 +52,13 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "group",
             "id",
-            "Join this consumer group. Without a group, all partitions are read and no offsets are committed.",
+            "Join this consumer group. Without a group, all partitions are read and no offsets are \
+             committed.",
         ),
         flag(
             "from-beginning",
-            "Start at the oldest record instead of waiting for new ones. A group's committed offsets take precedence.",
+            "Start at the oldest record instead of waiting for new ones. A group's committed \
+             offsets take precedence.",
         ),
         value(
             "max-messages",
@@ -70,7 +73,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "isolation-level",
             "level",
-            "read_committed hides records of open and aborted transactions; read_uncommitted shows them. (default: read_uncommitted)",
+            "read_committed hides records of open and aborted transactions; read_uncommitted shows \
+             them. (default: read_uncommitted)",
         ),
         flag(
             "skip-message-on-error",
@@ -83,7 +87,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "formatter",
             "class",
-            "DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other classes cannot be loaded. (default: DefaultMessageFormatter)",
+            "DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other \
+             classes cannot be loaded. (default: DefaultMessageFormatter)",
         ),
         value(
             "property",
@@ -93,12 +98,16 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "formatter-property",
             "key=value",
-            "Adjust the output. Can be repeated. Switches (true or false): print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value. Text: key.separator, line.separator, headers.separator, null.literal. Classes: key.deserializer, value.deserializer, headers.deserializer.",
+            "Adjust the output. Can be repeated. Switches (true or false): print.timestamp, \
+             print.key, print.offset, print.epoch, print.partition, print.headers, print.value. \
+             Text: key.separator, line.separator, headers.separator, null.literal. Classes: \
+             key.deserializer, value.deserializer, headers.deserializer.",
         ),
         value(
             "formatter-config",
             "file",
-            "Read formatter settings from this properties file. --formatter-property overrides them.",
+            "Read formatter settings from this properties file. --formatter-property overrides \
+             them.",
         ),
         value(
             "key-deserializer",
@@ -175,7 +184,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         // Reject this combination, so that the user does not assume that offsets are committed.
         (None, Some(group)) => {
             return Err(Failure::on_stderr(format!(
-                "group {group} cannot be combined with --partition, which never commits offsets; remove one of them"
+                "group {group} cannot be combined with --partition, which never commits offsets; \
+                 remove one of them"
             )));
         }
         (_, None) => {
@@ -289,7 +299,8 @@ fn start_position(args: &Args) -> Result<StartPosition, Failure> {
         number => match number.parse::<i64>() {
             Ok(offset) if offset >= 0 => Ok(StartPosition::Offset(offset)),
             _ => Err(args.usage(format!(
-                "invalid value '{offset}' for --offset: expected earliest, latest or a number from 0 up"
+                "invalid value '{offset}' for --offset: expected earliest, latest or a number from \
+                 0 up"
             ))),
         },
     }

@@ -42,7 +42,8 @@ impl Deserializer {
             "VoidDeserializer" => Deserializer::Void,
             _ => {
                 return Err(Failure::on_stderr(format!(
-                    "unsupported deserializer {class}: only Kafka's built-in deserializers are available"
+                    "unsupported deserializer {class}: only Kafka's built-in deserializers are \
+                     available"
                 )));
             }
         })
@@ -111,7 +112,8 @@ impl Formatter {
             Some("NoOpMessageFormatter") => true,
             Some(_) => {
                 return Err(Failure::on_stderr(format!(
-                    "unsupported formatter {}: expected DefaultMessageFormatter or NoOpMessageFormatter",
+                    "unsupported formatter {}: expected DefaultMessageFormatter or \
+                     NoOpMessageFormatter",
                     class.unwrap_or_default()
                 )));
             }

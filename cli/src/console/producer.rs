@@ -46,7 +46,8 @@ const SPEC: ToolSpec = ToolSpec {
         Opt {
             name: "compression-codec",
             arity: Arity::OptionalValue("codec"),
-            about: "Compress batches with none, gzip, snappy, lz4 or zstd. The option alone selects gzip.",
+            about: "Compress batches with none, gzip, snappy, lz4 or zstd. The option alone \
+                 selects gzip.",
         },
         value(
             "batch-size",
@@ -116,12 +117,16 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "reader-property",
             "key=value",
-            "Adjust how lines are parsed. Can be repeated. Keys and defaults: parse.key=false, parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, headers.separator=',', headers.key.separator=':', null.marker (unset; a field equal to it becomes null).",
+            "Adjust how lines are parsed. Can be repeated. Keys and defaults: parse.key=false, \
+             parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, \
+             headers.separator=',', headers.key.separator=':', null.marker (unset; a field equal \
+             to it becomes null).",
         ),
         value(
             "reader-config",
             "file",
-            "Read line-parsing settings from this properties file. --reader-property overrides them.",
+            "Read line-parsing settings from this properties file. --reader-property overrides \
+             them.",
         ),
         value(
             "producer-property",

@@ -163,9 +163,10 @@ mod tests {
         results.insert(TopicPartition::new("t9", NO_PARTITION), Err(not_found));
         assert_eq!(
             table(&results).replace(" \n", "|\n"),
-            "\nTOPIC           PARTITION  STATUS        |\n\
-             t1              0          Successful    |\n\
-             t9              -          Error: org.apache.kafka.common.errors.GroupIdNotFoundException: No group with this ID exists.\n"
+            "\nTOPIC           PARTITION  STATUS        |\nt1              0          \
+             Successful    |\nt9              -          Error: \
+             org.apache.kafka.common.errors.GroupIdNotFoundException: No group with this ID \
+             exists.\n"
         );
     }
 }

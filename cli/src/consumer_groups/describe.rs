@@ -47,7 +47,8 @@ pub fn require_consumer_group(
     match group.protocol_type.as_str() {
         "" | "consumer" => Ok(group),
         other => Err(GroupCommandError::Failed(format!(
-            "java.lang.IllegalArgumentException: group {name} has protocol type '{other}'; this tool handles only consumer groups"
+            "java.lang.IllegalArgumentException: group {name} has protocol type '{other}'; this \
+             tool handles only consumer groups"
         ))),
     }
 }
@@ -224,7 +225,8 @@ fn format_offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
             false => String::new(),
         };
         output.push_str(&format!(
-            "\n{group:groups$} {topic:topics$} {partition:10} {epoch}{offset:15} {end:15} {lag:15} {id:ids$} {host:hosts$} {client}"
+            "\n{group:groups$} {topic:topics$} {partition:10} {epoch}{offset:15} {end:15} {lag:15} \
+             {id:ids$} {host:hosts$} {client}"
         ));
     }
     output + "\n"
@@ -329,7 +331,8 @@ fn format_state(group: &DescribedGroup, verbose: bool) -> String {
             false => String::new(),
         };
         format!(
-            "\n{group:groups$} {coordinator:coordinators$} {assignor:20} {state:20} {epochs}{members}"
+            "\n{group:groups$} {coordinator:coordinators$} {assignor:20} {state:20} \
+             {epochs}{members}"
         )
     };
     let header = row(

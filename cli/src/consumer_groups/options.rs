@@ -10,7 +10,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "bootstrap-server",
             "host:port,...",
-            "Brokers to contact first, separated by commas. Required, except with --validate-regex.",
+            "Brokers to contact first, separated by commas. Required, except with \
+             --validate-regex.",
         ),
         value(
             "command-config",
@@ -37,7 +38,10 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "reset-offsets",
-            "Move the committed offsets of groups that have no members. Select partitions with --topic or --all-topics, and a position with --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --by-duration or --shift-by; --from-file supplies both. Nothing changes without --execute.",
+            "Move the committed offsets of groups that have no members. Select partitions with \
+             --topic or --all-topics, and a position with --to-earliest, --to-latest, \
+             --to-current, --to-offset, --to-datetime, --by-duration or --shift-by; --from-file \
+             supplies both. Nothing changes without --execute.",
         ),
         value(
             "validate-regex",
@@ -49,26 +53,31 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "topic",
             "topic[:id,...]",
-            "A topic whose offsets to reset or delete, optionally limited to some partitions, as in orders:0,1,2. Can be repeated.",
+            "A topic whose offsets to reset or delete, optionally limited to some partitions, as \
+             in orders:0,1,2. Can be repeated.",
         ),
         flag(
             "all-topics",
-            "With --reset-offsets: select every partition for which the group has a committed offset.",
+            "With --reset-offsets: select every partition for which the group has a committed \
+             offset.",
         ),
         flag("members", "With --describe: show one row for each member."),
         flag(
             "offsets",
-            "With --describe: show each partition's committed offset, end offset and lag. This is the default view.",
+            "With --describe: show each partition's committed offset, end offset and lag. This is \
+             the default view.",
         ),
         Opt {
             name: "state",
             arity: Arity::OptionalValue("state,..."),
-            about: "With --describe: show the group's state and coordinator. With --list: add a state column, and optionally filter by it, as in --state stable,empty.",
+            about: "With --describe: show the group's state and coordinator. With --list: add a \
+                 state column, and optionally filter by it, as in --state stable,empty.",
         },
         Opt {
             name: "type",
             arity: Arity::OptionalValue("type,..."),
-            about: "With --list: add a type column, and optionally filter by it, as in --type classic,consumer.",
+            about: "With --list: add a type column, and optionally filter by it, as in --type \
+                 classic,consumer.",
         },
         flag(
             "verbose",
@@ -76,7 +85,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "dry-run",
-            "With --reset-offsets: preview the new offsets without committing them. This is the default.",
+            "With --reset-offsets: preview the new offsets without committing them. This is the \
+             default.",
         ),
         flag("execute", "With --reset-offsets: commit the new offsets."),
         flag(
@@ -97,12 +107,14 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "to-datetime",
             "time",
-            "Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC unless an offset is given.",
+            "Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC \
+             unless an offset is given.",
         ),
         value(
             "by-duration",
             "duration",
-            "Move to the first record no older than this ISO 8601 duration, as in PT15M or P1DT12H.",
+            "Move to the first record no older than this ISO 8601 duration, as in PT15M or \
+             P1DT12H.",
         ),
         value(
             "shift-by",
@@ -156,7 +168,8 @@ const REQUIRED_ACTIONS: [(&str, &[&str]); 5] = [
     ("type", &["list"]),
 ];
 
-const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add --execute to apply the reset, or --dry-run to silence this warning.";
+const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add --execute \
+     to apply the reset, or --dry-run to silence this warning.";
 
 pub fn validate(args: &Args) -> Result<Action, Failure> {
     for (option, with) in REQUIRED_ACTIONS {
@@ -204,7 +217,8 @@ pub fn validate(args: &Args) -> Result<Action, Failure> {
         (Some(&(_, action)), None) => action,
         (None, _) | (Some(_), Some(_)) => {
             return Err(args.usage(
-                "expected exactly one of --list, --describe, --delete, --reset-offsets, --delete-offsets or --validate-regex",
+                "expected exactly one of --list, --describe, --delete, --reset-offsets, \
+                 --delete-offsets or --validate-regex",
             ));
         }
     };

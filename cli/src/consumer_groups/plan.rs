@@ -13,7 +13,8 @@ pub fn parse_partitions(argument: &str) -> Result<Vec<TopicPartition>, String> {
     let mut parts = argument.split(':');
     let (Some(topic), Some(ids), None) = (parts.next(), parts.next(), parts.next()) else {
         return Err(format!(
-            "invalid value '{argument}' for --topic: expected a topic and its partitions, as in orders:0,1"
+            "invalid value '{argument}' for --topic: expected a topic and its partitions, as in \
+             orders:0,1"
         ));
     };
     let parsed = ids.split(',').map(|id| match id.parse() {
@@ -37,7 +38,8 @@ pub fn parse_datetime_ms(text: &str) -> Result<i64, String> {
     match zoned.parse::<Timestamp>() {
         Ok(timestamp) => Ok(timestamp.as_millisecond()),
         Err(_) => Err(format!(
-            "java.text.ParseException: invalid time '{zoned}': expected a form like 2025-01-31T12:00:00.000"
+            "java.text.ParseException: invalid time '{zoned}': expected a form like \
+             2025-01-31T12:00:00.000"
         )),
     }
 }

@@ -25,7 +25,8 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), G
                 print_error(
                     out,
                     &format!(
-                        "Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
+                        "Assignments can only be reset if the group '{group}' is inactive, but the \
+                         current state is {state}."
                     ),
                 )?;
                 Offsets::new()
@@ -270,7 +271,8 @@ async fn offsets_for_time(
     for tp in &without_match {
         writeln!(
             out,
-            "\nWarn: partition {} of topic {} has no record at or after that time; using its end offset.",
+            "\nWarn: partition {} of topic {} has no record at or after that time; using its end \
+             offset.",
             tp.partition, tp.topic
         )?;
     }

@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 use versions::METADATA_VERSION;
 
 const SPEC: ToolSpec = ToolSpec {
-    about: "Show or change the feature levels of a cluster.\nusage: kafka-features [--bootstrap-server HOST:PORT] {describe,upgrade,downgrade,disable,version-mapping,feature-dependencies} ...",
+    about: "Show or change the feature levels of a cluster.\nusage: kafka-features \
+         [--bootstrap-server HOST:PORT] \
+         {describe,upgrade,downgrade,disable,version-mapping,feature-dependencies} ...",
     options: &[
         value(
             "bootstrap-server",
@@ -31,12 +33,14 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "feature",
             "name[=level]",
-            "The feature to act on: name=level for upgrade, downgrade and feature-dependencies, or just the name for disable. Can be repeated.",
+            "The feature to act on: name=level for upgrade, downgrade and feature-dependencies, or \
+             just the name for disable. Can be repeated.",
         ),
         value(
             "release-version",
             "release",
-            "Set every feature to its level in this Kafka release, such as 4.0. With version-mapping: show those levels.",
+            "Set every feature to its level in this Kafka release, such as 4.0. With \
+             version-mapping: show those levels.",
         ),
         value(
             "metadata",
@@ -98,7 +102,8 @@ fn format_features(features: &Features) -> String {
         let (min, max) = feature.supported.unwrap_or_default();
         let finalized = level(feature.finalized.unwrap_or(0));
         text.push_str(&format!(
-            "Feature: {name:<42}SupportedMinVersion: {:<17}SupportedMaxVersion: {:<17}FinalizedVersionLevel: {finalized:<17}Epoch: {epoch}\n",
+            "Feature: {name:<42}SupportedMinVersion: {:<17}SupportedMaxVersion: \
+             {:<17}FinalizedVersionLevel: {finalized:<17}Epoch: {epoch}\n",
             level(min),
             level(max),
         ));
@@ -290,8 +295,11 @@ mod tests {
         };
         assert_eq!(
             format_features(&features),
-            "Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 0                Epoch: 185\n\
-             Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.3-IV0          FinalizedVersionLevel: 4.3-IV0          Epoch: 185\n"
+            "Feature: group.version                             SupportedMinVersion: \
+             0                SupportedMaxVersion: 1                FinalizedVersionLevel: \
+             0                Epoch: 185\nFeature: metadata.version                          \
+             SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.3-IV0          \
+             FinalizedVersionLevel: 4.3-IV0          Epoch: 185\n"
         );
     }
 }

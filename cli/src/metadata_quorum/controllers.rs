@@ -152,7 +152,8 @@ fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
         let parsed = address.and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parsed.ok_or_else(|| {
             Failure::on_stderr(format!(
-                "controller listener {listener} has no host:port in listeners or advertised.listeners"
+                "controller listener {listener} has no host:port in listeners or \
+                 advertised.listeners"
             ))
         })?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -172,8 +173,7 @@ fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
 mod tests {
     use super::*;
 
-    const SETTINGS: &str = "node.id=3\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
-         listeners=PLAINTEXT://:9092,CONTROLLER://:9093\n";
+    const SETTINGS: &str = "node.id=3\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n";
 
     /// Returns the endpoints of a controller with these settings, or the validation error.
     fn endpoints_or_error(settings: &str) -> String {

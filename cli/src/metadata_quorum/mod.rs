@@ -14,7 +14,12 @@ use millrace_client::uuid;
 use serde_json::json;
 
 const SPEC: ToolSpec = ToolSpec {
-    about: "Inspect the metadata quorum, or change its voters.\nusage: kafka-metadata-quorum --bootstrap-server HOST:PORT describe (--status | --replication [--human-readable])\n       kafka-metadata-quorum --bootstrap-server HOST:PORT --command-config FILE add-controller [--dry-run]\n       kafka-metadata-quorum --bootstrap-server HOST:PORT remove-controller --controller-id ID --controller-directory-id ID [--dry-run]",
+    about: "Inspect the metadata quorum, or change its voters.\nusage: kafka-metadata-quorum \
+         --bootstrap-server HOST:PORT describe (--status | --replication \
+         [--human-readable])\n       kafka-metadata-quorum --bootstrap-server HOST:PORT \
+         --command-config FILE add-controller [--dry-run]\n       kafka-metadata-quorum \
+         --bootstrap-server HOST:PORT remove-controller --controller-id ID \
+         --controller-directory-id ID [--dry-run]",
     options: &[
         value(
             "bootstrap-server",
@@ -29,7 +34,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "command-config",
             "file",
-            "Read client settings from this properties file. With add-controller, pass the new controller's server.properties.",
+            "Read client settings from this properties file. With add-controller, pass the new \
+             controller's server.properties.",
         ),
         flag(
             "status",
@@ -145,7 +151,10 @@ fn format_status(cluster_id: &str, quorum: &Quorum) -> String {
         format!("[{}]", nodes.join(", "))
     };
     format!(
-        "ClusterId:              {cluster_id}\nLeaderId:               {}\nLeaderEpoch:            {}\nHighWatermark:          {}\nMaxFollowerLag:         {max_lag}\nMaxFollowerLagTimeMs:   {max_lag_ms}\nCurrentVoters:          {}\nCurrentObservers:       {}\n",
+        "ClusterId:              {cluster_id}\nLeaderId:               {}\nLeaderEpoch:            \
+         {}\nHighWatermark:          {}\nMaxFollowerLag:         \
+         {max_lag}\nMaxFollowerLagTimeMs:   {max_lag_ms}\nCurrentVoters:          \
+         {}\nCurrentObservers:       {}\n",
         quorum.leader,
         quorum.leader_epoch,
         quorum.high_watermark,
@@ -252,9 +261,11 @@ mod tests {
     fn replication_table_matches_kafka() {
         assert_eq!(
             format_replication(&quorum(), Some(1_024)),
-            "NodeId\tDirectoryId           \tLogEndOffset\tLag\tLastFetchTimestamp\tLastCaughtUpTimestamp\tStatus  \t\n\
-             1     \tAAAAAAAAAAAAAAAAAAAAAA\t143         \t0  \t24 ms ago         \t24 ms ago            \tLeader  \t\n\
-             2     \tAAAAAAAAAAAAAAAAAAAAAA\t140         \t3  \t124 ms ago        \t124 ms ago           \tFollower\t\n"
+            "NodeId\tDirectoryId           \
+             \tLogEndOffset\tLag\tLastFetchTimestamp\tLastCaughtUpTimestamp\tStatus  \t\n1     \
+             \tAAAAAAAAAAAAAAAAAAAAAA\t143         \t0  \t24 ms ago         \t24 ms ago            \
+             \tLeader  \t\n2     \tAAAAAAAAAAAAAAAAAAAAAA\t140         \t3  \t124 ms ago        \
+             \t124 ms ago           \tFollower\t\n"
         );
     }
 }

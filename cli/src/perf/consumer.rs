@@ -47,7 +47,8 @@ const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "from-latest",
-            "Read only new records instead of starting at the oldest. The group's committed offsets take precedence.",
+            "Read only new records instead of starting at the oldest. The group's committed \
+             offsets take precedence.",
         ),
         flag(
             "print-metrics",
@@ -71,7 +72,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "date-format",
             "pattern",
-            "Layout of the time columns, using the Java pattern letters y, M, d, H, m, s, S and Z. (default: yyyy-MM-dd HH:mm:ss:SSS)",
+            "Layout of the time columns, using the Java pattern letters y, M, d, H, m, s, S and Z. \
+             (default: yyyy-MM-dd HH:mm:ss:SSS)",
         ),
         value(
             "command-property",
@@ -190,7 +192,8 @@ impl ReportFormat {
             "start.time, end.time"
         };
         format!(
-            "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec"
+            "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
+             rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec"
         )
     }
 
@@ -281,7 +284,8 @@ async fn consume(
         if last_received.elapsed() > timeout {
             writeln!(
                 out,
-                "WARNING: stopping early because no record arrived for {} ms. Raise --timeout to wait longer.",
+                "WARNING: stopping early because no record arrived for {} ms. Raise --timeout to \
+                 wait longer.",
                 timeout.as_millis()
             )?;
             break;
@@ -330,7 +334,8 @@ fn date_format(java_pattern: &str) -> Result<String, Failure> {
             '%' => format.push_str("%%"),
             other if other.is_ascii_alphabetic() => {
                 return Err(Failure::on_stderr(format!(
-                    "unsupported letter {other} in --date-format {java_pattern}: expected y, M, d, H, m, s, S or Z"
+                    "unsupported letter {other} in --date-format {java_pattern}: expected y, M, d, \
+                     H, m, s, S or Z"
                 )));
             }
             other => format.push(other),

@@ -32,7 +32,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "bootstrap-server",
             "host:port,...",
-            "Brokers to contact first, separated by commas. Overrides the bootstrap.servers setting.",
+            "Brokers to contact first, separated by commas. Overrides the bootstrap.servers \
+             setting.",
         ),
         value("topic", "name", "Write to this topic. Required."),
         value(
@@ -43,7 +44,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "record-size",
             "bytes",
-            "Send values of this many random letters. Use exactly one of this option, --payload-file and --payload-monotonic.",
+            "Send values of this many random letters. Use exactly one of this option, \
+             --payload-file and --payload-monotonic.",
         ),
         value(
             "payload-file",
@@ -59,7 +61,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "key-distribution",
             "mode",
-            "How to choose keys from --record-key-range: none (no keys), range (round robin) or random. (default: none)",
+            "How to choose keys from --record-key-range: none (no keys), range (round robin) or \
+             random. (default: none)",
         ),
         value(
             "record-key-range",
@@ -113,7 +116,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "warmup-records",
             "count",
-            "Print a second, steady-state summary that leaves out this many initial records. (default: 0)",
+            "Print a second, steady-state summary that leaves out this many initial records. \
+             (default: 0)",
         ),
         value(
             "reporting-interval",
@@ -442,11 +446,13 @@ mod tests {
         );
         assert_eq!(
             last_error_line("--topic t --num-records 1 --throughput -1"),
-            "kafka-producer-perf-test: error: expected exactly one of --record-size, --payload-file or --payload-monotonic"
+            "kafka-producer-perf-test: error: expected exactly one of --record-size, \
+             --payload-file or --payload-monotonic"
         );
         assert_eq!(
             last_error_line("--topic t --num-records x --throughput -1 --record-size 1"),
-            "kafka-producer-perf-test: error: invalid value 'x' for --num-records: not a number, or out of range"
+            "kafka-producer-perf-test: error: invalid value 'x' for --num-records: not a number, \
+             or out of range"
         );
     }
 

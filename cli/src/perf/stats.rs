@@ -67,7 +67,8 @@ impl Stats {
         self.window_start_ms = now_ms;
         let seconds = elapsed_ms as f64 / 1000.0;
         Some(format!(
-            "{} records sent, {:.1} records/sec ({:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max latency.",
+            "{} records sent, {:.1} records/sec ({:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max \
+             latency.",
             window.records,
             window.records as f64 / seconds,
             window.bytes as f64 / seconds / MIB,
@@ -89,7 +90,8 @@ impl Stats {
                 .unwrap_or(0)
         };
         format!(
-            "{}{} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} ms max latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.",
+            "{}{} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} ms \
+             max latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.",
             self.all.records,
             if self.is_steady_state {
                 " steady state"

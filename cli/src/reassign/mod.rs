@@ -146,7 +146,8 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
     let has_rack = brokers.values().filter(|rack| rack.is_some()).count();
     if has_rack > 0 && has_rack < brokers.len() {
         return Err(Failure::on_stderr(
-            "only some of the brokers have a rack; set broker.rack on all of them, or pass --disable-rack-aware",
+            "only some of the brokers have a rack; set broker.rack on all of them, or pass \
+             --disable-rack-aware",
         ));
     }
     let proposed = plan::generate(&replication_factors, &brokers).map_err(Failure::on_stderr)?;
@@ -179,7 +180,8 @@ async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), F
     let moving = client.list_reassignments().await?;
     if !moving.is_empty() && !args.has("additional") {
         return Err(Failure::on_stderr(format!(
-            "another reassignment is still running. Pass --additional to start this one anyway, or to change the throttle. Partitions being moved: {}",
+            "another reassignment is still running. Pass --additional to start this one anyway, or \
+             to change the throttle. Partitions being moved: {}",
             throttle::partition_names(&moving)
         )));
     }
@@ -207,13 +209,15 @@ async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), F
     let before = with_directories(client, &affected).await?;
     writeln!(
         out,
-        "Current partition replica assignment\n\n{}\n\nTo roll back, pass the JSON above as --reassignment-json-file.",
+        "Current partition replica assignment\n\n{}\n\nTo roll back, pass the JSON above as \
+         --reassignment-json-file.",
         plan::to_json(&before)
     )?;
     if rate >= 0 || directory_rate >= 0 {
         writeln!(
             out,
-            "Warning: the throttle stays in place until you run --verify after the reassignment has finished."
+            "Warning: the throttle stays in place until you run --verify after the reassignment \
+             has finished."
         )?;
         throttle::set(client, &plan, &affected, rate, directory_rate, out).await?;
     }
@@ -282,7 +286,8 @@ async fn move_directories(
                         let path = remaining.remove(&tp).unwrap_or_default();
                         writeln!(
                             out,
-                            "Successfully started moving log directory to {path} for replica {tp} with broker {broker} "
+                            "Successfully started moving log directory to {path} for replica {tp} \
+                             with broker {broker} "
                         )?;
                     }
                     // The replica has not been created on this broker yet; retry.
@@ -327,7 +332,8 @@ fn status(
         (Some(_), _) => format!("Reassignment of partition {tp} is still in progress."),
         (None, true) => format!("Reassignment of partition {tp} is completed."),
         (None, false) => format!(
-            "There is no active reassignment of partition {tp}, but replica set is {} rather than {}.",
+            "There is no active reassignment of partition {tp}, but replica set is {} rather than \
+             {}.",
             join(now, ","),
             join(&assignment.replicas, ",")
         ),
@@ -389,14 +395,16 @@ async fn verify_directories(
                 (_, Some(to)) => {
                     is_moving = true;
                     format!(
-                        "Partition {tp} on broker {broker} is being moved to log dir {to} instead of {target}."
+                        "Partition {tp} on broker {broker} is being moved to log dir {to} instead \
+                         of {target}."
                     )
                 }
                 (Some(path), None) if *path == target => {
                     format!("Reassignment of replica {tp}-{broker} completed successfully.")
                 }
                 (Some(path), None) => format!(
-                    "Partition {tp} on broker {broker} is not being moved from log dir {path} to {target}."
+                    "Partition {tp} on broker {broker} is not being moved from log dir {path} to \
+                     {target}."
                 ),
                 (None, None) => format!(
                     "Partition {tp} cannot be found in any live log directory on broker {broker}."

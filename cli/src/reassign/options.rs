@@ -24,12 +24,14 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "generate",
-            "Print a plan that spreads the topics in --topics-to-move-json-file over --broker-list. Nothing is moved.",
+            "Print a plan that spreads the topics in --topics-to-move-json-file over \
+             --broker-list. Nothing is moved.",
         ),
         flag("execute", "Start the moves in --reassignment-json-file."),
         flag(
             "verify",
-            "Report the progress of the moves in --reassignment-json-file, and clear the throttles once all moves are done.",
+            "Report the progress of the moves in --reassignment-json-file, and clear the throttles \
+             once all moves are done.",
         ),
         flag(
             "cancel",
@@ -39,12 +41,16 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "reassignment-json-file",
             "file",
-            "The plan, as printed by --generate. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"replicas\": [1,2], \"log_dirs\": [\"any\",\"/data/b\"]}]}\nIf present, log_dirs has one entry for each replica: an absolute path, or \"any\" to let the broker choose.",
+            "The plan, as printed by --generate. Example:\n{\"version\": 1, \"partitions\": \
+             [{\"topic\": \"orders\", \"partition\": 0, \"replicas\": [1,2], \"log_dirs\": \
+             [\"any\",\"/data/b\"]}]}\nIf present, log_dirs has one entry for each replica: an \
+             absolute path, or \"any\" to let the broker choose.",
         ),
         value(
             "topics-to-move-json-file",
             "file",
-            "With --generate: the topics to plan for. Example:\n{\"version\": 1, \"topics\": [{\"topic\": \"orders\"}]}",
+            "With --generate: the topics to plan for. Example:\n{\"version\": 1, \"topics\": \
+             [{\"topic\": \"orders\"}]}",
         ),
         value(
             "broker-list",
@@ -61,7 +67,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "additional",
-            "With --execute: proceed while other moves are running. Use it to resubmit a plan with a new --throttle.",
+            "With --execute: proceed while other moves are running. Use it to resubmit a plan with \
+             a new --throttle.",
         ),
         flag(
             "preserve-throttles",
@@ -70,12 +77,14 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "throttle",
             "bytes/s",
-            "With --execute: limit the rate of copying between brokers. Use at least 1024. (default: no limit)",
+            "With --execute: limit the rate of copying between brokers. Use at least 1024. \
+             (default: no limit)",
         ),
         value(
             "replica-alter-log-dirs-throttle",
             "bytes/s",
-            "With --execute: limit the rate of copying between one broker's log directories. (default: no limit)",
+            "With --execute: limit the rate of copying between one broker's log directories. \
+             (default: no limit)",
         ),
         value(
             "timeout",

@@ -167,7 +167,8 @@ impl StopFilter {
                 filter.role = Some(role.to_owned());
             } else {
                 return Err(Failure::on_stderr(format!(
-                    "unknown option {arg}: expected --node-id=<id> or --process-role=<broker|controller>"
+                    "unknown option {arg}: expected --node-id=<id> or \
+                     --process-role=<broker|controller>"
                 )));
             }
         }

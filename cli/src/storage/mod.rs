@@ -17,7 +17,11 @@ use quorum::InitialQuorum;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const USAGE: &str = "usage: kafka-storage [-h] {info,format,random-uuid} ...\n\nPrepare and inspect a node's log directories.\n\nCommands:\n  info          Show which directories are formatted, and their metadata.\n  format        Write meta.properties to each directory.\n  random-uuid   Generate an ID for a cluster or a directory.\n\nRun info or format with --help to see the options.";
+const USAGE: &str = "usage: kafka-storage [-h] {info,format,random-uuid} ...\n\nPrepare and \
+     inspect a node's log directories.\n\nCommands:\n  info          Show which directories are \
+     formatted, and their metadata.\n  format        Write meta.properties to each directory.\n  \
+     random-uuid   Generate an ID for a cluster or a directory.\n\nRun info or format with --help \
+     to see the options.";
 
 const SPEC: ToolSpec = ToolSpec {
     about: "Prepare and inspect a node's log directories.",
@@ -30,7 +34,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "cluster-id",
             "uuid",
-            "With format: the cluster this node belongs to, from random-uuid. Required. Short form: -t.",
+            "With format: the cluster this node belongs to, from random-uuid. Required. Short \
+             form: -t.",
         ),
         flag(
             "ignore-formatted",
@@ -38,16 +43,19 @@ const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "standalone",
-            "Start a new metadata quorum with this node as its only voter. Not valid with controller.quorum.voters. Short form: -s.",
+            "Start a new metadata quorum with this node as its only voter. Not valid with \
+             controller.quorum.voters. Short form: -s.",
         ),
         flag(
             "no-initial-controllers",
-            "Format this node to join an existing quorum, found through controller.quorum.bootstrap.servers. Short form: -N.",
+            "Format this node to join an existing quorum, found through \
+             controller.quorum.bootstrap.servers. Short form: -N.",
         ),
         value(
             "initial-controllers",
             "id@host:port:directory-id,...",
-            "Start a new metadata quorum with these voters. Give every node the same list. Not valid with controller.quorum.voters. Short form: -I.",
+            "Start a new metadata quorum with these voters. Give every node the same list. Not \
+             valid with controller.quorum.voters. Short form: -I.",
         ),
         value(
             "release-version",
@@ -223,7 +231,8 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
     })?;
     uuid::parse(cluster_id).map_err(|error| {
         Failure::on_stderr(format!(
-            "invalid value '{cluster_id}' for --cluster-id (generate one with kafka-storage random-uuid): {error}"
+            "invalid value '{cluster_id}' for --cluster-id (generate one with kafka-storage \
+             random-uuid): {error}"
         ))
     })?;
     let node_id = node_id(&properties)?;
@@ -236,13 +245,15 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
             None => to_format.push(directory),
             Some(found) if found.cluster_id != cluster_id => {
                 return Err(Failure::on_stderr(format!(
-                    "--cluster-id is {cluster_id}, but {path}/meta.properties belongs to cluster {}",
+                    "--cluster-id is {cluster_id}, but {path}/meta.properties belongs to cluster \
+                     {}",
                     found.cluster_id
                 )));
             }
             Some(found) if found.node_id != node_id => {
                 return Err(Failure::on_stderr(format!(
-                    "{path}/meta.properties belongs to node {}, but the configuration has node.id={node_id}",
+                    "{path}/meta.properties belongs to node {}, but the configuration has \
+                     node.id={node_id}",
                     found.node_id
                 )));
             }

@@ -14,7 +14,9 @@ const QUORUM_OPTIONS: [(&str, &str); 3] = [
     ("initial-controllers", "-I"),
 ];
 
-pub const USAGE: &str = "usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]\n         [--standalone | --no-initial-controllers | --initial-controllers <voters>]";
+pub const USAGE: &str = "usage: kafka-storage format --config <file> --cluster-id <uuid> \
+     [--ignore-formatted]\n         [--standalone | --no-initial-controllers | \
+     --initial-controllers <voters>]";
 
 /// Fails if `given` contains two different quorum options, naming them by their order on the
 /// command line.
@@ -75,7 +77,9 @@ impl InitialQuorum {
         if is_set("controller.quorum.voters") {
             return match is_standalone || initial.is_some() {
                 true => Err(Failure::on_stderr(
-                    "--standalone and --initial-controllers create a dynamic quorum, but controller.quorum.voters defines a static one; remove the option, or replace that setting with controller.quorum.bootstrap.servers",
+                    "--standalone and --initial-controllers create a dynamic quorum, but \
+                     controller.quorum.voters defines a static one; remove the option, or replace \
+                     that setting with controller.quorum.bootstrap.servers",
                 )),
                 false => Ok(InitialQuorum::UNSPECIFIED),
             };
@@ -97,7 +101,8 @@ impl InitialQuorum {
                 ..InitialQuorum::UNSPECIFIED
             }),
             None if is_controller && has_bootstrap_servers => Err(Failure::on_stderr(
-                "this controller uses a dynamic quorum: pass --standalone or --initial-controllers to start a new one, or --no-initial-controllers to join an existing one",
+                "this controller uses a dynamic quorum: pass --standalone or --initial-controllers \
+                 to start a new one, or --no-initial-controllers to join an existing one",
             )),
             None => Ok(InitialQuorum::UNSPECIFIED),
         }
@@ -116,7 +121,9 @@ impl InitialQuorum {
         // votes.
         if local_voter.is_some() && !is_controller {
             return Err(Failure::on_stderr(format!(
-                "--initial-controllers {text}: this node ({node_id}) is listed, but its process.roles does not include controller; add the role or remove the node from the list"
+                "--initial-controllers {text}: this node ({node_id}) is listed, but its \
+                 process.roles does not include controller; add the role or remove the node from \
+                 the list"
             )));
         }
         Ok(InitialQuorum {
@@ -137,7 +144,8 @@ impl InitialQuorum {
         let Some((host, port)) = controller_endpoint(properties)? else {
             return match has_bootstrap_servers {
                 true => Err(Failure::on_stderr(
-                    "--standalone needs a controller listener: none of controller.listener.names is defined in listeners",
+                    "--standalone needs a controller listener: none of controller.listener.names \
+                     is defined in listeners",
                 )),
                 // A single-node cluster does not need a controller listener.
                 false => Ok(InitialQuorum::UNSPECIFIED),
@@ -196,7 +204,8 @@ fn controller_endpoint(properties: &Properties) -> Result<Option<(String, u16)>,
     let (setting, address) = find_listener("advertised.listeners", name).unwrap_or(listener);
     let malformed = || {
         Failure::on_stderr(format!(
-            "{setting}: invalid listener {name}://{address}; expected NAME://host:port, as in CONTROLLER://localhost:9093"
+            "{setting}: invalid listener {name}://{address}; expected NAME://host:port, as in \
+             CONTROLLER://localhost:9093"
         ))
     };
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;

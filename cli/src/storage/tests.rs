@@ -133,8 +133,7 @@ fn format_requires_valid_cluster_id_and_node_id() {
 }
 
 /// The config of a controller in a dynamic quorum.
-const DYNAMIC_CONFIG: &str = "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
-     listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.1:9193\n";
+const DYNAMIC_CONFIG: &str = "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.1:9193\n";
 const STATIC_VOTERS: &str = "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.1:9193\n";
 const INITIAL_CONTROLLERS: &str =
     "1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ";

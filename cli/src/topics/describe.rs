@@ -202,7 +202,8 @@ fn write_partition(
         .map_or("none".to_owned(), |leader| leader.to_string());
     let _ = write!(
         text,
-        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}",
+        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: \
+         {}\tLastKnownElr: {}",
         partition.id,
         list(&partition.replicas),
         list(&partition.in_sync),

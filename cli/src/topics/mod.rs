@@ -101,7 +101,8 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), To
     if name.contains(['.', '_']) {
         writeln!(
             out,
-            "WARNING: '.' and '_' count as the same character when topic names are checked for collisions; use only one of them in your topic names."
+            "WARNING: '.' and '_' count as the same character when topic names are checked for \
+             collisions; use only one of them in your topic names."
         )?;
     }
     let topic = NewTopic {

@@ -38,7 +38,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         ),
         flag(
             "alter",
-            "Raise a topic's partition count to --partitions. Use kafka-configs to change its configs.",
+            "Raise a topic's partition count to --partitions. Use kafka-configs to change its \
+             configs.",
         ),
         flag(
             "describe",
@@ -67,7 +68,9 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "partitions",
             "count",
-            "With --create: the partition count (default: num.partitions). With --alter: the new total. Adding partitions changes which partition a key maps to, so records with the same key may be read out of order.",
+            "With --create: the partition count (default: num.partitions). With --alter: the new \
+             total. Adding partitions changes which partition a key maps to, so records with the \
+             same key may be read out of order.",
         ),
         value(
             "replication-factor",
@@ -77,7 +80,8 @@ pub const SPEC: ToolSpec = ToolSpec {
         value(
             "replica-assignment",
             "id:id,...",
-            "With --create or --alter: place replicas by hand. Commas separate partitions and colons separate brokers, as in 1:2,2:3.",
+            "With --create or --alter: place replicas by hand. Commas separate partitions and \
+             colons separate brokers, as in 1:2,2:3.",
         ),
         flag(
             "under-replicated-partitions",
@@ -221,7 +225,8 @@ pub fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
             .is_some_and(|first| first.len() != brokers.len())
         {
             return Err(format!(
-                "--replica-assignment: partition {} has replicas {brokers:?}, but needs as many as partition 0",
+                "--replica-assignment: partition {} has replicas {brokers:?}, but needs as many as \
+                 partition 0",
                 assignment.len()
             ));
         }

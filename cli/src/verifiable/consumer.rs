@@ -17,7 +17,8 @@ use tokio::signal::unix::{SignalKind, signal};
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 const SPEC: ToolSpec = ToolSpec {
-    about: "Consume a topic in a group, and print a line of JSON for each assignment, batch of records and commit.",
+    about: "Consume a topic in a group, and print a line of JSON for each assignment, batch of \
+         records and commit.",
     options: &[
         value(
             "bootstrap-server",
@@ -33,7 +34,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "group-remote-assignor",
             "name",
-            "Ignored: it applies to the consumer group protocol, which this tool does not support yet.",
+            "Ignored: it applies to the consumer group protocol, which this tool does not support \
+             yet.",
         ),
         value("group-id", "id", "Join this consumer group. Required."),
         value(
@@ -49,7 +51,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "session-timeout",
             "ms",
-            "How long the group waits for a heartbeat before removing this member. (default: 30000)",
+            "How long the group waits for a heartbeat before removing this member. (default: \
+             30000)",
         ),
         flag("verbose", "Also print an event for every record."),
         flag(
@@ -59,7 +62,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "reset-policy",
             "policy",
-            "What to do without a committed offset: start at the earliest or latest record, or fail (none). (default: earliest)",
+            "What to do without a committed offset: start at the earliest or latest record, or \
+             fail (none). (default: earliest)",
         ),
         value(
             "assignment-strategy",

@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep_until};
 const MAX_PENDING_DELIVERIES: usize = 10_000;
 
 const SPEC: ToolSpec = ToolSpec {
-    about: "Send the numbers 0, 1, 2 and so on, and print a line of JSON for each success or failure.",
+    about: "Send the numbers 0, 1, 2 and so on, and print a line of JSON for each success or \
+         failure.",
     options: &[
         value(
             "bootstrap-server",
@@ -53,7 +54,8 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "message-create-time",
             "ms",
-            "Timestamp records as if the run began at this Unix time. (default: -1, the current time)",
+            "Timestamp records as if the run began at this Unix time. (default: -1, the current \
+             time)",
         ),
         value(
             "value-prefix",
@@ -271,7 +273,8 @@ mod tests {
 
     #[test]
     fn values_increase_and_keys_cycle() {
-        let line = "--topic t --bootstrap-server h:1 --repeating-keys 2 --value-prefix 7 --max-messages -1";
+        let line = "--topic t --bootstrap-server h:1 --repeating-keys 2 --value-prefix 7 \
+             --max-messages -1";
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let workload = Workload::from_args(&SPEC.parse(&args).expect("options")).expect("a load");
         assert_eq!(workload.max_messages, None);

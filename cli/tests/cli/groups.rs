@@ -79,8 +79,9 @@ fn group_config_is_set_described_and_deleted() {
         format!("Completed updating config for group {group}.\n")
     );
     let expected = format!(
-        "Dynamic configs for group {group} are:\n  consumer.session.timeout.ms=50000 sensitive=false \
-         synonyms={{DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=50000, DEFAULT_CONFIG:group.consumer.session.timeout.ms=45000}}\n"
+        "Dynamic configs for group {group} are:\n  consumer.session.timeout.ms=50000 \
+         sensitive=false synonyms={{DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=50000, \
+         DEFAULT_CONFIG:group.consumer.session.timeout.ms=45000}}\n"
     );
     // The broker may apply the change shortly after the controller has responded.
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -124,7 +125,8 @@ fn group_is_described_reset_and_deleted() {
     let produce = format!("kafka-console-producer --topic {topic}");
     shell.run(&produce, "a\nb\nc\nd\n");
     let consume = format!(
-        "kafka-console-consumer --topic {topic} --group {group} --from-beginning --timeout-ms 20000 --max-messages"
+        "kafka-console-consumer --topic {topic} --group {group} --from-beginning --timeout-ms \
+         20000 --max-messages"
     );
     assert_eq!(shell.run(&format!("{consume} 3"), "").0, "a\nb\nc\n");
     let offset_and_lag = |output: &str| {
@@ -179,7 +181,8 @@ fn group_is_described_reset_and_deleted() {
     let rejected = shell.groups(&format!("{reset} --to-latest --execute"));
     assert!(
         rejected.starts_with(&format!(
-            "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is Stable.\n"
+            "\nError: Assignments can only be reset if the group '{group}' is inactive, but the \
+             current state is Stable.\n"
         )),
         "{rejected}"
     );
@@ -208,7 +211,10 @@ fn group_is_described_reset_and_deleted() {
     );
     let after_delete = shell.groups(&describe);
     assert!(
-        after_delete.starts_with("\nError: Executing consumer group command failed due to org.apache.kafka.common.errors.GroupIdNotFoundException"),
+        after_delete.starts_with(
+            "\nError: Executing consumer group command failed due to \
+             org.apache.kafka.common.errors.GroupIdNotFoundException"
+        ),
         "{after_delete}"
     );
     shell.run(&format!("kafka-topics --delete --topic {topic}"), "");

@@ -246,7 +246,10 @@ fn quickstart_topic_lifecycle() {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let configs = run(&["kafka-configs", "--describe", "--topic", &topic], "").1;
-        if configs.contains("\n  retention.ms=1000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1000") {
+        if configs.contains(
+            "\n  retention.ms=1000 sensitive=false \
+             synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1000",
+        ) {
             break;
         }
         assert!(Instant::now() < deadline, "{configs}");

@@ -3,7 +3,11 @@
 use crate::Error;
 use crate::address::Address;
 use crate::properties::Properties;
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::time::Duration;
+
+/// After this many attempts the retry backoff is at its maximum.
+const MAX_DOUBLINGS: usize = 16;
 
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
@@ -81,9 +85,16 @@ impl ClientConfig {
     /// Returns the delay before attempt `attempt + 1`: exponential backoff with 20% jitter, so that
     /// clients do not retry in lockstep.
     pub(crate) fn backoff(&self, attempt: u32) -> Duration {
-        let doubled = self.retry_backoff.saturating_mul(1 << attempt.min(16));
-        let capped = doubled.min(self.retry_backoff_max.max(self.retry_backoff));
-        capped.mul_f64(rand::random_range(0.8..1.2))
+        let max = self.retry_backoff_max.max(self.retry_backoff);
+        let mut delays = ExponentialBuilder::new()
+            .with_min_delay(self.retry_backoff)
+            .with_max_delay(max)
+            .with_max_times(MAX_DOUBLINGS)
+            .build();
+        delays
+            .nth(attempt as usize)
+            .unwrap_or(max)
+            .mul_f64(rand::random_range(0.8..1.2))
     }
 }
 

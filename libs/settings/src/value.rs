@@ -188,7 +188,8 @@ impl Setting {
                 Err(self.invalid(
                     &text,
                     format!(
-                        "{} takes either * or a comma-separated list of partition:broker pairs, such as 0:1,1:2",
+                        "{} takes either * or a comma-separated list of partition:broker pairs, \
+                         such as 0:1,1:2",
                         self.name
                     ),
                 ))

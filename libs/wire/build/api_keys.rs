@@ -22,9 +22,9 @@ pub fn generate(apis: &[Api]) -> String {
     }
     code.push_str("}\n");
     code.push_str(
-        "/// Calls a macro with every supported API and its request type: `{ Produce ProduceRequest, ... }`.\n\
-         #[macro_export]\n\
-         macro_rules! for_each_api { ($callback:ident) => { $callback! {\n",
+        "/// Calls a macro with every supported API and its request type: `{ Produce \
+         ProduceRequest, ... }`.\n#[macro_export]\nmacro_rules! for_each_api { ($callback:ident) \
+         => { $callback! {\n",
     );
     for api in apis.iter().filter(|api| api.stable != Versions::NONE) {
         add!(code, "    {} {},", api.name, api.request.name);

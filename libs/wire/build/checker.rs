@@ -117,7 +117,8 @@ fn fields_code(message: &Message, fields: &[Field]) -> String {
         let versions = |versions: Versions| format!("({}, {})", versions.first, versions.last);
         write!(
             code,
-            "Field {{ name: {:?}, kind: {kind}, is_array: {}, versions: {}, null: {}, tag: {:?} }}, ",
+            "Field {{ name: {:?}, kind: {kind}, is_array: {}, versions: {}, null: {}, tag: {:?} \
+             }}, ",
             field.name,
             field.is_array,
             versions(field.versions),

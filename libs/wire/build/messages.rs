@@ -144,7 +144,8 @@ fn structure_code(code: &mut String, message: &Message, name: &str, fields: &[Fi
 fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
     add!(
         code,
-        "fn write(&self, out: &mut impl Sink, form: Form) -> Result<()> {{ let version = form.version;"
+        "fn write(&self, out: &mut impl Sink, form: Form) -> Result<()> {{ let version = \
+         form.version;"
     );
     for field in fields.iter().filter(|field| field.tag.is_none()) {
         let name = snake(&field.name);
@@ -167,7 +168,8 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
             let default = default(field);
             add!(
                 code,
-                "let is_present = {is_present}; if !is_present {{ absent(&self.{name}, &{default}, {name:?})?; }}"
+                "let is_present = {is_present}; if !is_present {{ absent(&self.{name}, &{default}, \
+                 {name:?})?; }}"
             );
         }
     }
@@ -183,7 +185,8 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
         let tag = field.tag.unwrap_or_default();
         add!(
             code,
-            "if {is_present}is_set(&self.{name}, &{default}) {{ tagged.add({tag}, &self.{name}, form)?; }}"
+            "if {is_present}is_set(&self.{name}, &{default}) {{ tagged.add({tag}, &self.{name}, \
+             form)?; }}"
         );
     }
     add!(code, "tagged.write(&self.unknown_tagged_fields, out)?;");
@@ -193,7 +196,8 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
 fn read_code(code: &mut String, message: &Message, fields: &[Field]) {
     add!(
         code,
-        "fn read<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Self> {{ let version = form.version;"
+        "fn read<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Self> {{ let version = \
+         form.version;"
     );
     add!(code, "let mut read = Self::default();");
     for field in fields.iter().filter(|field| field.tag.is_none()) {

@@ -188,7 +188,8 @@ mod tests {
         );
         check(
             "1@h:1:xx",
-            "The directory id is invalid: `xx` is not a base64 UUID: it decodes to 1 bytes instead of 16.",
+            "The directory id is invalid: `xx` is not a base64 UUID: it decodes to 1 bytes instead \
+             of 16.",
         );
         check("1@h:1:DIR,1@i:1:DIR", "Node 1 is listed twice.");
         check(

@@ -177,8 +177,12 @@ fn parse_controllers(text: &str) -> Result<Vec<DynamicVoter>, String> {
     if text == NO_CONTROLLERS {
         return Ok(Vec::new());
     }
-    dynamic_voter::parse_list(text)
-        .map_err(|error| format!("{CONTROLLERS} is {text}: {error} Expected {NO_CONTROLLERS} or id@host:port:directory-id,..."))
+    dynamic_voter::parse_list(text).map_err(|error| {
+        format!(
+            "{CONTROLLERS} is {text}: {error} Expected {NO_CONTROLLERS} or \
+             id@host:port:directory-id,..."
+        )
+    })
 }
 
 #[cfg(test)]
@@ -266,7 +270,8 @@ mod tests {
         );
         check(
             "version=1\nnode.id=3\ncluster.id=x\nmillrace.initial.controllers=1@h:9093\n",
-            "millrace.initial.controllers is 1@h:9093: The port must be followed by :directory-id. Expected none or id@host:port:directory-id,...",
+            "millrace.initial.controllers is 1@h:9093: The port must be followed by :directory-id. \
+             Expected none or id@host:port:directory-id,...",
         );
         check(
             "version=1\\u\n",

@@ -1,8 +1,16 @@
 //! Kafka's UUIDs: 16 bytes, printed as 22 characters of URL-safe base64 without padding.
 
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::{DecodeError, Engine as _, alphabet};
+
 pub use uuid::Uuid;
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// Like Java's decoder, this ignores unused bits in the last character. Hand-written cluster ids
+/// often have them set.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::URL_SAFE,
+    NO_PAD.with_decode_allow_trailing_bits(true),
+);
 
 /// The maximum text length: 22 characters plus two of padding.
 const MAX_LEN: usize = 24;
@@ -30,17 +38,7 @@ pub fn random() -> Uuid {
 }
 
 pub fn to_text(uuid: Uuid) -> String {
-    let mut text = String::with_capacity(22);
-    for chunk in uuid.as_bytes().chunks(3) {
-        let word = (0..3).fold(0u32, |word, at| {
-            word << 8 | u32::from(chunk.get(at).copied().unwrap_or(0))
-        });
-        for digit in 0..=chunk.len() {
-            let index = word >> (18 - 6 * digit) & 63;
-            text.push(char::from(ALPHABET[index as usize]));
-        }
-    }
-    text
+    BASE64.encode(uuid.as_bytes())
 }
 
 pub fn parse(text: &str) -> Result<Uuid, ParseError> {
@@ -48,26 +46,16 @@ pub fn parse(text: &str) -> Result<Uuid, ParseError> {
         let prefix = text.chars().take(MAX_LEN).collect();
         return Err(ParseError::TooLong { prefix });
     }
-    let mut bytes = Vec::with_capacity(18);
-    let (mut word, mut bits) = (0u32, 0);
-    for byte in text.trim_end_matches('=').bytes() {
-        let Some(value) = ALPHABET.iter().position(|&known| known == byte) else {
-            return Err(ParseError::Character(byte));
-        };
-        word = word << 6 | value as u32;
-        bits += 6;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push((word >> bits) as u8);
-            word &= (1 << bits) - 1;
-        }
-    }
-    let found = bytes.len();
-    let bytes: [u8; 16] = bytes.try_into().map_err(|_| ParseError::Length {
+    let digits = text.trim_end_matches('=');
+    let wrong_length = || ParseError::Length {
         text: text.to_owned(),
-        bytes: found,
+        bytes: digits.len() * 6 / 8,
+    };
+    let bytes = BASE64.decode(digits).map_err(|error| match error {
+        DecodeError::InvalidByte(_, byte) => ParseError::Character(byte),
+        _ => wrong_length(),
     })?;
-    Ok(Uuid::from_bytes(bytes))
+    Uuid::from_slice(&bytes).map_err(|_| wrong_length())
 }
 
 #[cfg(test)]
@@ -92,6 +80,13 @@ mod tests {
         assert_eq!(to_text(Uuid::max()), "_____________________w");
         let bytes = *b"0123456789abcdef";
         assert_eq!(to_text(Uuid::from_bytes(bytes)), "MDEyMzQ1Njc4OWFiY2RlZg");
+    }
+
+    #[test]
+    fn padding_and_unused_trailing_bits_are_accepted() {
+        let canonical = parse("MkU3OEVBNTcwNTJENDM2Qg").expect("valid");
+        assert_eq!(parse("MkU3OEVBNTcwNTJENDM2Qk"), Ok(canonical));
+        assert_eq!(parse("MkU3OEVBNTcwNTJENDM2Qg=="), Ok(canonical));
     }
 
     #[test]

@@ -29,7 +29,8 @@ pub const DEFAULT_SIZE: &str = "10Gi";
     derive = "PartialEq",
     shortname = "kc",
     category = "kafka",
-    doc = "KafkaCluster is a cluster of Kafka-compatible brokers. An empty `spec` creates three brokers.",
+    doc = "KafkaCluster is a cluster of Kafka-compatible brokers. An empty `spec` creates three \
+         brokers.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",

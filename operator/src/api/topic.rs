@@ -19,7 +19,8 @@ use serde::{Deserialize, Serialize};
     derive = "PartialEq",
     shortname = "kt",
     category = "kafka",
-    doc = "KafkaTopic is a topic in a KafkaCluster. An existing topic is adopted with all its records and is never recreated.",
+    doc = "KafkaTopic is a topic in a KafkaCluster. An existing topic is adopted with all its \
+         records and is never recreated.",
     printcolumn(
         name = "Cluster",
         type_ = "string",

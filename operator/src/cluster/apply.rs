@@ -147,7 +147,12 @@ impl Applier {
             };
             match self.api(namespace, *kind).delete(name, &parameters).await {
                 Ok(_) => {
-                    tracing::info!(namespace, kind = ?kind, name, "deleted an object that is no longer needed")
+                    tracing::info!(
+                        namespace,
+                        kind = ?kind,
+                        name,
+                        "deleted an object that is no longer needed"
+                    )
                 }
                 Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
                 Err(error) => return Err(error.into()),

@@ -2,22 +2,26 @@
 
 use crate::api::cluster::RollBlocker;
 use crate::objects::names::ADMIN_PORT;
+use axum::BoxError;
+use axum::http::StatusCode;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
-use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 /// The time limit for one request, including connecting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Large enough for a response with a long list of partitions.
-const MAX_RESPONSE_BYTES: u64 = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error(transparent)]
-    Io(#[from] io::Error),
+    /// Holds the innermost cause, such as "Connection refused".
+    #[error("{0}")]
+    Transport(String),
     #[error("no response within {0:?}")]
     TimedOut(Duration),
     #[error("the broker responded with status {status}: {body}")]
@@ -51,55 +55,66 @@ pub struct RestartImpact {
 pub async fn restart_impact(address: IpAddr, brokers: &[i32]) -> Result<RestartImpact, Error> {
     let ids: Vec<String> = brokers.iter().map(ToString::to_string).collect();
     let path = format!("/restart-impact?brokers={}", ids.join(","));
-    let body = get(address, &path).await?;
-    serde_json::from_str(&body).map_err(|error| Error::Malformed(error.to_string()))
+    let body = get(SocketAddr::new(address, ADMIN_PORT), &path).await?;
+    serde_json::from_slice(&body).map_err(|error| Error::Malformed(error.to_string()))
 }
 
-async fn get(address: IpAddr, path: &str) -> Result<String, Error> {
-    let request = send_request(address, path);
-    match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
-        Ok(response) => parse(&response?),
-        Err(_) => Err(Error::TimedOut(REQUEST_TIMEOUT)),
-    }
-}
-
-/// Sends a GET request with HTTP/1.0, so that the response ends when the connection closes.
-async fn send_request(address: IpAddr, path: &str) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect((address, ADMIN_PORT)).await?;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: broker\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut response = Vec::new();
-    let mut bounded = stream.take(MAX_RESPONSE_BYTES);
-    bounded.read_to_end(&mut response).await?;
-    Ok(response)
-}
-
-fn parse(response: &[u8]) -> Result<String, Error> {
-    let response = String::from_utf8_lossy(response);
-    let malformed = || Error::Malformed("not an HTTP response".to_owned());
-    let (head, body) = response.split_once("\r\n\r\n").ok_or_else(malformed)?;
-    let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    match status.ok_or_else(malformed)? {
-        200 => Ok(body.to_owned()),
+async fn get(address: SocketAddr, path: &str) -> Result<Bytes, Error> {
+    let response = tokio::time::timeout(REQUEST_TIMEOUT, send_request(address, path)).await;
+    let response = response.map_err(|_| Error::TimedOut(REQUEST_TIMEOUT))?;
+    let (status, body) = response.map_err(|error| {
+        Error::Transport(anyhow::Error::from_boxed(error).root_cause().to_string())
+    })?;
+    match status {
+        StatusCode::OK => Ok(body),
         status => Err(Error::Status {
-            status,
-            body: body.trim().chars().take(200).collect(),
+            status: status.as_u16(),
+            body: String::from_utf8_lossy(&body)
+                .trim()
+                .chars()
+                .take(200)
+                .collect(),
         }),
     }
+}
+
+/// Uses a new connection for each request, because a pod's address may be reused by another pod.
+async fn send_request(address: SocketAddr, path: &str) -> Result<(StatusCode, Bytes), BoxError> {
+    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
+    let response = client
+        .get(format!("http://{address}{path}").parse()?)
+        .await?;
+    let status = response.status();
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
+    Ok((status, body.collect().await?.to_bytes()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
-    #[test]
-    fn parses_body_and_rejects_error_status() {
+    /// Sends a request to a server that replies with `response`.
+    async fn get_from(response: &'static [u8]) -> Result<Bytes, Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("a bound address");
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await?;
+            let _request_bytes = stream.read(&mut [0; 1024]).await?;
+            stream.write_all(response).await
+        });
+        get(address, "/").await
+    }
+
+    #[tokio::test]
+    async fn returns_body_and_rejects_error_status() {
         let response = b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n{}";
-        assert_eq!(parse(response).ok().as_deref(), Some("{}"));
-        let result = parse(b"HTTP/1.0 503 Service Unavailable\r\n\r\nstarting\n");
+        assert_eq!(get_from(response).await.expect("a body"), "{}");
+        let result = get_from(b"HTTP/1.0 503 Service Unavailable\r\n\r\nstarting\n").await;
         let message = result.expect_err("an error status").to_string();
         assert_eq!(message, "the broker responded with status 503: starting");
-        assert!(parse(b"SSH-2.0").is_err());
+        assert!(get_from(b"SSH-2.0").await.is_err());
     }
 
     #[test]

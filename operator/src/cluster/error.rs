@@ -18,7 +18,8 @@ pub enum Error {
         reason: String,
     },
     #[error(
-        "{kind:?} {name} already exists and does not belong to this cluster; delete or rename it, or give the cluster another name"
+        "{kind:?} {name} already exists and does not belong to this cluster; delete or rename it, \
+         or give the cluster another name"
     )]
     NotOwned { kind: Kind, name: String },
     /// Kubernetes garbage-collects a deleted cluster's objects only after some delay.

@@ -44,7 +44,8 @@ pub fn plan(desired: Vec<Pool>, known: &[PoolStatus], snapshot: &ClusterSnapshot
     let is_planned = |pool: &str| planned.iter().any(|planned| planned.spec.name == pool);
     for set in snapshot.sets.values().filter(|set| !is_planned(&set.pool)) {
         rejections.push(format!(
-            "pool {} has {} brokers but was removed from the spec; they keep running because they may hold the only replica of a partition; restore the pool",
+            "pool {} has {} brokers but was removed from the spec; they keep running because they \
+             may hold the only replica of a partition; restore the pool",
             set.pool, set.replicas
         ));
     }
@@ -58,7 +59,8 @@ pub fn plan(desired: Vec<Pool>, known: &[PoolStatus], snapshot: &ClusterSnapshot
         .retain(|pool| !is_planned(pool) && !snapshot.sets.values().any(|set| set.pool == *pool));
     for pool in &orphaned {
         rejections.push(format!(
-            "pool {pool} is not in the spec, but its volumes exist and hold the data of an earlier cluster with this name; restore the pool, or delete its PersistentVolumeClaims"
+            "pool {pool} is not in the spec, but its volumes exist and hold the data of an earlier \
+             cluster with this name; restore the pool, or delete its PersistentVolumeClaims"
         ));
     }
     // During volume expansion the StatefulSet is briefly absent, but its claims still exist.
@@ -81,7 +83,9 @@ fn scale_down_message(spec: &Pool, first_id: i32, current: i32) -> String {
         ),
     };
     format!(
-        "pool {} has {current} brokers but the spec requests {}: scaling down is not supported yet, because {removed} may hold the only replica of a partition; set replicas back to {current}",
+        "pool {} has {current} brokers but the spec requests {}: scaling down is not supported \
+         yet, because {removed} may hold the only replica of a partition; set replicas back to \
+         {current}",
         spec.name, spec.replicas
     )
 }

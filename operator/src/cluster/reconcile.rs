@@ -128,7 +128,11 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let status = status::failing(cluster, error, Timestamp::now());
         let before = cluster.status.as_ref();
         if let Err(error) = self.reporter.report(cluster, before, &status, None).await {
-            tracing::debug!(cluster = %ObjectKey::of(cluster), %error, "cannot write the status; will retry");
+            tracing::debug!(
+                cluster = %ObjectKey::of(cluster),
+                %error,
+                "cannot write the status; will retry"
+            );
         }
     }
 

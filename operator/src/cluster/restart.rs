@@ -57,7 +57,11 @@ impl ClusterReconciler {
                 Err(error) => return Err(error.into()),
             }
             self.state.record_pod_deletion(&key, pod);
-            tracing::info!(cluster = %key, broker = pod.id, "restarting the broker because its configuration has changed");
+            tracing::info!(
+                cluster = %key,
+                broker = pod.id,
+                "restarting the broker because its configuration has changed"
+            );
             let event = EventInfo {
                 is_warning: false,
                 reason: "Restarting".to_owned(),

@@ -84,7 +84,8 @@ impl AvailableBrokers<'_> {
         }
         let total = alive.max(expected);
         rejections.push(format!(
-            "replicas: {replicas} exceeds the cluster's {total} brokers; use a smaller number, or add brokers"
+            "replicas: {replicas} exceeds the cluster's {total} brokers; use a smaller number, or \
+             add brokers"
         ));
         Some(TopicAction::Idle)
     }
@@ -152,7 +153,8 @@ fn update(
         .collect();
     if !is_managed(topic, state) && !unlisted.is_empty() {
         rejections.push(format!(
-            "the topic already exists and has settings that are missing from spec.config: {}; add them to spec.config, or delete them from the topic",
+            "the topic already exists and has settings that are missing from spec.config: {}; add \
+             them to spec.config, or delete them from the topic",
             unlisted.join(", ")
         ));
         return TopicAction::SkipAdoption;
@@ -165,7 +167,8 @@ fn update(
     match topic.spec.partitions {
         Some(partitions) if partitions > count => return TopicAction::AddPartitions(partitions),
         Some(partitions) if partitions < count => rejections.push(format!(
-            "the topic has {count} partitions, and removing any would lose records and remap keys; set partitions: {count}, or create a new topic"
+            "the topic has {count} partitions, and removing any would lose records and remap keys; \
+             set partitions: {count}, or create a new topic"
         )),
         _ => {}
     }

@@ -107,7 +107,12 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             },
             action => match kafka::execute(&self.clients, &endpoint, name, action.clone()).await {
                 Ok(()) => {
-                    tracing::info!(topic = %ObjectKey::of(topic), cluster = %cluster_key, ?action, "applied a topic change");
+                    tracing::info!(
+                        topic = %ObjectKey::of(topic),
+                        cluster = %cluster_key,
+                        ?action,
+                        "applied a topic change"
+                    );
                     return Ok(Action::requeue(NEXT_STEP_DELAY));
                 }
                 // The topic was just created, and the broker that described it had stale metadata.
@@ -156,7 +161,11 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             message: with_retain_hint(topic, message),
         };
         if let Err(error) = self.report(topic, None, &outcome).await {
-            tracing::debug!(topic = %ObjectKey::of(topic), %error, "cannot write the status; will retry");
+            tracing::debug!(
+                topic = %ObjectKey::of(topic),
+                %error,
+                "cannot write the status; will retry"
+            );
         }
     }
 
@@ -185,13 +194,15 @@ impl TopicReconciler {
         let namespace = topic.namespace().unwrap_or_default();
         if !is_allowed(topic, cluster_key, cluster) {
             let message = format!(
-                "KafkaCluster {cluster_key} does not allow topics from this namespace; add {namespace} to its spec.allowedNamespaces"
+                "KafkaCluster {cluster_key} does not allow topics from this namespace; add \
+                 {namespace} to its spec.allowedNamespaces"
             );
             return rejected("NotAllowed", message);
         }
         if let Some(other) = self.older_duplicate(topic, cluster_key, cluster) {
             let message = format!(
-                "topic {} is already managed by the older KafkaTopic {other}; delete one of the two",
+                "topic {} is already managed by the older KafkaTopic {other}; delete one of the \
+                 two",
                 topic.topic_name()
             );
             return rejected("Taken", message);
@@ -273,7 +284,12 @@ impl TopicReconciler {
             match self.resolve_endpoint(topic, cluster_key, Some(cluster)) {
                 Ok(endpoint) => match kafka::delete(&self.clients, &endpoint, id).await {
                     Ok(()) => {
-                        tracing::info!(topic = %ObjectKey::of(topic), cluster = %cluster_key, id, "deleted the topic");
+                        tracing::info!(
+                            topic = %ObjectKey::of(topic),
+                            cluster = %cluster_key,
+                            id,
+                            "deleted the topic"
+                        );
                     }
                     Err(error) if error.is_retriable() => return Err(error.into()),
                     Err(error) => {

@@ -431,7 +431,13 @@ async fn read_partition(
                 }
                 Err(api_error) => {
                     if api_error.code != ErrorCode::OffsetOutOfRange {
-                        tracing::error!(topic = replica.topic.topic.name, partition = key.partition, %offset, reason = api_error.message, "failed to read records");
+                        tracing::error!(
+                            topic = replica.topic.topic.name,
+                            partition = key.partition,
+                            %offset,
+                            reason = api_error.message,
+                            "failed to read records"
+                        );
                     }
                     set_error(&mut data, api_error.code);
                 }

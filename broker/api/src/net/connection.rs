@@ -280,7 +280,8 @@ impl ResponseBatch {
                 "the client did not read a response for {write_timeout:?}"
             )),
             Ok(WriteResult::TimedOutContended) => Err(format!(
-                "the client did not read a response for {CONTENDED_WRITE_TIMEOUT:?} while other requests waited for its memory"
+                "the client did not read a response for {CONTENDED_WRITE_TIMEOUT:?} while other \
+                 requests waited for its memory"
             )),
         }
     }

@@ -40,7 +40,8 @@ pub enum ReadFrameError {
     #[error("a partial request stalled for {STALL_TIMEOUT:?}")]
     Stalled,
     #[error(
-        "a partial request stalled for {CONTENDED_STALL_TIMEOUT:?} while other requests waited for its memory"
+        "a partial request stalled for {CONTENDED_STALL_TIMEOUT:?} while other requests waited for \
+         its memory"
     )]
     StalledContended,
     #[error("a request arrived too slowly while other requests waited for its memory")]

@@ -167,7 +167,11 @@ impl BoundListener {
             let wait = limits.throttle.accept_delay(&broker);
             if !wait.is_zero() {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(%address, ms = wait.as_millis() as u64, "broker connection rate exceeded; delaying accept");
+                tracing::debug!(
+                    %address,
+                    ms = wait.as_millis() as u64,
+                    "broker connection rate exceeded; delaying accept"
+                );
                 tokio::select! {
                     () = stop.cancelled() => return,
                     () = tokio::time::sleep(wait) => {}
@@ -176,7 +180,11 @@ impl BoundListener {
             if let Some(delay) = limits.throttle.close_delay(&broker, address.ip()) {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
                 let ms = delay.as_millis() as u64;
-                tracing::debug!(%address, ms, "per-IP connection rate exceeded; closing connection");
+                tracing::debug!(
+                    %address,
+                    ms,
+                    "per-IP connection rate exceeded; closing connection"
+                );
                 if let Some(permit) = limits.throttle.try_acquire() {
                     tasks.spawn(close_after(socket, delay, permit, stop.clone()));
                 }

@@ -286,7 +286,8 @@ fn check(
         let in_sync = announced.map_or(1, |lead| lead.in_sync.len());
         if in_sync < min_isr {
             let reason = format!(
-                "{in_sync} replica(s) are in sync, but min.insync.replicas requires {min_isr} for partition {}-{}.",
+                "{in_sync} replica(s) are in sync, but min.insync.replicas requires {min_isr} for \
+                 partition {}-{}.",
                 topic.topic.name, data.index
             );
             return Err(ProduceRejection::without_log_start(

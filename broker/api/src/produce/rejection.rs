@@ -116,7 +116,8 @@ impl From<ProducedRecordsError> for ProduceRejection {
                 {
                     true => (
                         ErrorCode::InvalidTimestamp,
-                        "The batch contains at least one record with an invalid timestamp for this topic."
+                        "The batch contains at least one record with an invalid timestamp for this \
+                         topic."
                             .to_owned(),
                     ),
                     false => (ErrorCode::InvalidRecord, summary(&records)),

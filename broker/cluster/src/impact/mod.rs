@@ -13,9 +13,10 @@ mod tests;
 pub use report::BrokerReport;
 pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};
 
-use super::dispatcher::{RESTART_IMPACT, decode, encode};
-use super::health::STALL_THRESHOLD;
-use super::{Cluster, Inner};
+use crate::connections::dispatcher::{RESTART_IMPACT, decode, encode};
+use crate::context::Context;
+use crate::leadership::Leadership;
+use crate::leadership::health::STALL_THRESHOLD;
 use futures_util::future::join_all;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{self as metadata, BrokerId, GROUP};
@@ -24,7 +25,7 @@ use millrace_replica::{Engine, PartitionHandle};
 use report::GroupReport;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -44,38 +45,54 @@ struct PendingGroup {
     committed: Option<u64>,
 }
 
-impl Cluster {
-    /// Marks this broker as serving clients. Before this call, and after
-    /// [`Cluster::controlled_shutdown`], restart checks do not count on it.
-    pub fn mark_serving(&self) {
-        self.inner.is_serving.store(true, Ordering::Relaxed);
+/// Reports the state of the groups on this broker, and collects the other brokers' reports.
+pub struct ImpactReporter {
+    context: Arc<Context>,
+    leadership: Arc<Leadership>,
+    is_serving: AtomicBool,
+}
+
+impl ImpactReporter {
+    pub(crate) fn new(context: Arc<Context>, leadership: Arc<Leadership>) -> ImpactReporter {
+        ImpactReporter {
+            context,
+            leadership,
+            is_serving: AtomicBool::new(false),
+        }
+    }
+
+    /// Records whether this broker serves clients. Restart checks count on it only while it does.
+    pub fn set_serving(&self, is_serving: bool) {
+        self.is_serving.store(is_serving, Ordering::Relaxed);
     }
 
     /// Collects reports on all groups that have a replica on one of `brokers`.
     pub async fn collect_reports(&self, brokers: &BTreeSet<BrokerId>) -> ClusterReport {
         let request = encode(brokers);
-        let others: Vec<BrokerId> = self.inner.up().keys().copied().collect();
+        let others: Vec<BrokerId> = self.context.up().keys().copied().collect();
         let fetch_report = async |broker| {
-            let response =
-                self.peers()
-                    .request(broker, RESTART_IMPACT, request.clone(), REPORT_TIMEOUT);
+            let response = self.context.peers().request(
+                broker,
+                RESTART_IMPACT,
+                request.clone(),
+                REPORT_TIMEOUT,
+            );
             Some((
                 broker,
                 decode::<BrokerReport>(broker, &response.await.ok()?)?,
             ))
         };
         let (own, others) = tokio::join!(
-            self.inner.report(brokers),
+            self.report(brokers),
             join_all(others.into_iter().map(fetch_report))
         );
         let reports = others.into_iter().flatten();
-        ClusterReport::new(reports.chain([(self.me(), own)]).collect())
+        ClusterReport::new(reports.chain([(self.context.me, own)]).collect())
     }
-}
 
-impl Inner {
-    pub(super) async fn report(&self, brokers: &BTreeSet<BrokerId>) -> BrokerReport {
-        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+    pub(crate) async fn report(&self, brokers: &BTreeSet<BrokerId>) -> BrokerReport {
+        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
+        else {
             return BrokerReport::default();
         };
         let image = metadata.image();
@@ -90,7 +107,9 @@ impl Inner {
         let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
         for partition in partitions {
             let replicas = &partition.replicas;
-            if !replicas.contains(&self.me) || !replicas.iter().any(|id| brokers.contains(id)) {
+            if !replicas.contains(&self.context.me)
+                || !replicas.iter().any(|id| brokers.contains(id))
+            {
                 continue;
             }
             let handle = engine.partition(partition.group);
@@ -106,7 +125,7 @@ impl Inner {
                 led.insert(partition.group, partition.members().collect());
             }
         }
-        led.insert(GROUP, self.metadata_members());
+        led.insert(GROUP, self.context.metadata_members());
         report.led = self.report_led_groups(&engine, metadata, led).await;
         report.version = metadata.image().version;
         report
@@ -163,13 +182,14 @@ impl Inner {
         let in_sync = match group {
             GROUP => None,
             _ => {
-                let announced = self.leaders.get(group);
-                let announced = announced
-                    .filter(|leader| leader.broker == self.me && leader.term == status.term);
+                let announced = self.leadership.leaders.get(group);
+                let announced = announced.filter(|leader| {
+                    leader.broker == self.context.me && leader.term == status.term
+                });
                 Some(announced?.in_sync)
             }
         };
-        let is_up = |broker| self.is_up(broker);
+        let is_up = |broker| self.context.is_up(broker);
         let is_in_sync = |broker| in_sync.as_ref().is_none_or(|ids| ids.contains(&broker));
         GroupReport::from_status(group, status, committed, members, is_up, is_in_sync)
     }

@@ -420,7 +420,8 @@ proptest! {
                 !truth.behind.contains(broker) && !truth.unable.contains(broker) && !goes(broker)
             };
             let left = truth.voters.difference(&down).filter(has_all).count();
-            prop_assert!(left > replicas / 2, "partition {at}: {left} of {replicas} after {impact:?}");
+            prop_assert!(left > replicas / 2, "partition {at}: {left} of {replicas} after \
+                 {impact:?}");
             let needed = truth.min_in_sync;
             prop_assert!(at == 0 || needed >= replicas || left >= needed, "partition {at}: {impact:?}");
         }

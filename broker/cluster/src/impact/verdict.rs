@@ -255,7 +255,8 @@ impl ClusterReport {
         let needed = partition.min_in_sync.min(partition.replicas);
         if left < needed {
             let reason = format!(
-                "{left} of {voters} replicas would be left, and acks=all needs {needed} (min.insync.replicas){missing}"
+                "{left} of {voters} replicas would be left, and acks=all needs {needed} \
+                 (min.insync.replicas){missing}"
             );
             return or_outage(needed, reason);
         }

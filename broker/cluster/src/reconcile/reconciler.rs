@@ -209,7 +209,8 @@ impl Reconciler {
                         tracing::error!(
                             topic = topic.name,
                             partition = index,
-                            "replica is offline: its data is not in any directory that could be opened"
+                            "replica is offline: its data is not in any directory that could be \
+                             opened"
                         );
                     }
                     ReplicaAction::NotAssigned
@@ -337,7 +338,7 @@ impl Reconciler {
     /// Starts elections immediately for replicas that have no leader yet.
     fn start_elections(&self, leaderless: Vec<replica::PartitionHandle>) {
         let _entered = self.runtime.enter();
-        self.cluster.elect_initial_leaders(leaderless);
+        self.cluster.leadership().elect_initial_leaders(leaderless);
     }
 
     /// Applies the replication throttles that Kafka's reassignment tool sets on topics and brokers.

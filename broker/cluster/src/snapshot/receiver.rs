@@ -148,7 +148,8 @@ impl IncomingTransfer {
                 || next > self.header.next_offset
             {
                 return Err(
-                    "the transfer batch does not cover the first missing offset, or extends past the snapshot",
+                    "the transfer batch does not cover the first missing offset, or extends past \
+                     the snapshot",
                 );
             }
             if chunk.batch_bytes > self.max_batch_bytes {

@@ -127,7 +127,8 @@ enum TransferError {
     #[error("timed out while the follower's broker was busy with other transfers")]
     Busy,
     #[error(
-        "the follower requested records from offset {requested} after accepting everything below {accepted}"
+        "the follower requested records from offset {requested} after accepting everything below \
+         {accepted}"
     )]
     NoProgress { requested: Offset, accepted: Offset },
     #[error("the log start has passed offset {0}")]
@@ -197,7 +198,13 @@ impl Inner {
                 Ok((broker, bytes)) => {
                     let took = started_at.elapsed();
                     if bytes >= LARGE_TRANSFER_BYTES || took >= SLOW_TRANSFER_THRESHOLD {
-                        tracing::info!(group = %target.0, broker, bytes, ?took, "snapshot transfer to a follower completed");
+                        tracing::info!(
+                            group = %target.0,
+                            broker,
+                            bytes,
+                            ?took,
+                            "snapshot transfer to a follower completed"
+                        );
                     }
                     self.transport.send_raft_message(broker, target.0, message);
                 }
@@ -210,10 +217,20 @@ impl Inner {
         let (group, to) = target;
         match error.is_unexpected() {
             true => {
-                tracing::warn!(%group, replica = to, %error, "snapshot transfer to a follower failed")
+                tracing::warn!(
+                    %group,
+                    replica = to,
+                    %error,
+                    "snapshot transfer to a follower failed"
+                )
             }
             false => {
-                tracing::debug!(%group, replica = to, %error, "snapshot transfer to a follower stopped")
+                tracing::debug!(
+                    %group,
+                    replica = to,
+                    %error,
+                    "snapshot transfer to a follower stopped"
+                )
             }
         }
         let inner = self.clone();
@@ -305,7 +322,13 @@ impl OutgoingTransfer<'_> {
         let bytes = handle.bytes_between(from, self.header.next_offset, u64::MAX);
         if bytes >= LARGE_TRANSFER_BYTES {
             let (group, broker) = (self.group, self.broker);
-            tracing::info!(%group, broker, %from, bytes, "follower is far behind; starting snapshot transfer");
+            tracing::info!(
+                %group,
+                broker,
+                %from,
+                bytes,
+                "follower is far behind; starting snapshot transfer"
+            );
         }
         Ok(())
     }

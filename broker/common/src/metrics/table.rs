@@ -43,16 +43,19 @@ metrics! {
     BUILD_INFO: Gauge "millrace_build_info" ["version"]
         "Always 1. The label is the running version.",
     READY: Gauge "millrace_ready" []
-        "1 while the broker serves clients, and 0 during startup and shutdown (the same as /readyz)."
+        "1 while the broker serves clients, and 0 during startup and shutdown (the same as \
+         /readyz)."
         ; "kafka.server:type=KafkaServer,name=BrokerState",
     REQUESTS: Counter "millrace_requests" ["api"]
         "Requests handled, including those that have no response."
         ; "kafka.network:type=RequestMetrics,name=RequestsPerSec",
     REQUEST_ERRORS: Counter "millrace_request_errors" ["api", "error"]
-        "Error codes in responses, counted once per failed partition or topic. CONNECTION_CLOSED means that the connection was closed instead."
+        "Error codes in responses, counted once per failed partition or topic. CONNECTION_CLOSED \
+         means that the connection was closed instead."
         ; "kafka.network:type=RequestMetrics,name=ErrorsPerSec",
     REQUEST_DURATION: Histogram "millrace_request_duration_seconds" ["api"]
-        "Time from receiving a complete request to its response, excluding the time that a fetch waits for new records."
+        "Time from receiving a complete request to its response, excluding the time that a fetch \
+         waits for new records."
         ; "kafka.network:type=RequestMetrics,name=TotalTimeMs",
     REQUESTS_IN_FLIGHT: Gauge "millrace_requests_in_flight" []
         "Requests awaiting a response, including fetches that are waiting for records."
@@ -70,25 +73,34 @@ metrics! {
         "Client connections accepted."
         ; "kafka.server:type=socket-server-metrics,name=connection-creation-total",
     CONNECTIONS_REJECTED: Counter "millrace_connections_rejected" ["listener"]
-        "Client connections rejected by a connection limit (max.connections, max.connections.per.ip).",
+        "Client connections rejected by a connection limit (max.connections, \
+         max.connections.per.ip).",
     CONNECTIONS_ABORTED: Counter "millrace_connections_aborted" ["listener"]
-        "Client connections closed by the broker because the client sent invalid data or stopped reading.",
+        "Client connections closed by the broker because the client sent invalid data or stopped \
+         reading.",
     CONNECTIONS_DELAYED: Counter "millrace_connections_delayed" ["listener"]
-        "Client connections that exceeded a rate limit. They are closed for the per-IP limit (connection_creation_rate) and delayed for the broker-wide limit (max.connection.creation.rate)."
-        ; "kafka.server:type=socket-server-metrics,name=connection-accept-throttle-time and ip-connection-accept-throttle-time",
+        "Client connections that exceeded a rate limit. They are closed for the per-IP limit \
+         (connection_creation_rate) and delayed for the broker-wide limit \
+         (max.connection.creation.rate)."
+        ; "kafka.server:type=socket-server-metrics,name=connection-accept-throttle-time and \
+             ip-connection-accept-throttle-time",
     CONNECTIONS_MUTED: Gauge "millrace_connections_muted" []
         "Connections that the broker has paused reading from because the client exceeded a quota.",
     THROTTLE_DURATION: Histogram "millrace_throttle_duration_seconds" ["quota"]
-        "Throttle time imposed on clients, by quota: produce, fetch, request (time) or controller_mutation."
+        "Throttle time imposed on clients, by quota: produce, fetch, request (time) or \
+         controller_mutation."
         ; "kafka.server:type=Produce, Fetch, Request and ControllerMutation,name=throttle-time",
     REQUEST_MEMORY: Gauge "millrace_request_memory_bytes" []
         "Memory held by requests, out of millrace_request_memory_limit_bytes.",
     REQUEST_MEMORY_LIMIT: Gauge "millrace_request_memory_limit_bytes" []
-        "Memory limit for requests (queued.max.request.bytes). At the limit, the broker stops reading requests.",
+        "Memory limit for requests (queued.max.request.bytes). At the limit, the broker stops \
+         reading requests.",
     READ_MEMORY: Gauge "millrace_read_memory_bytes" []
-        "Memory held by fetched records that are being sent to clients, out of millrace_read_memory_limit_bytes.",
+        "Memory held by fetched records that are being sent to clients, out of \
+         millrace_read_memory_limit_bytes.",
     READ_MEMORY_LIMIT: Gauge "millrace_read_memory_limit_bytes" []
-        "Memory limit for fetched records that are being sent to clients. At the limit, fetches wait.",
+        "Memory limit for fetched records that are being sent to clients. At the limit, fetches \
+         wait.",
     FETCH_SESSIONS: Gauge "millrace_fetch_sessions" []
         "Incremental fetch sessions."
         ; "kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions",
@@ -97,7 +109,8 @@ metrics! {
         ; "kafka.controller:type=KafkaController,name=GlobalTopicCount",
     PARTITIONS: Gauge "millrace_partitions" ["state"]
         "Replicas on this broker by state: leader, follower, leaderless or offline."
-        ; "kafka.server:type=ReplicaManager,name=PartitionCount, LeaderCount and OfflineReplicaCount",
+        ; "kafka.server:type=ReplicaManager,name=PartitionCount, LeaderCount and \
+             OfflineReplicaCount",
     TOPIC_PARTITIONS: Gauge "millrace_topic_partitions" ["topic"]
         "Replicas on this broker by topic.",
     TOPIC_PRODUCED_BYTES: Counter "millrace_topic_produced_bytes" ["topic"]
@@ -117,22 +130,28 @@ metrics! {
     GROUP_MEMBERS: Gauge "millrace_group_members" []
         "Members of the groups that this broker coordinates.",
     GROUP_LAG: Gauge "millrace_group_lag_records" ["group", "topic"]
-        "Consumer lag: records between a group's committed offsets and the end of the topic's partitions, for the partitions that this broker leads.",
+        "Consumer lag: records between a group's committed offsets and the end of the topic's \
+         partitions, for the partitions that this broker leads.",
     CLIENT_INSTANCES: Gauge "millrace_client_instances" []
         "Active clients that have requested their telemetry subscriptions (KIP-714)."
         ; "kafka.server:type=client-metrics,name=ClientMetricsInstanceCount",
     CLIENT_GAUGES: Gauge "millrace_client_gauge" ["metric", "client_id", "client_instance_id", "attributes"]
-        "The latest gauge values pushed by clients, labeled with the client's metric name. Limited to 1000 series per client and 10000 in total, including counters.",
+        "The latest gauge values pushed by clients, labeled with the client's metric name. Limited \
+         to 1000 series per client and 10000 in total, including counters.",
     CLIENT_COUNTERS: Counter "millrace_client_counter" ["metric", "client_id", "client_instance_id", "attributes"]
-        "Counters pushed by clients, with deltas accumulated since the client first pushed to this broker.",
+        "Counters pushed by clients, with deltas accumulated since the client first pushed to this \
+         broker.",
     CLIENT_SERIES_DROPPED: Counter "millrace_client_values_dropped" []
-        "Values pushed by clients that were dropped because of the series limits, or because their name or attributes were too long."
+        "Values pushed by clients that were dropped because of the series limits, or because their \
+         name or attributes were too long."
         ; "kafka.server:type=client-metrics,name=ClientMetricsPluginErrorCount",
     DIRECTORY_ONLINE: Gauge "millrace_directory_online" ["directory"]
-        "1 while the log directory is online, and 0 if it could not be opened or a write to it failed."
+        "1 while the log directory is online, and 0 if it could not be opened or a write to it \
+         failed."
         ; "kafka.log:type=LogManager,name=OfflineLogDirectoryCount",
     DIRECTORY_FREE: Gauge "millrace_directory_free_bytes" ["directory"]
-        "Free space on the log directory's disk. Below millrace.min.free.bytes, new records are rejected.",
+        "Free space on the log directory's disk. Below millrace.min.free.bytes, new records are \
+         rejected.",
     DIRECTORY_HAS_FREE_SPACE: Gauge "millrace_directory_has_free_space" ["directory"]
         "0 while new records are rejected because the disk is nearly full, and 1 otherwise.",
     LOG_SIZE: Gauge "millrace_log_size_bytes" ["directory"]
@@ -148,11 +167,13 @@ metrics! {
         "Duration of shared log syncs. Each sync makes one group of appends durable."
         ; "kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
     LOG_STALL_DURATION: Histogram "millrace_log_stall_duration_seconds" ["directory"]
-        "Time that writes waited for older records to be moved out of the shared log. Stalls mean that more data arrives than the disk can sustain.",
+        "Time that writes waited for older records to be moved out of the shared log. Stalls mean \
+         that more data arrives than the disk can sustain.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
         "Bytes of records sealed, that is, moved from the shared log into column families.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]
-        "Sealed runs (contiguous ranges of a partition's records) moved from the shared log into column families.",
+        "Sealed runs (contiguous ranges of a partition's records) moved from the shared log into \
+         column families.",
     COLUMN_FAMILY_WRITTEN: Counter "millrace_column_family_written_bytes" ["directory"]
         "Bytes written to column families by sealing and log compaction, including indexes.",
     EXPIRED_BYTES: Counter "millrace_expired_bytes" ["directory"]
@@ -162,32 +183,41 @@ metrics! {
     MOVED_BYTES: Counter "millrace_replica_moved_bytes" []
         "Bytes of records copied between this broker's log directories.",
     CATCH_UPS: Gauge "millrace_catch_ups" []
-        "Snapshot transfers in progress from this broker, to replicas that are too far behind to catch up from the raft log.",
+        "Snapshot transfers in progress from this broker, to replicas that are too far behind to \
+         catch up from the raft log.",
     CATCH_UP_SENT: Counter "millrace_catch_up_sent_bytes" []
         "Bytes of records sent to other brokers in snapshot transfers.",
     CATCH_UP_RECEIVED: Counter "millrace_catch_up_received_bytes" []
         "Bytes of records received from other brokers in snapshot transfers.",
     REPLICAS_REBUILT: Counter "millrace_replicas_rebuilt" []
-        "Corrupt replicas on this broker that were abandoned and rebuilt from the other replicas. If this increases, check the disk.",
+        "Corrupt replicas on this broker that were abandoned and rebuilt from the other replicas. \
+         If this increases, check the disk.",
     RAFT_QUEUE: Gauge "millrace_raft_queued_events" ["directory"]
-        "Events queued for the raft worker threads. When a queue is full, produce requests are rejected as overloaded.",
+        "Events queued for the raft worker threads. When a queue is full, produce requests are \
+         rejected as overloaded.",
     BROKERS: Gauge "millrace_brokers" ["state"]
         "Brokers in the cluster as seen by this broker, including itself, by state: up or down."
         ; "kafka.controller:type=KafkaController,name=ActiveBrokerCount and FencedBrokerCount",
     UNDER_REPLICATED: Gauge "millrace_under_replicated_partitions" []
-        "Partitions led by this broker that have replicas out of sync. Sum over all brokers for the cluster total."
+        "Partitions led by this broker that have replicas out of sync. Sum over all brokers for \
+         the cluster total."
         ; "kafka.server:type=ReplicaManager,name=UnderReplicatedPartitions",
     UNDER_MIN_ISR: Gauge "millrace_under_min_isr_partitions" []
-        "Partitions led by this broker that have fewer in-sync replicas than min.insync.replicas, and so reject acks=all writes."
+        "Partitions led by this broker that have fewer in-sync replicas than min.insync.replicas, \
+         and so reject acks=all writes."
         ; "kafka.server:type=ReplicaManager,name=UnderMinIsrPartitionCount",
     OFFLINE_PARTITIONS: Gauge "millrace_offline_partitions" []
-        "Partitions in the whole cluster for which this broker knows no live leader. Every broker counts all partitions, so aggregate with max, not sum."
+        "Partitions in the whole cluster for which this broker knows no live leader. Every broker \
+         counts all partitions, so aggregate with max, not sum."
         ; "kafka.controller:type=KafkaController,name=OfflinePartitionsCount",
     IMBALANCED: Gauge "millrace_preferred_replica_imbalance_partitions" []
-        "Partitions led by this broker whose preferred leader is another broker that is up. Sum over all brokers for the cluster total."
+        "Partitions led by this broker whose preferred leader is another broker that is up. Sum \
+         over all brokers for the cluster total."
         ; "kafka.controller:type=KafkaController,name=PreferredReplicaImbalanceCount",
     LEADER_SKEW: Gauge "millrace_leader_skew_ratio" []
-        "Partitions led by this broker, divided by the number it would lead if leadership were spread evenly over each partition's replicas. 1 is balanced. Absent if the broker has no replicas.",
+        "Partitions led by this broker, divided by the number it would lead if leadership were \
+         spread evenly over each partition's replicas. 1 is balanced. Absent if the broker has no \
+         replicas.",
     LEADER_ELECTIONS: Counter "millrace_leader_elections" []
         "Times that a replica on this broker became its partition's leader."
         ; "kafka.controller:type=ControllerStats,name=LeaderElectionRateAndTimeMs",
@@ -198,16 +228,20 @@ metrics! {
         "Current raft term of the metadata quorum. Each election starts a new term."
         ; "kafka.server:type=raft-metrics,name=current-epoch",
     METADATA_COMMITTED: Gauge "millrace_metadata_committed_index" []
-        "Commit index of the metadata log on this broker. If it stays behind the other brokers, this broker is not receiving updates."
+        "Commit index of the metadata log on this broker. If it stays behind the other brokers, \
+         this broker is not receiving updates."
         ; "kafka.server:type=raft-metrics,name=high-watermark",
     METADATA_APPLIED: Gauge "millrace_metadata_applied_index" []
         "Index of the last metadata log entry applied on this broker."
         ; "kafka.server:type=broker-metadata-metrics,name=last-applied-record-offset",
     METADATA_VOTERS: Gauge "millrace_metadata_voters" ["state"]
-        "Voters in the metadata quorum as seen by this broker, by state: up or down. With a majority down, the metadata cannot be changed."
+        "Voters in the metadata quorum as seen by this broker, by state: up or down. With a \
+         majority down, the metadata cannot be changed."
         ; "kafka.server:type=raft-metrics,name=number-of-voters",
     BOOTSTRAP_SERVERS: Gauge "millrace_bootstrap_servers" ["state"]
-        "Other brokers' addresses in `controller.quorum.bootstrap.servers`, by whether the last probe found a broker of this cluster there. They are probed at startup and while no other broker is up.",
+        "Other brokers' addresses in `controller.quorum.bootstrap.servers`, by whether the last \
+         probe found a broker of this cluster there. They are probed at startup and while no other \
+         broker is up.",
     PEER_UP: Gauge "millrace_peer_up" ["broker"]
         "1 while this broker is connected to the other broker in both directions.",
     PEER_SENT_BYTES: Counter "millrace_peer_sent_bytes" ["broker"]
@@ -221,11 +255,14 @@ metrics! {
     PEER_QUEUED: Gauge "millrace_peer_queued_bytes" ["broker", "lane"]
         "Bytes queued for another broker, by lane: urgent, or bulk (mostly records).",
     PEER_DROPPED: Counter "millrace_peer_dropped_messages" ["broker"]
-        "Raft messages to another broker that were dropped because it was unreachable or its queue was full. Raft retransmits them.",
+        "Raft messages to another broker that were dropped because it was unreachable or its queue \
+         was full. Raft retransmits them.",
     PEER_ROUND_TRIP: Gauge "millrace_peer_round_trip_seconds" ["broker"]
-        "Round-trip time of the latest keepalive to another broker. Absent while that broker is down.",
+        "Round-trip time of the latest keepalive to another broker. Absent while that broker is \
+         down.",
     CERTIFICATE_EXPIRY: Gauge "millrace_certificate_expiry_timestamp_seconds" ["listener"]
-        "Earliest expiry time in a listener's certificate chain, in seconds since the Unix epoch. Absent without TLS.",
+        "Earliest expiry time in a listener's certificate chain, in seconds since the Unix epoch. \
+         Absent without TLS.",
     PROCESS_START: Gauge "process_start_time_seconds" []
         "When the process started, in seconds since the Unix epoch.",
     PROCESS_CPU: Counter "process_cpu_seconds" []
@@ -251,7 +288,16 @@ impl Metric {
 /// Renders the metrics reference page.
 pub fn page() -> String {
     let mut page = String::from(
-        "# Metrics\n\n<!-- Generated from the table in the source; do not edit. -->\n\n`/metrics` exposes these metrics in the OpenMetrics format, which Prometheus reads. See [Observability](../observability.md) for how to scrape it.\n\nAt most `millrace.metrics.max.topics` topics get their own label, and the rest are aggregated under `topic=\"_other\"`. Likewise, at most `millrace.metrics.max.group.topics` group and topic pairs get their own lag series, and the rest are summed under `group=\"_other\"`. A topic's counters are removed when it is deleted. Histograms have `_bucket`, `_sum` and `_count` series. The last column names the closest Kafka metric, if there is one. Kafka often reports rates where Millrace has counters, so apply `rate()` to them.\n\n| Name | Type | Labels | Meaning | In Kafka |\n|---|---|---|---|---|\n",
+        "# Metrics\n\n<!-- Generated from the table in the source; do not edit. -->\n\n`/metrics` \
+         exposes these metrics in the OpenMetrics format, which Prometheus reads. See \
+         [Observability](../observability.md) for how to scrape it.\n\nAt most \
+         `millrace.metrics.max.topics` topics get their own label, and the rest are aggregated \
+         under `topic=\"_other\"`. Likewise, at most `millrace.metrics.max.group.topics` group and \
+         topic pairs get their own lag series, and the rest are summed under `group=\"_other\"`. A \
+         topic's counters are removed when it is deleted. Histograms have `_bucket`, `_sum` and \
+         `_count` series. The last column names the closest Kafka metric, if there is one. Kafka \
+         often reports rates where Millrace has counters, so apply `rate()` to them.\n\n| Name | \
+         Type | Labels | Meaning | In Kafka |\n|---|---|---|---|---|\n",
     );
     for metric in ALL {
         let labels: Vec<String> = metric
@@ -323,7 +369,7 @@ mod tests {
         assert!(
             committed == page,
             "docs/reference/metrics.md is stale; run: \
-             MILLRACE_WRITE_DOCS=1 cargo test -p millrace-broker --lib metrics::table"
+             MILLRACE_WRITE_DOCS=1 cargo test -p millrace-common metrics::table"
         );
     }
 }

@@ -39,8 +39,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
 #[test]
 fn all_errors_are_reported_together() {
     check(
-        "num.partitions=abc\n\nnum.partition=1\nssl.keystore.password=hush\nport=9092\ndelete.topic.enable=yes\n\
-         group.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
+        "num.partitions=abc\n\nnum.partition=1\nssl.keystore.password=hush\nport=9092\ndelete.topic.enable=yes\ngroup.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
         &[
             ("MILLRACE_MAX_CONECTIONS", "1"),
             ("MILLRACE_MAX_CONNECTIONS", "-1"),
@@ -308,8 +307,7 @@ fn invalid_listeners_are_rejected() {
 #[test]
 fn conflicting_settings_are_rejected() {
     check(
-        "node.id=1\ngroup.consumer.session.timeout.ms=70000\nqueued.max.request.bytes=5\n\
-         millrace.log.limit.bytes=134217728\nlog.cleaner.min.compaction.lag.ms=5\nlog.cleaner.max.compaction.lag.ms=4",
+        "node.id=1\ngroup.consumer.session.timeout.ms=70000\nqueued.max.request.bytes=5\nmillrace.log.limit.bytes=134217728\nlog.cleaner.min.compaction.lag.ms=5\nlog.cleaner.max.compaction.lag.ms=4",
         &[],
         &[],
         expect![[r#"

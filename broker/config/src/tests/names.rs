@@ -32,13 +32,15 @@ fn invalid_names_are_rejected() {
     check(
         "a b",
         expect![
-            "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+            "Topic name is invalid: 'a b' contains one or more characters other than ASCII \
+             alphanumerics, '.', '_' and '-'"
         ],
     );
     check(
         "ä",
         expect![
-            "Topic name is invalid: 'ä' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+            "Topic name is invalid: 'ä' contains one or more characters other than ASCII \
+             alphanumerics, '.', '_' and '-'"
         ],
     );
     let long = "a".repeat(250);

@@ -17,6 +17,6 @@ fn the_reference_page_is_up_to_date() {
     assert!(
         committed == page,
         "docs/reference/settings.md is stale; run: \
-         MILLRACE_WRITE_DOCS=1 cargo test -p millrace-broker --lib config::tests::reference"
+         MILLRACE_WRITE_DOCS=1 cargo test -p millrace-config reference"
     );
 }

@@ -75,7 +75,8 @@ impl ConsumerGroup {
                     false => Err(GroupRejection::new(
                         ErrorCode::UnreleasedInstanceId,
                         format!(
-                            "Member {id} cannot join with instance ID {instance}: member {} still uses it and must leave first.",
+                            "Member {id} cannot join with instance ID {instance}: member {} still \
+                             uses it and must leave first.",
                             owner.id
                         ),
                     )),

@@ -236,7 +236,8 @@ impl ConsumerGroup {
             Err(GroupRejection::new(
                 ErrorCode::FencedMemberEpoch,
                 format!(
-                    "Member epoch {epoch} is {comparison} than the current member epoch {current_epoch}. Release all partitions and rejoin with epoch 0."
+                    "Member epoch {epoch} is {comparison} than the current member epoch \
+                     {current_epoch}. Release all partitions and rejoin with epoch 0."
                 ),
             ))
         };

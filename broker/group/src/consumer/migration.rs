@@ -15,7 +15,8 @@ use millrace_wire::consumer_protocol::{self, Assignment, Subscription};
 use millrace_wire::group_records::GroupRecord;
 
 /// The reason for rejecting an upgrade when an assignment carries user data.
-const CUSTOM_ASSIGNOR_REASON: &str = "its assignor attaches user data to assignments, which consumer groups cannot carry. Move the members to a built-in assignor first";
+const CUSTOM_ASSIGNOR_REASON: &str = "its assignor attaches user data to assignments, which \
+     consumer groups cannot carry. Move the members to a built-in assignor first";
 
 impl ConsumerGroup {
     /// Checks that a classic group can be upgraded. Every subscription and assignment must be in

@@ -21,8 +21,10 @@ pub struct ResolvedPattern {
 /// Checks that a pattern is a valid regular expression.
 pub fn check(pattern: &str) -> Result<(), GroupRejection> {
     compile(pattern).map(drop).map_err(|error| {
-        let message =
-            format!("Cannot compile the subscription pattern `{pattern}` as an RE2 regular expression: {error}");
+        let message = format!(
+            "Cannot compile the subscription pattern `{pattern}` as an RE2 regular \
+                 expression: {error}"
+        );
         GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
     })
 }

@@ -58,7 +58,8 @@ impl GroupStateMachine {
             Some(Group::Classic(group)) => group,
             Some(Group::Consumer(_)) => {
                 let message = format!(
-                    "Group {group} uses the consumer protocol; describe it with ConsumerGroupDescribe."
+                    "Group {group} uses the consumer protocol; describe it with \
+                     ConsumerGroupDescribe."
                 );
                 return Err(GroupRejection::new(ErrorCode::GroupIdNotFound, message));
             }

@@ -617,7 +617,8 @@ fn format_consumer_record(record: &GroupRecord) -> String {
                         .sum::<usize>()
                 };
                 format!(
-                    "current assignment of {}: epoch {}, previous {}, state {}, assigned {}, revoking {}",
+                    "current assignment of {}: epoch {}, previous {}, state {}, assigned {}, \
+                     revoking {}",
                     &*key.member_id,
                     value.member_epoch,
                     value.previous_member_epoch,

@@ -84,7 +84,8 @@ pub enum Error {
         error: control::Error,
     },
     #[error(
-        "the batch at offset {base_offset} has a record with offset delta {offset_delta}, outside 0..={last_offset_delta}"
+        "the batch at offset {base_offset} has a record with offset delta {offset_delta}, outside \
+         0..={last_offset_delta}"
     )]
     OffsetOutsideBatch {
         base_offset: i64,

@@ -4,6 +4,8 @@
 //! The payload is traversed in place. Whatever lengths it claims, only the attributes of one data
 //! point are allocated at a time.
 
+use bytes::Buf as _;
+use millrace_common::varint;
 use std::borrow::Cow;
 
 /// Maximum length of a data point's formatted attributes. Beyond it, the [`Sample`] has no
@@ -233,10 +235,7 @@ impl<'a> Fields<'a> {
         }
         let field = match key & 7 {
             0 => Field::Varint(self.varint()?),
-            1 => {
-                let bytes: [u8; 8] = self.take(8)?.try_into().map_err(|_| MalformedPayload)?;
-                Field::Fixed64(u64::from_le_bytes(bytes))
-            }
+            1 => Field::Fixed64(self.0.try_get_u64_le().map_err(|_| MalformedPayload)?),
             2 => {
                 let length = usize::try_from(self.varint()?).map_err(|_| MalformedPayload)?;
                 Field::Bytes(self.take(length)?)
@@ -251,21 +250,11 @@ impl<'a> Fields<'a> {
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], MalformedPayload> {
-        let (taken, rest) = self.0.split_at_checked(count).ok_or(MalformedPayload)?;
-        self.0 = rest;
-        Ok(taken)
+        self.0.split_off(..count).ok_or(MalformedPayload)
     }
 
     fn varint(&mut self) -> Result<u64, MalformedPayload> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.take(1)?[0];
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(MalformedPayload)
+        varint::get(&mut self.0).ok_or(MalformedPayload)
     }
 }
 

@@ -181,7 +181,8 @@ impl Simulation {
                     let known_commit = self.cluster.status(broker).commit;
                     assert!(
                         known_commit >= committed,
-                        "seed {seed}: broker {broker} confirmed its leadership, but its commit index {known_commit} is below {committed}"
+                        "seed {seed}: broker {broker} confirmed its leadership, but its commit \
+                         index {known_commit} is below {committed}"
                     );
                     self.confirmed += 1;
                 }

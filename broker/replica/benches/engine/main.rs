@@ -1,5 +1,5 @@
 //! Benchmarks the replica engine against the raw disk. Run with `make bench-engine` or `cargo bench
-//! -p millrace-broker -- append 1024`.
+//! -p millrace-replica -- append 1024`.
 //!
 //! Results are ratios to a plain file on the same disk, measured in alternating rounds, and
 //! reported as median and range. A closed loop keeps a bounded number of appends in flight. The
@@ -127,7 +127,8 @@ fn append(options: &Options) {
         size(options.window_bytes)
     );
     println!(
-        "| batch | partitions | MB/s | of a plain file | CPU s/GB | group KiB | written per byte | p50 / p99 ms |"
+        "| batch | partitions | MB/s | of a plain file | CPU s/GB | group KiB | written per byte | \
+         p50 / p99 ms |"
     );
     println!("|---|---|---|---|---|---|---|---|");
     for &batch_bytes in &options.sizes {
@@ -295,7 +296,8 @@ fn retention(options: &Options) {
     let after = bench.run(Duration::from_secs(10), Some(RETENTION_RATE));
     let (log, families) = bench.disk_bytes();
     println!(
-        "\nretention of 5 GB in {seconds:.0} s: append p99 {:.2} ms before, {:.2} ms during, {:.2} ms after; {} MB of log and {} MB of column families remain",
+        "\nretention of 5 GB in {seconds:.0} s: append p99 {:.2} ms before, {:.2} ms during, {:.2} \
+         ms after; {} MB of log and {} MB of column families remain",
         before.percentile_ms(0.99),
         during.percentile_ms(0.99),
         after.percentile_ms(0.99),

@@ -83,7 +83,8 @@ async fn rejection_includes_its_reason() {
     };
     assert_eq!(
         rejection_reason(&foreign).await,
-        "cluster ID mismatch: the listening broker is in cluster mill, but broker 2 is in cluster loom"
+        "cluster ID mismatch: the listening broker is in cluster mill, but broker 2 is in cluster \
+         loom"
     );
     let unwanted = Hello {
         broker_info: Bytes::from_static(b"unwanted"),
@@ -96,7 +97,8 @@ async fn rejection_includes_its_reason() {
     };
     assert_eq!(
         rejection_reason(&probe).await,
-        "cluster ID mismatch: the listening broker is in cluster mill, but broker 2 is in cluster loom"
+        "cluster ID mismatch: the listening broker is in cluster mill, but broker 2 is in cluster \
+         loom"
     );
 }
 

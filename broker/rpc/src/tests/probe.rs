@@ -53,7 +53,8 @@ async fn failed_probe_reports_the_reason() {
     for (other, expected) in [
         (
             foreign,
-            "rejected: cluster ID mismatch: the listening broker is in cluster loom, but broker 1 is in cluster mill",
+            "rejected: cluster ID mismatch: the listening broker is in cluster loom, but broker 1 \
+             is in cluster mill",
         ),
         (
             stranger,

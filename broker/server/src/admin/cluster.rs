@@ -107,12 +107,15 @@ pub fn cluster(
         MetricFamily::single(&table::OFFLINE_PARTITIONS, counts.offline),
         MetricFamily::single(&table::IMBALANCED, counts.imbalanced),
         MetricFamily::optional(&table::LEADER_SKEW, counts.skew().map(MetricValue::Float)),
-        MetricFamily::single(&table::LEADER_ELECTIONS, cluster.elections_won()),
+        MetricFamily::single(
+            &table::LEADER_ELECTIONS,
+            cluster.leadership().elections_won(),
+        ),
     ]);
     metadata(families, quorum);
     families.push(by_state(
         &table::BOOTSTRAP_SERVERS,
-        cluster.bootstrap_servers(),
+        cluster.discovery().bootstrap_servers(),
     ));
     peer_connections(families, &cluster.peers().stats());
     let certificates = cluster

@@ -313,7 +313,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         MetricFamily::single(&table::CATCH_UP_RECEIVED, transfers.received_bytes),
         MetricFamily::single(
             &table::REPLICAS_REBUILT,
-            broker.replicas.cluster().rebuilt_replicas(),
+            broker.replicas.cluster().isr().rebuilt_replicas(),
         ),
         each(&table::RAFT_QUEUE, |directory| {
             Some(MetricValue::Integer(directory.queued_events as u64))

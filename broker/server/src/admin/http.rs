@@ -78,7 +78,11 @@ impl HttpPort {
                     ));
                 }
                 Err(error) => {
-                    tracing::debug!(%error, address = %self.address, "failed to accept a connection");
+                    tracing::debug!(
+                        %error,
+                        address = %self.address,
+                        "failed to accept a connection"
+                    );
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }

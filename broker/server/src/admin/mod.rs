@@ -41,7 +41,8 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot bind {setting}={address}: {error}; choose another port, or leave the setting empty to disable it"
+    "cannot bind {setting}={address}: {error}; choose another port, or leave the setting empty to \
+     disable it"
 )]
 pub struct AdminBindError {
     setting: &'static str,
@@ -119,7 +120,7 @@ impl Admin {
     /// Returns the metadata quorum's status, or `None` if it is not available in time.
     async fn quorum(&self) -> Option<LocalQuorumStatus> {
         let broker = self.broker()?;
-        let quorum = broker.replicas.cluster().local_quorum_status();
+        let quorum = broker.replicas.cluster().quorum().local_quorum_status();
         tokio::time::timeout(QUORUM_STATUS_TIMEOUT, quorum)
             .await
             .ok()?

@@ -19,7 +19,8 @@ pub fn router(admin: Arc<Admin>) -> Router {
         .route("/version", get(version))
         .route("/restart-impact", get(restart_impact::handle))
         .fallback(async || {
-            let pages = "not found; the endpoints are /metrics, /healthz, /readyz, /version and /restart-impact\n";
+            let pages = "not found; the endpoints are /metrics, /healthz, /readyz, /version and \
+                 /restart-impact\n";
             (StatusCode::NOT_FOUND, pages)
         })
         .with_state(admin)

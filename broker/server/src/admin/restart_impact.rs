@@ -60,7 +60,12 @@ fn parse_brokers(query: &str) -> Result<Vec<BrokerId>, String> {
 /// Computes the impact. Returns `None` if the computation panicked or was canceled.
 async fn impact(broker: Arc<Broker>, requested: Vec<BrokerId>) -> Option<RestartImpact> {
     let restarting: BTreeSet<BrokerId> = requested.iter().copied().collect();
-    let situation = broker.replicas.cluster().collect_reports(&restarting).await;
+    let situation = broker
+        .replicas
+        .cluster()
+        .impact()
+        .collect_reports(&restarting)
+        .await;
     let members = || broker.metadata.image().brokers.keys().copied().collect();
     let Some(version) = situation.version() else {
         let reason = "no active controller, or it is unreachable";

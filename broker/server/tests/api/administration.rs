@@ -270,14 +270,16 @@ async fn invalid_feature_updates_are_rejected() {
             "group.version",
             0,
             UPGRADE,
-            "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.",
+            "Can't downgrade the version of this feature without setting the upgrade type to \
+             either safe or unsafe downgrade.",
         ),
         (
             0,
             "group.version",
             0,
             UPGRADE,
-            "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.",
+            "Can't downgrade the version of this feature without setting the upgrade type to \
+             either safe or unsafe downgrade.",
         ),
         (
             2,
@@ -312,7 +314,10 @@ async fn invalid_feature_updates_are_rejected() {
         let (code, message) =
             update_feature(&mut client, version, feature, level, kind, false).await;
         assert_eq!(code, ErrorCode::InvalidUpdateVersion);
-        assert!(message.starts_with("The update failed for all features since the following feature had an error: Invalid update version "));
+        assert!(message.starts_with(
+            "The update failed for all features since the following \
+             feature had an error: Invalid update version "
+        ));
         assert!(message.ends_with(expected), "{message}");
     }
 }

@@ -35,7 +35,8 @@ async fn describe_cluster_serves_only_broker_endpoints() {
     assert_eq!(
         response.error_message.as_deref(),
         Some(
-            "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"
+            "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type \
+             CONTROLLER"
         )
     );
     let other = DescribeClusterRequest::default().with_endpoint_type(9);
@@ -178,7 +179,7 @@ async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
             .map(|one| (one.key.to_string(), error(one.error_code)));
         assert_eq!(
             coordinators[0].error_message.as_deref(),
-            Some("transactions are not served yet")
+            Some("transactions are not supported yet")
         );
         let missing = ErrorCode::UnsupportedVersion;
         assert_eq!(

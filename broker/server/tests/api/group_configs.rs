@@ -108,14 +108,16 @@ async fn group_configs_must_be_within_broker_bounds() {
             SESSION,
             "x",
             ErrorCode::InvalidConfig,
-            "Invalid value x for configuration consumer.session.timeout.ms: Not a number of type INT",
+            "Invalid value x for configuration consumer.session.timeout.ms: Not a number of type \
+             INT",
         ),
         (
             "g",
             SESSION,
             "0",
             ErrorCode::InvalidConfig,
-            "Invalid value 0 for configuration consumer.session.timeout.ms: Value must be at least 1",
+            "Invalid value 0 for configuration consumer.session.timeout.ms: Value must be at least \
+             1",
         ),
         (
             "g",

@@ -231,7 +231,8 @@ async fn invalid_filters_are_rejected() {
         (
             &[("ip", DEFAULT, None), ("client-id", DEFAULT, None)],
             invalid,
-            "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
+            "Invalid entity filter component combination. IP filter component should not be used \
+             with user or clientId filter component.",
         ),
     ];
     for (components, code, message) in cases {

@@ -102,7 +102,8 @@ async fn invalid_topics_are_rejected() {
         (
             new_topic("a b", 1, 1, &[]),
             ErrorCode::InvalidTopicException,
-            "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
+            "Topic name is invalid: 'a b' contains one or more characters other than ASCII \
+             alphanumerics, '.', '_' and '-'",
         ),
         (
             new_topic("t", 0, 1, &[]),
@@ -122,7 +123,8 @@ async fn invalid_topics_are_rejected() {
         (
             new_topic("t", 1, 3, &[]),
             ErrorCode::InvalidReplicationFactor,
-            "Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached because only 1 broker(s) are registered.",
+            "Unable to replicate the partition 3 time(s): The target replication factor of 3 \
+             cannot be reached because only 1 broker(s) are registered.",
         ),
         (
             new_topic("t", 1, 1, &[("no.such", "1")]),
@@ -371,7 +373,8 @@ async fn invalid_create_partitions_is_rejected() {
             add_partitions("t", 4).with_assignments(Some(vec![assignment(&[1])])),
             ErrorCode::InvalidReplicaAssignment,
             Some(
-                "Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.",
+                "Attempted to add 2 additional partition(s), but only 1 assignment(s) were \
+                 specified.",
             ),
         ),
         (

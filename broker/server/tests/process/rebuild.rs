@@ -275,7 +275,7 @@ async fn corrupt_replica_is_abandoned_and_rebuilt() {
                 .broker
                 .replicas
                 .cluster()
-                .rebuilt_replicas()
+                .isr().rebuilt_replicas()
                 >= 1
         );
     }

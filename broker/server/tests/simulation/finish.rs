@@ -212,7 +212,8 @@ impl World {
                     Some(first) if *first == state => {}
                     Some(first) => {
                         return violation(format!(
-                            "group {group}: state of broker {broker} at index {} differs from the first replica's at index {}",
+                            "group {group}: state of broker {broker} at index {} differs from the \
+                             first replica's at index {}",
                             state.0, first.0
                         ));
                     }

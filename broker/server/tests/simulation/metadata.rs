@@ -223,7 +223,8 @@ impl World {
             }
             (MetadataCommand::DeleteTopic(id), Err(RaftError::Rejected(MetadataRejection::UnknownTopic))) => {
                 if !client.is_retry {
-                    return violation(format!("topic {id} is unknown although its creation was acknowledged"));
+                    return violation(format!("topic {id} is unknown although its creation was \
+                         acknowledged"));
                 }
                 admins.deleted.insert(id);
             }

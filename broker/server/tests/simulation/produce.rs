@@ -223,7 +223,8 @@ impl World {
                 });
                 if !is_match {
                     return violation(format!(
-                        "group {}: marker of producer {} was acknowledged at offset {base}, but the committed batch there is {committed:?}",
+                        "group {}: marker of producer {} was acknowledged at offset {base}, but \
+                         the committed batch there is {committed:?}",
                         producer.group, producer.id
                     ));
                 }
@@ -347,7 +348,8 @@ impl World {
                 match start.0 <= committed && offset.is_none_or(|offset| offset <= start.0) {
                     true => Ok(()),
                     false => violation(format!(
-                        "group {group}: requested log start offset {offset:?} and got {start}, but {committed} is committed"
+                        "group {group}: requested log start offset {offset:?} and got {start}, but \
+                         {committed} is committed"
                     )),
                 }
             }
@@ -389,7 +391,8 @@ impl World {
                 });
                 if !is_match {
                     return violation(format!(
-                        "group {group}: sequence {sequence} of producer {} was acknowledged at offset {base}, but the committed batch there is {committed:?}",
+                        "group {group}: sequence {sequence} of producer {} was acknowledged at \
+                         offset {base}, but the committed batch there is {committed:?}",
                         producer.id
                     ));
                 }

@@ -416,7 +416,8 @@ impl World {
                 .last_stable(now.high_watermark.0, now.log_start.0);
             if now.high_watermark.0 <= committed && now.last_stable.0 != stable {
                 return violation(format!(
-                    "broker {broker}, group {group}: expected last stable offset {stable}, got {now:?}"
+                    "broker {broker}, group {group}: expected last stable offset {stable}, got \
+                     {now:?}"
                 ));
             }
             let before = before.map(|before| before.high_watermark);
@@ -424,7 +425,8 @@ impl World {
                 || now.high_watermark.0 > committed
             {
                 return violation(format!(
-                    "broker {broker}, group {group}: high watermark regressed or is past the committed offset: was {before:?}, committed {committed}, now {now:?}"
+                    "broker {broker}, group {group}: high watermark regressed or is past the \
+                     committed offset: was {before:?}, committed {committed}, now {now:?}"
                 ));
             }
         }

@@ -13,7 +13,7 @@ pub mod fake;
 use bytes::Bytes;
 
 /// Identifies a column family. The set is fixed and created in bulk when the directory is first
-/// opened, because adding a column family later takes seconds (see ARCHITECTURE.md).
+/// opened, because adding a column family later takes seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ColumnFamily {
     /// One of [`RECORD_FAMILIES`] column families in which each file holds a run of a single

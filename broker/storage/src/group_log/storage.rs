@@ -160,7 +160,11 @@ impl ports::GroupLog for GroupLog {
             // raft steps them.
             if let Err(reason) = inner.slots.push(entry) {
                 debug_assert!(false, "{reason}");
-                tracing::error!(group = %self.id(), %reason, "staged entry does not continue the log");
+                tracing::error!(
+                    group = %self.id(),
+                    %reason,
+                    "staged entry does not continue the log"
+                );
             }
         }
         self.publish(&inner.slots);

@@ -23,7 +23,8 @@ pub enum Error {
     },
     /// An intact record was written by a newer release.
     #[error(
-        "{file} has a record of unknown kind {kind} at position {offset}: it was written by a newer release"
+        "{file} has a record of unknown kind {kind} at position {offset}: it was written by a \
+         newer release"
     )]
     UnknownKind { file: String, offset: u64, kind: u8 },
     /// An intact segment was written by a newer release.
@@ -33,7 +34,8 @@ pub enum Error {
     )]
     UnknownVersion { file: String, version: u32 },
     #[error(
-        "a record of {record_bytes} bytes does not fit in a log segment: the limit is {limit_bytes} bytes"
+        "a record of {record_bytes} bytes does not fit in a log segment: the limit is \
+         {limit_bytes} bytes"
     )]
     TooLarge { record_bytes: u64, limit_bytes: u64 },
     /// An earlier write or sync failed. The state on disk is unknown until the log is reopened.

@@ -134,7 +134,8 @@ impl SegmentFile {
         if let Some(end) = self.closed_at {
             if end > segment.len {
                 let reason = format!(
-                    "the file ends here, but the next segment's header says that its records end at {end}"
+                    "the file ends here, but the next segment's header says that its records end \
+                     at {end}"
                 );
                 findings.add_corruption(segment.len, &reason);
             }

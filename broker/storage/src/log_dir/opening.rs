@@ -39,7 +39,12 @@ pub(super) fn finish_deletions(column_families: &dyn ColumnFamilies) -> Result<(
     for group in unfinished {
         // A failure is harmless, because the deletion marker remains.
         if let Err(error) = finish_deletion(column_families, group) {
-            tracing::error!(%group, %error, "cannot remove the remaining data of a deleted replica; will retry at the next start");
+            tracing::error!(
+                %group,
+                %error,
+                "cannot remove the remaining data of a deleted replica; will retry at the next \
+                 start"
+            );
         }
     }
     Ok(())

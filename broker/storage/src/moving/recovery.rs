@@ -197,10 +197,17 @@ fn resolve_group(
     for at in all_dirs.into_iter().filter(|at| Some(*at) != owner) {
         match log_dirs[at].discard(group) {
             Ok(()) => {
-                tracing::info!(%group, "removed a stale copy of a replica that another log directory owns")
+                tracing::info!(
+                    %group,
+                    "removed a stale copy of a replica that another log directory owns"
+                )
             }
             Err(error) => {
-                tracing::error!(%group, %error, "cannot remove a stale copy of a replica that another log directory owns");
+                tracing::error!(
+                    %group,
+                    %error,
+                    "cannot remove a stale copy of a replica that another log directory owns"
+                );
                 kept.push(offline(at, MOVED_REASON));
             }
         }

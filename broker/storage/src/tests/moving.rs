@@ -200,7 +200,8 @@ fn check_log(harness: &Harness, id: u64, acked: &Acknowledged) {
     );
     assert!(
         found >= end && found <= end + 2,
-        "group {id}: the log ends at {found}; expected the acknowledged end {end}, or one entry more"
+        "group {id}: the log ends at {found}; expected the acknowledged end {end}, or one entry \
+         more"
     );
     let from = match id {
         MOVED => acked.log_start,

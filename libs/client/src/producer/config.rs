@@ -136,7 +136,8 @@ impl ProducerConfig {
             return Some("enable.idempotence=true requires retries to be at least 1");
         }
         (self.max_in_flight > 5).then_some(
-            "enable.idempotence=true requires max.in.flight.requests.per.connection to be at most 5",
+            "enable.idempotence=true requires max.in.flight.requests.per.connection to be at most \
+             5",
         )
     }
 

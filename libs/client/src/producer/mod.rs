@@ -207,7 +207,8 @@ impl Producer {
             return Err(Error::from_code(
                 millrace_wire::ErrorCode::MessageTooLarge,
                 Some(&format!(
-                    "the serialized record is {size_bytes} bytes, which exceeds max.request.size={}",
+                    "the serialized record is {size_bytes} bytes, which exceeds \
+                     max.request.size={}",
                     config.max_request_bytes
                 )),
             ));

@@ -11,7 +11,8 @@ settings! {
     "broker.id", Int, "-1", Any, High, ReadOnly, Supported,
         "A legacy alias for node.id.";
     "process.roles", List, none, Items(&["broker", "controller"]), High, ReadOnly, Supported,
-        "Either broker or broker,controller. Only controllers can vote in the metadata quorum, but every broker keeps a copy of the metadata.";
+        "Either broker or broker,controller. Only controllers can vote in the metadata quorum, but \
+         every broker keeps a copy of the metadata.";
     "broker.rack", String, none, Any, Medium, ReadOnly, Supported,
         "The rack or zone of this broker. The replicas of a partition are spread across racks.";
     "broker.heartbeat.interval.ms", Int, "2000", Any, Medium, ReadOnly, Ignored(LIVENESS),
@@ -22,7 +23,8 @@ settings! {
         "How long a starting broker keeps trying to register.";
     "server.max.startup.time.ms", Long, "9223372036854775807", AtLeast(0), Medium, Internal, Ignored("startup has no time limit"),
         "How long startup may take before the process exits.";
-    "controlled.shutdown.enable", Boolean, "true", Any, Medium, ReadOnly, Ignored("a broker always transfers its leaderships before it shuts down"),
+    "controlled.shutdown.enable", Boolean, "true", Any, Medium, ReadOnly, Ignored("a broker always \
+         transfers its leaderships before it shuts down"),
         "Whether a broker transfers its leaderships before it shuts down.";
     "auto.create.topics.enable", Boolean, "true", Any, High, ReadOnly, Supported,
         "Whether requesting metadata for a missing topic creates the topic.";

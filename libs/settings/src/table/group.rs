@@ -19,7 +19,8 @@ settings! {
     "share.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Rejected(SHARE_GROUPS),
         "The minimum time between two computations of a share group's assignment." => ["group.share.assignment.interval.ms"];
     "share.auto.offset.reset", String, "latest", Any, Medium, Group, Rejected(SHARE_GROUPS),
-        "Where a share group starts consuming: earliest, latest, or by_duration: followed by a duration.";
+        "Where a share group starts consuming: earliest, latest, or by_duration: followed by a \
+         duration.";
     "share.delivery.count.limit", Int, "5", AtLeast(2), Medium, Group, Rejected(SHARE_GROUPS),
         "How many times a share group tries to deliver a record." => ["group.share.delivery.count.limit"];
     "share.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, Group, Rejected(SHARE_GROUPS),

@@ -19,7 +19,8 @@ settings! {
     "offsets.topic.num.partitions", Int, "50", AtLeast(1), High, ReadOnly, Supported,
         "The partition count of __consumer_offsets. It cannot change once the topic exists.";
     "offsets.topic.replication.factor", Short, "3", AtLeast(1), High, ReadOnly, Supported,
-        "The replication factor of __consumer_offsets. The topic has fewer replicas until there are enough brokers.";
+        "The replication factor of __consumer_offsets. The topic has fewer replicas until there \
+         are enough brokers.";
     "offsets.topic.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Ignored(SHARED_LOG),
         "The segment size of __consumer_offsets.";
     "offsets.topic.compression.codec", Int, "0", Any, High, ReadOnly, Ignored(COORDINATOR_LOG),
@@ -33,9 +34,11 @@ settings! {
     "group.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Supported,
         "How many members a classic group may have.";
     "group.coordinator.rebalance.protocols", List, "classic,consumer,streams", Items(&["consumer", "classic", "share", "streams"]), Medium, ReadOnly, Supported,
-        "The enabled group protocols, which must include classic. The share and streams protocols are not supported yet. Kafka 4.4 deprecates this setting.";
+        "The enabled group protocols, which must include classic. The share and streams protocols \
+         are not supported yet. Kafka 4.4 deprecates this setting.";
     "group.coordinator.append.linger.ms", Int, "-1", AtLeast(-1), Medium, ReadOnly, Ignored(COORDINATOR_LOG),
-        "How long a coordinator batches records before it writes them. With -1, the coordinator decides.";
+        "How long a coordinator batches records before it writes them. With -1, the coordinator \
+         decides.";
     "group.coordinator.cached.buffer.max.bytes", Int, "1048588", AtLeast(524_288), Medium, ClusterWide, Ignored(COORDINATOR_LOG),
         "The size limit for a write buffer that a coordinator keeps for reuse.";
     "group.coordinator.background.threads", Int, "2", AtLeast(1), High, ReadOnly, Ignored(THREADS),
@@ -45,7 +48,8 @@ settings! {
     "group.consumer.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, ClusterWide, Supported,
         "The minimum time between two computations of a consumer group's target assignment.";
     "group.consumer.assignors", List, "uniform,range", Items(ASSIGNORS), Medium, ReadOnly, Supported,
-        "The server-side assignors for consumer groups. The first is the default. Kafka's class names are accepted as aliases.";
+        "The server-side assignors for consumer groups. The first is the default. Kafka's class \
+         names are accepted as aliases.";
     "group.consumer.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Supported,
         "How often members of a consumer group send heartbeats.";
     "group.consumer.max.assignment.interval.ms", Int, "15000", AtLeast(0), Medium, ReadOnly, Supported,
@@ -57,7 +61,8 @@ settings! {
     "group.consumer.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Supported,
         "How many members a consumer group may have.";
     "group.consumer.migration.policy", String, "bidirectional", OneOfAnyCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]), Medium, ReadOnly, Supported,
-        "The directions in which a group with members may switch between the classic and consumer protocols.";
+        "The directions in which a group with members may switch between the classic and consumer \
+         protocols.";
     "group.consumer.min.assignment.interval.ms", Int, "0", AtLeast(0), Medium, ReadOnly, Supported,
         "The shortest assignment interval that a consumer group may configure.";
     "group.consumer.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Supported,

@@ -6,7 +6,8 @@ use crate::setting::Support::{Ignored, Rejected};
 use crate::setting::Validator::Any;
 
 const FORMAT: &str = "only the record format of Kafka 0.11 and later is supported";
-const LISTENERS: &str = "use listeners=PLAINTEXT://host:port, and advertised.listeners for the address that clients connect to";
+const LISTENERS: &str = "use listeners=PLAINTEXT://host:port, and advertised.listeners for the \
+     address that clients connect to";
 const TIMESTAMPS: &str =
     "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms";
 
@@ -36,7 +37,8 @@ settings! {
         "The highest broker ID reserved for manual assignment.";
     "control.plane.listener.name", String, none, Any, High, Internal, Ignored("all traffic between brokers uses one listener"),
         "The listener that the controller connected to.";
-    "inter.broker.protocol.version", String, none, Any, Medium, Internal, Ignored("brokers negotiate protocol versions automatically"),
+    "inter.broker.protocol.version", String, none, Any, Medium, Internal, Ignored("brokers \
+         negotiate protocol versions automatically"),
         "The protocol version used between brokers.";
     "log.message.format.version", String, none, Any, Medium, Internal, Ignored(FORMAT),
         "The format in which records were stored.";
@@ -63,13 +65,16 @@ settings! {
         "The key that encrypted passwords stored in ZooKeeper.";
     "delegation.token.master.key", Password, none, Any, Medium, Internal, Rejected(TOKENS),
         "A legacy alias for delegation.token.secret.key.";
-    "quota.producer.default", Long, none, Any, High, Internal, Ignored("set a default quota with kafka-configs.sh instead"),
+    "quota.producer.default", Long, none, Any, High, Internal, Ignored("set a default quota with \
+         kafka-configs.sh instead"),
         "The default producer quota, in bytes per second.";
-    "quota.consumer.default", Long, none, Any, High, Internal, Ignored("set a default quota with kafka-configs.sh instead"),
+    "quota.consumer.default", Long, none, Any, High, Internal, Ignored("set a default quota with \
+         kafka-configs.sh instead"),
         "The default consumer quota, in bytes per second.";
     "auto.include.jmx.reporter", Boolean, "true", Any, Low, Internal, Ignored(METRICS),
         "Whether metrics were published through JMX.";
-    "group.coordinator.new.enable", Boolean, none, Any, Medium, Internal, Ignored("there is only one group coordinator implementation"),
+    "group.coordinator.new.enable", Boolean, none, Any, Medium, Internal, Ignored("there is only \
+         one group coordinator implementation"),
         "Whether the new group coordinator was used.";
     "log.cleaner.hash.algorithm", String, none, Any, Low, Internal, Rejected(NO_CLASSES),
         "The hash function that compaction used for keys.";

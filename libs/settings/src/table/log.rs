@@ -11,15 +11,18 @@ settings! {
     "log.dir", List, "/tmp/kafka-logs", Any, High, ReadOnly, Supported,
         "The directory that stores records if log.dirs is not set.";
     "cordoned.log.dirs", List, "", Any, Medium, PerBroker,
-        Rejected("log directories cannot be cordoned yet; remove the directory from log.dirs while it is empty"),
+        Rejected("log directories cannot be cordoned yet; remove the directory from log.dirs while \
+             it is empty"),
         "The log directories that receive no new partitions.";
     "log.dir.failure.timeout.ms", Long, "30000", AtLeast(1), Low, ReadOnly,
-        Ignored("replicas in a failed log directory go offline immediately, and the broker keeps running"),
+        Ignored("replicas in a failed log directory go offline immediately, and the broker keeps \
+             running"),
         "How long a broker keeps running if it cannot report a failed log directory.";
     "message.max.bytes", Int, "1048588", AtLeast(0), High, ClusterWide, Supported,
         "The size limit for a record batch, as stored.";
     "compression.type", String, "producer", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), High, ClusterWide, Supported,
-        "How batches are compressed on disk: as the producer sent them, with a specific codec, or not at all.";
+        "How batches are compressed on disk: as the producer sent them, with a specific codec, or \
+         not at all.";
     "compression.gzip.level", Int, "-1", BetweenOr(1, 9, -1), Medium, ClusterWide, Supported,
         "The gzip level used when the broker recompresses batches.";
     "compression.lz4.level", Int, "9", Between(1, 17), Medium, ClusterWide, Supported,
@@ -27,35 +30,42 @@ settings! {
     "compression.zstd.level", Int, "3", Between(-131_072, 22), Medium, ClusterWide, Supported,
         "The zstd level used when the broker recompresses batches.";
     "min.insync.replicas", Int, "1", AtLeast(1), High, ClusterWide, Supported,
-        "How many replicas must have a record before a write with acks=all is acknowledged. A majority is always required.";
+        "How many replicas must have a record before a write with acks=all is acknowledged. A \
+         majority is always required.";
     "log.message.timestamp.type", String, "CreateTime", OneOf(&["CreateTime", "LogAppendTime"]), Medium, ClusterWide, Supported,
-        "Whether records carry the producer's timestamp or the time at which the broker appended them.";
+        "Whether records carry the producer's timestamp or the time at which the broker appended \
+         them.";
     "log.message.timestamp.before.max.ms", Long, "9223372036854775807", AtLeast(0), Medium, ClusterWide, Supported,
         "How far a record's timestamp may be behind the broker's clock.";
     "log.message.timestamp.after.max.ms", Long, "3600000", AtLeast(0), Medium, ClusterWide, Supported,
         "How far a record's timestamp may be ahead of the broker's clock.";
     "log.cleanup.policy", List, "delete", Items(&["compact", "delete"]), Medium, ClusterWide, Supported,
-        "How old records are removed: delete (by age and size), compact (by key), both, or neither.";
+        "How old records are removed: delete (by age and size), compact (by key), both, or \
+         neither.";
     "log.retention.ms", Long, none, Any, High, ClusterWide, Supported,
         "How long records are kept. With -1, there is no time limit.";
     "log.retention.minutes", Int, none, Any, High, ReadOnly, Supported,
         "The retention time in minutes. It applies if log.retention.ms is not set.";
     "log.retention.hours", Int, "168", Any, High, ReadOnly, Supported,
-        "The retention time in hours. It applies if neither log.retention.ms nor log.retention.minutes is set.";
+        "The retention time in hours. It applies if neither log.retention.ms nor \
+         log.retention.minutes is set.";
     "log.retention.bytes", Long, "-1", Any, High, ClusterWide, Supported,
         "How many bytes of each partition are kept. With -1, there is no size limit.";
     "log.retention.check.interval.ms", Long, "300000", AtLeast(1), Medium, ReadOnly, Supported,
         "How often the broker checks for records that are past their retention.";
     "log.segment.bytes", Int, "1073741824", AtLeast(1_048_576), High, ClusterWide, Supported,
-        "How many bytes of a compacted partition's newest records are held back from compaction. It has no effect on other partitions, which have no segments.";
+        "How many bytes of a compacted partition's newest records are held back from compaction. \
+         It has no effect on other partitions, which have no segments.";
     "log.roll.ms", Long, none, Any, High, ClusterWide, Supported,
-        "The longest time that a compacted partition's newest records are held back from compaction. It has no effect on other partitions, which have no segments.";
+        "The longest time that a compacted partition's newest records are held back from \
+         compaction. It has no effect on other partitions, which have no segments.";
     "log.roll.hours", Int, "168", AtLeast(1), High, ReadOnly, Supported,
         "The equivalent of log.roll.ms in hours. It applies if log.roll.ms is not set.";
     "log.roll.jitter.ms", Long, none, Any, High, ClusterWide, Ignored(SHARED_LOG),
         "The largest random amount subtracted from log.roll.ms.";
     "log.roll.jitter.hours", Int, "0", AtLeast(0), High, ReadOnly, Ignored(SHARED_LOG),
-        "The equivalent of log.roll.jitter.ms in hours. It applies if log.roll.jitter.ms is not set.";
+        "The equivalent of log.roll.jitter.ms in hours. It applies if log.roll.jitter.ms is not \
+         set.";
     "log.segment.delete.delay.ms", Long, "60000", AtLeast(0), High, ClusterWide, Ignored(SHARED_LOG),
         "How long a deleted segment file stays on disk.";
     "log.index.interval.bytes", Int, "4096", AtLeast(0), Medium, ClusterWide, Ignored(SHARED_LOG),
@@ -75,13 +85,15 @@ settings! {
     "log.flush.start.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), High, ReadOnly, Ignored(SYNCED),
         "How often the start offset of each log is saved.";
     "log.initial.task.delay.ms", Long, "30000", AtLeast(0), Low, Internal, Supported,
-        "The delay between startup and the first retention check, unless log.retention.check.interval.ms is shorter.";
+        "The delay between startup and the first retention check, unless \
+         log.retention.check.interval.ms is shorter.";
     "num.recovery.threads.per.data.dir", Int, "2", AtLeast(1), High, ClusterWide, Ignored(THREADS),
         "How many threads open and close each log directory.";
     "num.replica.alter.log.dirs.threads", Int, none, Any, High, ReadOnly, Ignored(MOVES),
         "How many threads move replicas between log directories.";
     "log.cleaner.enable", Boolean, "true", Any, Medium, ReadOnly,
-        Rejected("compaction cannot be disabled globally; change cleanup.policy on the topics that must not be compacted"),
+        Rejected("compaction cannot be disabled globally; change cleanup.policy on the topics that \
+             must not be compacted"),
         "Whether the broker runs compaction.";
     "log.cleaner.threads", Int, "1", AtLeast(0), Medium, ClusterWide, Ignored(THREADS),
         "How many threads run compaction.";

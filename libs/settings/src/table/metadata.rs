@@ -8,10 +8,13 @@ use crate::setting::Validator::{Any, AtLeast};
 
 settings! {
     "controller.quorum.voters", List, "", Any, High, ReadOnly, Supported,
-        "The initial voters of the metadata quorum, as id@host:port. Use the same list on every broker.";
+        "The initial voters of the metadata quorum, as id@host:port. Use the same list on every \
+         broker.";
     "controller.quorum.bootstrap.servers", List, "", Any, High, ReadOnly, Supported,
         "Addresses, as host:port, that a broker contacts to discover the metadata quorum.";
-    "controller.quorum.auto.join.enable", Boolean, "false", Any, Low, ReadOnly, Ignored("the cluster chooses its voters automatically, and a voter that was removed manually stays removed"),
+    "controller.quorum.auto.join.enable", Boolean, "false", Any, Low, ReadOnly, Ignored("the \
+         cluster chooses its voters automatically, and a voter that was removed manually stays \
+         removed"),
         "Whether a new controller adds itself to the voters.";
     "controller.quorum.append.linger.ms", Int, "25", AtLeast(0), Medium, ReadOnly, Ignored(METADATA),
         "How long the active controller batches metadata changes before it writes them.";
@@ -35,7 +38,8 @@ settings! {
         "Controller events that take longer than this are always logged.";
     "controller.performance.sample.period.ms", Long, "60000", AtLeast(100), Medium, Internal, Ignored(METADATA),
         "How often the controller logs its slowest events.";
-    "metadata.log.dir", String, none, Any, High, ReadOnly, Ignored("the metadata is stored in the first directory of log.dirs"),
+    "metadata.log.dir", String, none, Any, High, ReadOnly, Ignored("the metadata is stored in the \
+         first directory of log.dirs"),
         "The directory that stores the metadata log.";
     "metadata.log.max.record.bytes.between.snapshots", Long, "20971520", AtLeast(1), High, ReadOnly, Ignored(METADATA),
         "How many bytes the metadata log may grow by before a snapshot is taken.";

@@ -6,9 +6,12 @@ use crate::setting::Validator::{Any, AtLeast, Between};
 
 settings! {
     "millrace.log.budget.bytes", Long, "1073741824", AtLeast(134_217_728), High, ReadOnly, Supported,
-        "The target size of each log directory's shared log. Above it, the oldest records are sealed: they move from the shared log into RocksDB.";
+        "The target size of each log directory's shared log. Above it, the oldest records are \
+         sealed: they move from the shared log into RocksDB.";
     "millrace.log.limit.bytes", Long, "1610612736", AtLeast(134_217_728), High, ReadOnly, Supported,
-        "The shared log size at which each write is delayed, by up to 200 ms. From halfway between millrace.log.budget.bytes and this limit, producers are throttled to the rate of sealing. Set it higher than millrace.log.budget.bytes.";
+        "The shared log size at which each write is delayed, by up to 200 ms. From halfway between \
+         millrace.log.budget.bytes and this limit, producers are throttled to the rate of sealing. \
+         Set it higher than millrace.log.budget.bytes.";
     "millrace.min.free.bytes", Long, "536870912", AtLeast(0), High, ReadOnly, Supported,
         "New records are rejected while their disk has less free space than this.";
     "millrace.cache.bytes", Long, "33554432", AtLeast(0), Medium, ReadOnly, Supported,
@@ -18,21 +21,28 @@ settings! {
     "millrace.max.open.files", Int, "1000", AtLeast(64), Low, ReadOnly, Supported,
         "How many RocksDB files each log directory keeps open.";
     "millrace.sealed.run.bytes", Long, "33554432", AtLeast(1_048_576), Low, ReadOnly, Supported,
-        "The size limit for a sealed run, which is a file that one partition's records move into from the shared log.";
+        "The size limit for a sealed run, which is a file that one partition's records move into \
+         from the shared log.";
     "millrace.pack.threshold.bytes", Long, "1048576", AtLeast(0), Low, ReadOnly, Supported,
         "Partitions with fewer bytes than this to seal are packed together into a shared file.";
     "millrace.raft.workers", Int, "0", Between(0, 64), Medium, ReadOnly, Supported,
-        "How many raft worker threads each log directory has. With 0, there is one for every four cores.";
+        "How many raft worker threads each log directory has. With 0, there is one for every four \
+         cores.";
     "millrace.raft.tick.ms", Int, "100", Between(10, 10_000), Low, ReadOnly, Supported,
-        "The raft tick interval. A follower starts an election after 10 to 20 ticks without contact from the leader.";
+        "The raft tick interval. A follower starts an election after 10 to 20 ticks without \
+         contact from the leader.";
     "millrace.peer.secret.files", List, "", Any, High, ReadOnly, Supported,
-        "The files that hold the shared secret with which brokers authenticate each other. The first secret is used. A second one is also accepted, to allow rotation.";
+        "The files that hold the shared secret with which brokers authenticate each other. The \
+         first secret is used. A second one is also accepted, to allow rotation.";
     "millrace.peer.allow.plaintext", Boolean, "false", Any, Medium, ReadOnly, Supported,
-        "Whether brokers that use TLS also connect to and accept brokers that do not. Enable it while switching inter-broker TLS on or off.";
+        "Whether brokers that use TLS also connect to and accept brokers that do not. Enable it \
+         while switching inter-broker TLS on or off.";
     "millrace.peer.keepalive.ms", Int, "100", Between(10, 10_000), Low, ReadOnly, Supported,
         "How often brokers send keepalives to each other.";
     "millrace.peer.timeout.ms", Int, "2000", Between(100, 60_000), Medium, ReadOnly, Supported,
-        "How long a broker may be silent before its peers consider it down. It must be at least four times millrace.peer.keepalive.ms.";
+        "How long a broker may be silent before its peers consider it down. It must be at least \
+         four times millrace.peer.keepalive.ms.";
     "millrace.catch.up.bytes.per.second", Long, "104857600", AtLeast(1_048_576), Medium, ReadOnly, Supported,
-        "The limit on the total rate at which this broker sends records to replicas that are far behind.";
+        "The limit on the total rate at which this broker sends records to replicas that are far \
+         behind.";
 }

@@ -7,7 +7,8 @@ use crate::setting::Validator::{Any, AtLeast, OneOf};
 
 settings! {
     "listeners", List, "PLAINTEXT://:9092", Any, High, ReadOnly, Supported,
-        "The addresses that the broker listens on, as NAME://host:port. An empty host means all interfaces.";
+        "The addresses that the broker listens on, as NAME://host:port. An empty host means all \
+         interfaces.";
     "advertised.listeners", List, none, Any, High, ReadOnly, Supported,
         "The addresses that clients are told to connect to. The default is the value of listeners.";
     "listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", Any, Low, ReadOnly, Supported,
@@ -15,10 +16,13 @@ settings! {
     "inter.broker.listener.name", String, none, Any, Medium, ReadOnly, Supported,
         "The name of the listener that other brokers connect to.";
     "security.inter.broker.protocol", String, "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Medium, ReadOnly, Supported,
-        "Selects the inter-broker listener by its protocol, as an alternative to inter.broker.listener.name.";
+        "Selects the inter-broker listener by its protocol, as an alternative to \
+         inter.broker.listener.name.";
     "controller.listener.names", List, none, Any, High, ReadOnly, Supported,
-        "The listeners reserved for traffic between brokers. The first one is advertised to other brokers. Clients cannot use them.";
-    "early.start.listeners", List, none, Any, High, ReadOnly, Ignored("all listeners open together, once the broker is ready"),
+        "The listeners reserved for traffic between brokers. The first one is advertised to other \
+         brokers. Clients cannot use them.";
+    "early.start.listeners", List, none, Any, High, ReadOnly, Ignored("all listeners open \
+         together, once the broker is ready"),
         "The listeners that open before the broker is ready.";
     "max.connections", Int, "2147483647", AtLeast(0), Medium, ClusterWide, Supported,
         "How many connections the broker keeps open at a time. Further connections are closed.";
@@ -33,12 +37,15 @@ settings! {
     "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), Low, ReadOnly, Ignored(NO_SECURITY),
         "How long the broker delays the response to a failed authentication.";
     "connections.max.reauth.ms", Long, "0", Any, Medium, ReadOnly, Ignored(NO_SECURITY),
-        "How long a session lasts before the client must authenticate again. With 0, it never expires.";
+        "How long a session lasts before the client must authenticate again. With 0, it never \
+         expires.";
     "socket.request.max.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
         "The size limit for a request. A larger request closes its connection.";
     "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Supported,
-        "The limit on the total size of in-flight requests across all connections. With -1, the broker uses its built-in limit.";
-    "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Ignored("in-flight requests are limited by size; see queued.max.request.bytes"),
+        "The limit on the total size of in-flight requests across all connections. With -1, the \
+         broker uses its built-in limit.";
+    "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Ignored("in-flight requests are \
+         limited by size; see queued.max.request.bytes"),
         "How many requests may wait for a handler thread.";
     "socket.listen.backlog.size", Int, "50", AtLeast(1), Medium, ReadOnly, Supported,
         "How many connections the kernel queues until the broker accepts them.";
@@ -59,7 +66,9 @@ settings! {
     "background.threads", Int, "10", AtLeast(1), High, ClusterWide, Ignored(THREADS),
         "How many threads run maintenance tasks.";
     "fetch.max.bytes", Int, "57671680", AtLeast(1024), Medium, ReadOnly, Supported,
-        "The size limit for a Fetch response, regardless of what the client requests. A response exceeds 8 MiB only if the client's per-partition limit or minimum size is larger than that.";
+        "The size limit for a Fetch response, regardless of what the client requests. A response \
+         exceeds 8 MiB only if the client's per-partition limit or minimum size is larger than \
+         that.";
     "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), Medium, ReadOnly, Supported,
         "How many fetch sessions the broker caches.";
     "max.request.partition.size.limit", Int, "2000", AtLeast(1), Medium, ReadOnly, Supported,

@@ -19,7 +19,8 @@ pub(super) const NO_SECURITY: &str = "client authentication is not supported yet
 pub(super) const NO_TIERS: &str =
     "tiered storage is not supported, so all records stay on the brokers' disks";
 pub(super) const PATTERNS: &str = "patterns are matched again whenever topics change";
-pub(super) const PEM_PASSWORD: &str = "PEM files have no store password; use ssl.key.password for an encrypted key, and convert JKS or PKCS12 files to PEM (see docs/cluster.md)";
+pub(super) const PEM_PASSWORD: &str = "PEM files have no store password; use ssl.key.password for \
+     an encrypted key, and convert JKS or PKCS12 files to PEM (see docs/cluster.md)";
 pub(super) const PEERS: &str =
     "the raft transport manages connections between brokers and their retries";
 pub(super) const PURGATORY: &str = "a delayed request is released as soon as it completes";
@@ -28,7 +29,8 @@ pub(super) const MOVES: &str =
 pub(super) const QUOTAS: &str = "replication is throttled continuously, without sample windows";
 pub(super) const RAFT: &str = "records are replicated by raft, not by follower fetches";
 pub(super) const RETRIES: &str = "the broker asks the coordinator once, and clients retry";
-pub(super) const SECURITY: &str = "TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network and remove this setting";
+pub(super) const SECURITY: &str = "TLS and SASL are not supported for clients yet; use PLAINTEXT \
+     on a trusted network and remove this setting";
 pub(super) const SHARED_LOG: &str =
     "partitions share one log and have no segment or index files of their own";
 pub(super) const SHARE_GROUPS: &str = "share groups are not supported yet";

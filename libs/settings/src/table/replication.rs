@@ -38,11 +38,14 @@ settings! {
         "How long a follower waits for a response.";
     "replica.selector.class", String, none,
         OneOf(&["org.apache.kafka.common.replica.LeaderSelector", "org.apache.kafka.common.replica.RackAwareReplicaSelector"]), Medium, ReadOnly, Supported,
-        "Selects the replica that a consumer reads from: the leader, or a replica whose broker.rack matches the consumer's client.rack. No other Java classes can be loaded.";
+        "Selects the replica that a consumer reads from: the leader, or a replica whose \
+         broker.rack matches the consumer's client.rack. No other Java classes can be loaded.";
     "leader.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), Medium, DynamicOnly, Supported,
-        "The limit, in bytes per second, at which a broker sends records to new replicas of the partitions in leader.replication.throttled.replicas.";
+        "The limit, in bytes per second, at which a broker sends records to new replicas of the \
+         partitions in leader.replication.throttled.replicas.";
     "follower.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), Medium, DynamicOnly, Supported,
-        "The limit, in bytes per second, at which a broker receives records for its new replicas in follower.replication.throttled.replicas.";
+        "The limit, in bytes per second, at which a broker receives records for its new replicas \
+         in follower.replication.throttled.replicas.";
     "replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", AtLeast(0), Medium, DynamicOnly, Ignored(MOVES),
         "The limit, in bytes per second, at which replicas move between log directories.";
 }

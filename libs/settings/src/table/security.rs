@@ -9,7 +9,8 @@ use crate::setting::Validator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
 
 settings! {
     "authorizer.class.name", String, "", Any, Low, ReadOnly,
-        Rejected("authorization is not supported yet, so every client has full access; keep the broker on a trusted network"),
+        Rejected("authorization is not supported yet, so every client has full access; keep the \
+             broker on a trusted network"),
         "The Java class that authorizes requests.";
     "principal.builder.class", Class, "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", Any, Medium, PerBroker, Rejected(NO_CLASSES),
         "The Java class that derives a principal from a connection.";
@@ -30,7 +31,8 @@ settings! {
     "ssl.cipher.suites", List, "", Any, Medium, PerBroker, Rejected(CIPHERS),
         "The cipher suites that TLS connections may use.";
     "ssl.client.auth", String, "none", OneOf(&["required", "requested", "none"]), Medium, PerBroker, Supported,
-        "Whether a connecting peer must present a certificate. Brokers always require one from each other.";
+        "Whether a connecting peer must present a certificate. Brokers always require one from \
+         each other.";
     "ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", Any, Medium, PerBroker, Ignored(TLS_VERSION),
         "The TLS versions that connections may use.";
     "ssl.endpoint.identification.algorithm", String, "https", Any, Low, PerBroker, Supported,
@@ -77,7 +79,8 @@ settings! {
         "The JAAS login modules and their options.";
     "sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, Medium, PerBroker, Rejected(SECURITY),
         "The command that obtains a Kerberos ticket.";
-    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored("Kerberos is not supported, so there are no tickets to refresh"),
+    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored("Kerberos \
+         is not supported, so there are no tickets to refresh"),
         "The minimum time between two refreshes of a Kerberos ticket.";
     "sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, Medium, PerBroker, Rejected(SECURITY),
         "The rules that map a Kerberos principal to a user name.";

@@ -57,7 +57,8 @@ settings! {
     "group.share.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Ignored(SHARE_GROUPS),
         "How long a share group member may go without a heartbeat before it is removed.";
     "share.coordinator.append.linger.ms", Int, "-1", AtLeast(-1), Medium, ReadOnly, Ignored(SHARE_GROUPS),
-        "How long the share coordinator batches records before it writes them. With -1, the coordinator decides.";
+        "How long the share coordinator batches records before it writes them. With -1, the \
+         coordinator decides.";
     "share.coordinator.cached.buffer.max.bytes", Int, "1048588", AtLeast(524_288), Medium, ClusterWide, Ignored(SHARE_GROUPS),
         "The size limit for a write buffer that the share coordinator keeps for reuse.";
     "share.coordinator.cold.partition.snapshot.interval.ms", Int, "300000", AtLeast(1), Low, Internal, Ignored(SHARE_GROUPS),

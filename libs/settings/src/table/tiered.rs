@@ -9,9 +9,11 @@ settings! {
     "remote.log.storage.system.enable", Boolean, "false", Any, Medium, ReadOnly, Rejected(NO_TIERS),
         "Whether old records can move to remote storage.";
     "log.local.retention.bytes", Long, "-2", AtLeast(-2), Medium, ClusterWide, Ignored(NO_TIERS),
-        "How many bytes of a tiered partition stay on the broker. With -2, log.retention.bytes applies.";
+        "How many bytes of a tiered partition stay on the broker. With -2, log.retention.bytes \
+         applies.";
     "log.local.retention.ms", Long, "-2", AtLeast(-2), Medium, ClusterWide, Ignored(NO_TIERS),
-        "How long records of a tiered partition stay on the broker. With -2, log.retention.ms applies.";
+        "How long records of a tiered partition stay on the broker. With -2, log.retention.ms \
+         applies.";
     "follower.fetch.last.tiered.offset.enable", Boolean, "false", Any, Medium, ClusterWide, Ignored(NO_TIERS),
         "Whether a new replica starts after the last offset in remote storage.";
     "remote.fetch.max.wait.ms", Int, "500", AtLeast(1), Medium, ClusterWide, Ignored(NO_TIERS),
@@ -71,7 +73,8 @@ settings! {
     "remote.log.storage.manager.impl.prefix", String, "rsm.config.", NonEmpty, Medium, ReadOnly, Ignored(NO_TIERS),
         "The prefix of the settings passed to the remote storage manager.";
     "log.remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, ClusterWide, Ignored(NO_TIERS),
-        "How many bytes of newer data must exist before a record is copied to remote storage (Kafka 4.4).";
+        "How many bytes of newer data must exist before a record is copied to remote storage \
+         (Kafka 4.4).";
     "log.remote.copy.lag.ms", Long, "0", AtLeast(-1), Medium, ClusterWide, Ignored(NO_TIERS),
         "How long a record waits before it is copied to remote storage (Kafka 4.4).";
 }

@@ -26,9 +26,11 @@ settings! {
     "flush.ms", Long, "9223372036854775807", AtLeast(0), Medium, Topic, Ignored(SYNCED),
         "How long records may stay in a partition before it is synced to disk." => ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"];
     "follower.replication.throttled.replicas", List, "", Replicas, Medium, Topic, Supported,
-        "The replicas whose catch-up is limited by their broker's follower.replication.throttled.rate.";
+        "The replicas whose catch-up is limited by their broker's \
+         follower.replication.throttled.rate.";
     "leader.replication.throttled.replicas", List, "", Replicas, Medium, Topic, Supported,
-        "The replicas that, as leaders, are limited by their broker's leader.replication.throttled.rate when they send records to new replicas.";
+        "The replicas that, as leaders, are limited by their broker's \
+         leader.replication.throttled.rate when they send records to new replicas.";
     "index.interval.bytes", Int, "4096", AtLeast(0), Medium, Topic, Ignored(SHARED_LOG),
         "How many bytes of records lie between two entries of a partition's index." => ["log.index.interval.bytes"];
     "internal.segment.bytes", Int, none, Any, Medium, Topic, Ignored(SHARED_LOG),
@@ -80,7 +82,8 @@ settings! {
     "errors.deadletterqueue.group.enable", Boolean, "false", Any, Medium, Topic, Ignored(SHARE_GROUPS),
         "Whether share groups may use this topic as a dead-letter topic (Kafka 4.4).";
     "max.decompressed.message.bytes", Int, "2147483647", AtLeast(0), Medium, Topic,
-        Rejected("record size is limited by max.message.bytes and the built-in decompression limit; remove this setting"),
+        Rejected("record size is limited by max.message.bytes and the built-in decompression \
+             limit; remove this setting"),
         "The size limit for a record after decompression (Kafka 4.4).";
     "remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, Topic, Ignored(NO_TIERS),
         "How many bytes of newer data must exist before a record is copied to remote storage (Kafka 4.4)." => ["log.remote.copy.lag.bytes"];

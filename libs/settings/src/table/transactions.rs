@@ -16,14 +16,16 @@ settings! {
         "How often the coordinator checks for expired transactional IDs.";
     "transaction.partition.verification.enable", Boolean, "true", Any, Low, ClusterWide,
         Ignored("a transactional write is always checked against its transaction"),
-        "Whether a leader verifies a transactional write with the coordinator before it accepts the write.";
+        "Whether a leader verifies a transactional write with the coordinator before it accepts \
+         the write.";
     "transaction.two.phase.commit.enable", Boolean, "false", Any, Low, ReadOnly,
         Rejected("only the producer can complete its transactions; leave this set to false"),
         "Whether an external coordinator may decide the outcome of a producer's transaction.";
     "transaction.state.log.num.partitions", Int, "50", AtLeast(1), High, ReadOnly, Supported,
         "The partition count of __transaction_state. It cannot change once the topic exists.";
     "transaction.state.log.replication.factor", Short, "3", AtLeast(1), High, ReadOnly, Supported,
-        "The replication factor of __transaction_state. The topic has fewer replicas while there are too few brokers.";
+        "The replication factor of __transaction_state. The topic has fewer replicas while there \
+         are too few brokers.";
     "transaction.state.log.min.isr", Int, "2", AtLeast(1), High, ReadOnly, Supported,
         "How many in-sync replicas a write to __transaction_state requires.";
     "transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Ignored(SHARED_LOG),

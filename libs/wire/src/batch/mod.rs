@@ -49,7 +49,8 @@ pub enum Error {
     #[error("record batch has invalid record count {count} for a payload of {payload} bytes")]
     BadCount { count: i32, payload: usize },
     #[error(
-        "record batch at offset {base_offset} has CRC {computed:08x}, but its header says {stored:08x}"
+        "record batch at offset {base_offset} has CRC {computed:08x}, but its header says \
+         {stored:08x}"
     )]
     BadCrc {
         base_offset: i64,

@@ -373,6 +373,7 @@ fn error_names_the_field_position_and_reason() {
         decode_request::<ConsumerGroupHeartbeatRequest>(&mut Bytes::from_static(b"\x09gr"), 0);
     assert_eq!(
         error.unwrap_err().to_string(),
-        "ConsumerGroupHeartbeatRequest version 0: GroupId needs 8 bytes, but only 2 remain, at byte 1 of the body"
+        "ConsumerGroupHeartbeatRequest version 0: GroupId needs 8 bytes, but only 2 remain, at \
+         byte 1 of the body"
     );
 }

@@ -45,8 +45,10 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
 /// Returns the rules for the whole object.
 pub fn object() -> Value {
     rule_set([Rule::invalid(
-        "self.metadata.name.size() <= 36 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-        "metadata.name must consist of at most 36 lowercase letters, digits and dashes, and start with a letter, because Services and pods are named after it",
+        "self.metadata.name.size() <= 36 && \
+         self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
+        "metadata.name must consist of at most 36 lowercase letters, digits and dashes, and start \
+         with a letter, because Services and pods are named after it",
     )])
 }
 
@@ -58,7 +60,8 @@ pub fn spec() -> Value {
     };
     let class = |root: &str| {
         format!(
-            "(has({root}.storage) && has({root}.storage.storageClass) ? {root}.storage.storageClass : '')"
+            "(has({root}.storage) && has({root}.storage.storageClass) ? \
+             {root}.storage.storageClass : '')"
         )
     };
     let pool_class = "(has(p.storage.storageClass) ? p.storage.storageClass : '')";
@@ -95,8 +98,13 @@ pub fn spec() -> Value {
         )
         .at(".storage"),
         Rule::forbidden(
-            format!("!({has_no_pools} && {had_no_pools}) || {} >= {}", brokers(new), brokers(old)),
-            "scaling down is not supported yet, because a broker may hold the only replica of a partition; keep or increase the number of brokers",
+            format!(
+                "!({has_no_pools} && {had_no_pools}) || {} >= {}",
+                brokers(new),
+                brokers(old)
+            ),
+            "scaling down is not supported yet, because a broker may hold the only replica of a \
+             partition; keep or increase the number of brokers",
         )
         .at(".replicas"),
         Rule::forbidden(
@@ -109,29 +117,44 @@ pub fn spec() -> Value {
         )
         .at(".storage"),
         Rule::forbidden(
-            format!("!({storage_added_or_removed}) || {} == {}", class(new), class(old)),
-            "storageClass cannot be changed for existing volumes; restore the previous value, or add a pool with the new class",
+            format!(
+                "!({storage_added_or_removed}) || {} == {}",
+                class(new),
+                class(old)
+            ),
+            "storageClass cannot be changed for existing volumes; restore the previous value, or \
+             add a pool with the new class",
         )
         .at(".storage"),
         // A cluster without pools can switch to pools if it lists its implicit pool by name.
         Rule::forbidden(
             format!(
-                "{has_no_pools} || {had_pools} || self.pools.exists(p, p.name == '{DEFAULT_POOL}' && p.replicas >= {} && quantity(p.storage.size).compareTo({}) >= 0 && {pool_class} == {})",
+                "{has_no_pools} || {had_pools} || self.pools.exists(p, p.name == '{DEFAULT_POOL}' \
+                 && p.replicas >= {} && quantity(p.storage.size).compareTo({}) >= 0 && \
+                 {pool_class} == {})",
                 brokers(old),
                 size(old),
                 class(old)
             ),
-            format!("the existing brokers form the pool `{DEFAULT_POOL}`; include it in spec.pools with its current replicas and storage"),
+            format!(
+                "the existing brokers form the pool `{DEFAULT_POOL}`; include it in spec.pools \
+                 with its current replicas and storage"
+            ),
         )
         .at(".pools"),
         Rule::forbidden(
-            format!("{had_no_pools} || has(self.pools) && oldSelf.pools.all(o, self.pools.exists(p, p.name == o.name))"),
-            "removing a pool is not supported yet, because its brokers may hold the only replica of a partition; restore the pool",
+            format!(
+                "{had_no_pools} || has(self.pools) && oldSelf.pools.all(o, \
+                 self.pools.exists(p, p.name == o.name))"
+            ),
+            "removing a pool is not supported yet, because its brokers may hold the only replica \
+             of a partition; restore the pool",
         )
         .at(".pools"),
         Rule::invalid(
             format!(
-                "!has(self.config) || {replica_settings}.all(n, !(n in self.config) || !{} || int(self.config[n]) <= {total})",
+                "!has(self.config) || {replica_settings}.all(n, !(n in self.config) || !{} || \
+                 int(self.config[n]) <= {total})",
                 is_integer("self.config[n]")
             ),
             "must not exceed the number of brokers",
@@ -143,11 +166,14 @@ pub fn spec() -> Value {
         )),
         Rule::invalid(
             format!(
-                "!has(self.config) || !('default.replication.factor' in self.config) || !('min.insync.replicas' in self.config) || !{} || !{} || int({in_sync}) <= int({factor})",
+                "!has(self.config) || !('default.replication.factor' in self.config) || \
+                 !('min.insync.replicas' in self.config) || !{} || !{} || int({in_sync}) <= \
+                 int({factor})",
                 is_integer(factor),
                 is_integer(in_sync)
             ),
-            "min.insync.replicas must be at most default.replication.factor, or topics will reject writes",
+            "min.insync.replicas must be at most default.replication.factor, or topics will reject \
+             writes",
         )
         .at(".config"),
     ])
@@ -156,7 +182,8 @@ pub fn spec() -> Value {
 pub fn pool() -> Value {
     rule_set([Rule::forbidden(
         "self.replicas >= oldSelf.replicas",
-        "scaling down is not supported yet, because a broker may hold the only replica of a partition; keep or increase the number of brokers",
+        "scaling down is not supported yet, because a broker may hold the only replica of a \
+         partition; keep or increase the number of brokers",
     )
     .at(".replicas")])
 }
@@ -183,8 +210,10 @@ pub fn storage() -> Value {
         )
         .at(".size"),
         Rule::forbidden(
-            "has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)",
-            "cannot be changed for existing volumes; restore the previous value, or add a pool with the new class",
+            "has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || \
+             self.storageClass == oldSelf.storageClass)",
+            "cannot be changed for existing volumes; restore the previous value, or add a pool \
+             with the new class",
         )
         .at(".storageClass"),
     ])
@@ -231,7 +260,8 @@ pub fn resources() -> Value {
         Rule::invalid(are_quantities("limits"), message).at(".limits"),
         Rule::invalid(
             format!(
-                "!has(self.requests) || !has(self.limits) || self.requests.all(n, !(n in self.limits) || !{} || !{} || {}.compareTo({}) <= 0)",
+                "!has(self.requests) || !has(self.limits) || self.requests.all(n, !(n in \
+                 self.limits) || !{} || !{} || {}.compareTo({}) <= 0)",
                 is_quantity(request),
                 is_quantity(limit),
                 quantity(request),
@@ -253,7 +283,8 @@ pub fn topology_key() -> Value {
 pub fn image() -> Value {
     rule_set([Rule::invalid(
         "self.matches('^[^ ]+$')",
-        "must be an image name, such as registry.example/millrace/broker:0.1.0; omit it to use the operator's default",
+        "must be an image name, such as registry.example/millrace/broker:0.1.0; omit it to use the \
+         operator's default",
     )])
 }
 

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 pub fn only_known(names: &[&str], resource_kind: &str) -> Rule {
     let known = list(names.iter().copied());
     let message = format!(
-        "is not a known setting for {resource_kind}; see docs/reference/settings.md for the full list"
+        "is not a known setting for {resource_kind}; see docs/reference/settings.md for the full \
+         list"
     );
     Rule::forbidden(format!("self.all(n, n in {known})"), message)
         .listing(&format!("self.filter(n, !(n in {known}))"))

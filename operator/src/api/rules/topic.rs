@@ -12,7 +12,8 @@ pub fn object() -> Value {
     rule_set([
         Rule::invalid(
             "has(self.spec.topicName) || self.metadata.name.size() <= 249",
-            "a topic name must be at most 249 characters; shorten metadata.name or set spec.topicName",
+            "a topic name must be at most 249 characters; shorten metadata.name or set \
+             spec.topicName",
         ),
         Rule::forbidden(
             format!("{} == {}", name("self"), name("oldSelf")),
@@ -31,7 +32,8 @@ pub fn spec() -> Value {
     rule_set([
         Rule::invalid(
             format!(
-                "!has(self.replicas) || !has(self.config) || !('min.insync.replicas' in self.config) || !{} || int({in_sync}) <= self.replicas",
+                "!has(self.replicas) || !has(self.config) || !('min.insync.replicas' in \
+                 self.config) || !{} || int({in_sync}) <= self.replicas",
                 is_integer(in_sync)
             ),
             "min.insync.replicas must be at most spec.replicas, or the topic will reject writes",
@@ -39,7 +41,9 @@ pub fn spec() -> Value {
         .at(".config"),
         Rule::invalid(
             format!(
-                "!has(self.config) || !('min.compaction.lag.ms' in self.config) || !('max.compaction.lag.ms' in self.config) || !{} || !{} || int({min}) <= int({max})",
+                "!has(self.config) || !('min.compaction.lag.ms' in self.config) || \
+                 !('max.compaction.lag.ms' in self.config) || !{} || !{} || int({min}) <= \
+                 int({max})",
                 is_integer(min),
                 is_integer(max)
             ),
@@ -56,7 +60,8 @@ pub fn name() -> Value {
             "must consist of letters, digits, dots, dashes and underscores",
         ),
         Rule::forbidden(
-            "!(self in ['__cluster_metadata', '__consumer_offsets', '__share_group_state', '__transaction_state'])",
+            "!(self in ['__cluster_metadata', '__consumer_offsets', '__share_group_state', \
+             '__transaction_state'])",
             "is an internal topic that the brokers manage; use another name",
         ),
     ])
@@ -72,14 +77,16 @@ pub fn cluster_ref() -> Value {
 pub fn cluster_name() -> Value {
     rule_set([Rule::invalid(
         "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-        "must be the name of a KafkaCluster without a namespace; set the namespace in clusterRef.namespace",
+        "must be the name of a KafkaCluster without a namespace; set the namespace in \
+         clusterRef.namespace",
     )])
 }
 
 pub fn partitions() -> Value {
     rule_set([Rule::forbidden(
         "self >= oldSelf",
-        "partitions cannot be removed, because their records would be lost; keep or increase the number",
+        "partitions cannot be removed, because their records would be lost; keep or increase the \
+         number",
     )])
 }
 

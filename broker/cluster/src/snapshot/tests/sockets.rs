@@ -41,19 +41,15 @@ impl Broker {
             catch_up_bytes_per_second: 100 << 20,
         };
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let cluster = Cluster::start(settings, vec![listener], stop.clone(), &tasks);
-        cluster.start_networking();
+        let cluster = Cluster::start(settings, stop.clone(), &tasks);
+        cluster.peers().listen(vec![listener]);
+        cluster.discovery().dial_known_brokers();
         let mut options = small_run_options(dir);
         options.network = SharedNetwork(cluster.network());
         let engine = Arc::new(Engine::open_dormant(&options).expect("it opens"));
         // Set the engine directly, because this test has no metadata quorum to join.
-        let _ = cluster.inner.engine.set(Arc::downgrade(&engine));
-        let snapshot_transfer = cluster
-            .inner
-            .snapshot_transfer
-            .get()
-            .expect("it was started");
-        snapshot_transfer.set_engine(&engine);
+        let _ = cluster.context().engine.set(Arc::downgrade(&engine));
+        cluster.components.snapshot_transfer.set_engine(&engine);
         Broker {
             engine,
             cluster,

@@ -90,7 +90,8 @@ async fn http(address: Option<SocketAddr>, method: &str, path: &str, body: &str)
         .expect("connect");
     let length = body.len();
     let request = format!(
-        "{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+        "{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: \
+         {length}\r\n\r\n{body}"
     );
     socket
         .write_all(request.as_bytes())

@@ -134,7 +134,8 @@ async fn connection_flood_does_not_starve_clients_or_exhaust_memory() {
     let peak = peak_memory_bytes(&server);
     let elapsed = started.elapsed();
     println!(
-        "{connections} connections: peak memory {} MiB, {served} round trips by a well-behaved client, slowest {slowest:?}, total {elapsed:?}",
+        "{connections} connections: peak memory {} MiB, {served} round trips by a well-behaved \
+         client, slowest {slowest:?}, total {elapsed:?}",
         peak >> 20
     );
     assert!(peak < MEMORY_LIMIT_BYTES, "{peak} bytes in memory");

@@ -114,7 +114,8 @@ fn killed_engine_keeps_acknowledged_writes() {
     }
     model.check(&open(&dir.path().join("engine")));
     println!(
-        "{kills} kills, {checks} checks, {} appends and {} deletions of topics acknowledged, {} records read back, in {:.0?}",
+        "{kills} kills, {checks} checks, {} appends and {} deletions of topics acknowledged, {} \
+         records read back, in {:.0?}",
         model.appends,
         model.deletions,
         model.checked_records,

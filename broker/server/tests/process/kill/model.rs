@@ -58,7 +58,8 @@ impl Model {
                     let before = acked.insert(base_offset + record as i64, found);
                     assert!(
                         before.is_none_or(|before| before == found),
-                        "partition {partition}: offset {base_offset} + {record} was assigned to both {before:?} and {found:?}"
+                        "partition {partition}: offset {base_offset} + {record} was assigned to \
+                         both {before:?} and {found:?}"
                     );
                 }
             }
@@ -211,7 +212,8 @@ impl Partition {
                     let key = Some(plan::key(producer, batch, n).into());
                     assert!(
                         newest.get(&key).is_some_and(|newer| newer > offset),
-                        "partition {id}: {record:?} at offset {offset} is missing, and no newer record has its key"
+                        "partition {id}: {record:?} at offset {offset} is missing, and no newer \
+                         record has its key"
                     );
                 }
                 None => assert!(

@@ -41,9 +41,7 @@ impl Brokers {
         let settings = client_ports.iter().zip(&peer_ports).enumerate();
         let settings = settings.map(|(n, (client, peer))| {
             format!(
-                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
-                 listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n\
-                 controller.quorum.voters={voters}\nmillrace.peer.secret.files={}\n",
+                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\ncontroller.quorum.voters={voters}\nmillrace.peer.secret.files={}\n",
                 secret.display()
             )
         });
@@ -211,7 +209,8 @@ pub async fn assert_contains_numbers(client: &Client, topic: &str, partition: i3
     while (found.len() as u64) < count {
         assert!(
             Instant::now() < deadline,
-            "{topic}-{partition}: timed out after {TIMEOUT:?} waiting for {count} records, found {}",
+            "{topic}-{partition}: timed out after {TIMEOUT:?} waiting for {count} records, found \
+             {}",
             found.len()
         );
         let records = consumer.poll(Duration::from_millis(100)).await;

@@ -2,7 +2,7 @@
 
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
-use millrace_cluster::members;
+use millrace_cluster::isr::members;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, MetadataImage};
 use rand::Rng;

@@ -3,8 +3,10 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
-use millrace_cluster::members;
-use millrace_cluster::voters::{BootstrapDecision, ControllerState, admit, decide_bootstrap};
+use millrace_cluster::isr::members;
+use millrace_cluster::quorum::voters::{
+    BootstrapDecision, ControllerState, admit, decide_bootstrap,
+};
 use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{BrokerId, GROUP};
 use millrace_partition::TopicConfig;

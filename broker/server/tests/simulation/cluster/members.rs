@@ -3,9 +3,9 @@
 
 use super::{ELECTION_SLOTS, World};
 use crate::oracle::CheckResult;
-use millrace_cluster::election_slots::is_own_slot;
-use millrace_cluster::members::{change, is_caught_up, is_converged, next_change};
-use millrace_cluster::voters::plan_voter_changes;
+use millrace_cluster::isr::members::{change, is_caught_up, is_converged, next_change};
+use millrace_cluster::leadership::election_slots::is_own_slot;
+use millrace_cluster::quorum::voters::plan_voter_changes;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, MetadataCommand};
 use millrace_raft::{PeerProgress, RaftRole, Reply};

@@ -287,7 +287,8 @@ impl World {
             && self.is_still_assigned(broker, group, peer)
         {
             return violation(format!(
-                "broker {broker} deleted its replica of group {group} (peer {peer}), which the metadata still assigns to it"
+                "broker {broker} deleted its replica of group {group} (peer {peer}), which the \
+                 metadata still assigns to it"
             ));
         }
         self.delete_replica(broker, group)

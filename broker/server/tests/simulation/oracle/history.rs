@@ -221,7 +221,8 @@ impl History {
             };
             if *offset >= stable {
                 return violation(format!(
-                    "the {label} at {offset} is missing, but it is not below the last stable offset {stable}"
+                    "the {label} at {offset} is missing, but it is not below the last stable \
+                     offset {stable}"
                 ));
             }
             if self.is_aborted(*offset) || self.is_superseded(*offset, record, *kind, stable) {
@@ -235,7 +236,8 @@ impl History {
                 continue;
             }
             return violation(format!(
-                "the {label} ({kind:?}) at {offset} with key {:?} is missing at time {now_ms}, but it was not superseded; first compacted at {first_compacted_ms:?}",
+                "the {label} ({kind:?}) at {offset} with key {:?} is missing at time {now_ms}, but \
+                 it was not superseded; first compacted at {first_compacted_ms:?}",
                 record.key
             ));
         }

@@ -127,7 +127,8 @@ impl Oracle {
         if let Some(known) = model.entries.get(&entry.index) {
             if *known != (entry.term, crc) {
                 return violation(format!(
-                    "peer {peer} of group {group} applied a conflicting entry {} (term {}, previously {})",
+                    "peer {peer} of group {group} applied a conflicting entry {} (term {}, \
+                     previously {})",
                     entry.index, entry.term, known.0
                 ));
             }
@@ -186,7 +187,8 @@ impl Oracle {
             let committed_crc = model.batches.get(base).map(|batch| batch.crc);
             if committed_crc.or(tail.get(base).copied()) != Some(*crc) {
                 return violation(format!(
-                    "peer {peer} was reelected leader of group {group} but lost offset {base}, which it had acknowledged"
+                    "peer {peer} was reelected leader of group {group} but lost offset {base}, \
+                     which it had acknowledged"
                 ));
             }
         }
@@ -215,7 +217,8 @@ impl Oracle {
         match self.model(group).batches.get(&base) {
             Some(batch) if batch.crc == crc => Ok(()),
             other => violation(format!(
-                "group {group} acknowledged offset {base}, but the committed batch there is {other:?}"
+                "group {group} acknowledged offset {base}, but the committed batch there is \
+                 {other:?}"
             )),
         }
     }
@@ -283,7 +286,8 @@ impl GroupModel {
         }
         if *sequence != header.base_sequence {
             return violation(format!(
-                "group {group}: producer {id} has sequence {} at offset {base}, expected {sequence}",
+                "group {group}: producer {id} has sequence {} at offset {base}, expected \
+                 {sequence}",
                 header.base_sequence
             ));
         }

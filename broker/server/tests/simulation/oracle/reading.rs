@@ -74,7 +74,8 @@ impl Oracle {
             });
             if !is_match || next > upto {
                 return violation(format!(
-                    "group {group}: read below {upto} returned batch {base}..{next}, but the committed batch is {known:?}"
+                    "group {group}: read below {upto} returned batch {base}..{next}, but the \
+                     committed batch is {known:?}"
                 ));
             }
             let Ok(batch) = Batch::decode(bytes) else {
@@ -107,7 +108,8 @@ impl Oracle {
             Some(_) => {}
             None if records.is_empty() => {
                 return violation(format!(
-                    "group {group}: read at offset {from} returned nothing, although it is below {upto}"
+                    "group {group}: read at offset {from} returned nothing, although it is below \
+                     {upto}"
                 ));
             }
             None => {}
@@ -159,7 +161,8 @@ impl Oracle {
         let expected = history.aborted_in(from, fetched.end, high_watermark, log_start);
         if reported != expected {
             return violation(format!(
-                "group {group}: aborted transactions in {from}..{} were reported as {reported:?}, expected {expected:?}",
+                "group {group}: aborted transactions in {from}..{} were reported as {reported:?}, \
+                 expected {expected:?}",
                 fetched.end
             ));
         }
@@ -188,7 +191,8 @@ impl Oracle {
             for (offset, _) in &records {
                 if history.is_visible_to_read_committed(*offset) == is_ignored {
                     return violation(format!(
-                        "group {group}: the record at {offset} of producer {} is wrongly {} a read_committed consumer (aborted: {aborted:?})",
+                        "group {group}: the record at {offset} of producer {} is wrongly {} a \
+                         read_committed consumer (aborted: {aborted:?})",
                         header.producer_id,
                         if is_ignored {
                             "hidden from"

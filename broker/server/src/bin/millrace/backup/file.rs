@@ -90,7 +90,8 @@ impl Backup {
             .map_err(|error| format!("the backup's header line is invalid: {error}"))?;
         if header.bytes != body.len() as u64 {
             return Err(format!(
-                "the backup is truncated or has trailing data: expected {} bytes after the header, found {}",
+                "the backup is truncated or has trailing data: expected {} bytes after the header, \
+                 found {}",
                 header.bytes,
                 body.len()
             ));

@@ -108,7 +108,8 @@ pub fn run(
             let log_dirs = OfflineLogDirs::open_or_init(&load(broker)?)?;
             println!("{}", restore::restore(&log_dirs, &backup, partitions)?);
             println!(
-                "Start this broker, then start the other brokers with formatted directories and no metadata. They will join it."
+                "Start this broker, then start the other brokers with formatted directories and no \
+                 metadata. They will join it."
             );
             Ok(())
         }

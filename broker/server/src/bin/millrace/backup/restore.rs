@@ -36,7 +36,8 @@ pub fn restore(
     let (header, meta) = (&backup.header, &log_dirs.meta);
     if header.cluster_id != meta.cluster_id {
         return Err(format!(
-            "the backup is from cluster {}, but the directories belong to cluster {}; format them with -t {}",
+            "the backup is from cluster {}, but the directories belong to cluster {}; format them \
+             with -t {}",
             header.cluster_id, meta.cluster_id, header.cluster_id
         ));
     }
@@ -57,10 +58,12 @@ pub fn restore(
     if unknown > 0 {
         return Err(match mode {
             RestoreMode::KeepRecords => format!(
-                "the directories hold {unknown} partitions that were created after the backup, which the broker would delete; use a later backup, or move the directories away"
+                "the directories hold {unknown} partitions that were created after the backup, \
+                 which the broker would delete; use a later backup, or move the directories away"
             ),
             RestoreMode::RecreateEmpty => format!(
-                "the directories still hold {unknown} partitions; omit --without-records to keep using them"
+                "the directories still hold {unknown} partitions; omit --without-records to keep \
+                 using them"
             ),
         });
     }
@@ -80,7 +83,8 @@ pub fn restore(
     let created = first.create_at(GROUP, last_entry, single_voter, snapshot);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(format!(
-        "Restored the metadata of cluster {} as of entry {} to {}: {} topics with {} partitions, of which {} are in this broker's directories.",
+        "Restored the metadata of cluster {} as of entry {} to {}: {} topics with {} partitions, \
+         of which {} are in this broker's directories.",
         header.cluster_id,
         header.index,
         path.display(),
@@ -98,7 +102,8 @@ pub fn join(log_dirs: &OfflineLogDirs) -> Result<String, String> {
     let created = first.create(&[(GROUP, Vec::new())]);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(format!(
-        "{} is ready to join. The broker will fetch the metadata from the other brokers when it starts.",
+        "{} is ready to join. The broker will fetch the metadata from the other brokers when it \
+         starts.",
         path.display()
     ))
 }
@@ -106,7 +111,8 @@ pub fn join(log_dirs: &OfflineLogDirs) -> Result<String, String> {
 fn ensure_no_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     match log_dirs.find(GROUP) {
         Some((index, _)) => Err(format!(
-            "{} already has metadata, which is never overwritten; format an empty directory to start over",
+            "{} already has metadata, which is never overwritten; format an empty directory to \
+             start over",
             log_dirs.dirs[index].0.display()
         )),
         None => Ok(()),

@@ -51,7 +51,8 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
         .get(&GROUP)
         .filter(|row| row.truncated_index > 0)
         .ok_or(
-            "no metadata found; the first entry of log.dirs must be the directory that holds the metadata",
+            "no metadata found; the first entry of log.dirs must be the directory that holds the \
+             metadata",
         )?;
     let mut state_machine = match row.state_machine.is_empty() {
         true => MetadataStateMachine::new(),
@@ -63,7 +64,8 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
     for (next, (index, entry)) in (row.truncated_index + 1..).zip(entries) {
         if index != next {
             return Err(format!(
-                "metadata log entry {next} is missing; try again, and if the error persists, stop the broker first"
+                "metadata log entry {next} is missing; try again, and if the error persists, stop \
+                 the broker first"
             ));
         }
         last = (entry.term, index);

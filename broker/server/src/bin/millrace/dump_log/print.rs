@@ -293,7 +293,10 @@ impl<'a, W: Write> Printer<'a, W> {
         let codec = header.attributes.compression();
         writeln!(
             self.out,
-            "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} producerEpoch: {} partitionLeaderEpoch: {} isTransactional: {} isControl: {} deleteHorizonMs: {horizon} position: {position} {}: {} size: {} magic: 2 compresscodec: {} crc: {} isvalid: {valid}",
+            "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: \
+             {} producerEpoch: {} partitionLeaderEpoch: {} isTransactional: {} isControl: {} \
+             deleteHorizonMs: {horizon} position: {position} {}: {} size: {} magic: 2 \
+             compresscodec: {} crc: {} isvalid: {valid}",
             header.base_offset,
             header.last_offset(),
             header.record_count,
@@ -329,7 +332,8 @@ impl<'a, W: Write> Printer<'a, W> {
             };
             let _ = write!(
                 line,
-                " offset: {} {}: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: [{}]",
+                " offset: {} {}: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: \
+                 [{}]",
                 header.base_offset + i64::from(record.offset_delta),
                 timestamp_type(header),
                 header.timestamp_ms(record),

@@ -120,7 +120,8 @@ fn report_findings<W: Write>(
         let name = file.path.file_name().unwrap_or_default().display();
         writeln!(
             printer.out,
-            "Found {bytes} invalid bytes at the end of {name}: a torn write from position {position} on, which the broker truncates at its next start"
+            "Found {bytes} invalid bytes at the end of {name}: a torn write from position \
+             {position} on, which the broker truncates at its next start"
         )?;
     }
     Ok(())
@@ -143,7 +144,8 @@ fn load_names(directory: &ReadOnlyLogDir, names: &mut PartitionNames) {
 
 fn dump_table<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
     let parent = directory_of(path).ok_or_else(|| {
-        let reason = "a table file can only be read as part of its database; pass its path inside the log directory";
+        let reason = "a table file can only be read as part of its database; pass its path inside \
+             the log directory";
         DumpError::Unknown(reason.to_owned())
     })?;
     let directory = ReadOnlyLogDir::open(&parent)?;
@@ -300,7 +302,8 @@ fn check_gap<W: Write>(
             let name = names.get(group).unwrap_or_else(|| format!("group {group}"));
             let missing = index - 1;
             printer.report_error(&format!(
-                "{name}: entries {expected} to {missing} are missing from the log; it is corrupt, or a running broker changed it during the dump (if so, try again)"
+                "{name}: entries {expected} to {missing} are missing from the log; it is corrupt, \
+                 or a running broker changed it during the dump (if so, try again)"
             ));
         }
         expected = index + 1;

@@ -101,7 +101,8 @@ fn rewrite(
     );
     if found != (*last_term, *last_index) {
         return Err(format!(
-            "the log now ends at entry {} of term {}, but ended at entry {last_index} of term {last_term} when the plan was made",
+            "the log now ends at entry {} of term {}, but ended at entry {last_index} of term \
+             {last_term} when the plan was made",
             found.1, found.0
         ));
     }

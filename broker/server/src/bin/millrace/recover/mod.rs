@@ -93,7 +93,8 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     }
     writeln!(
         out,
-        "\nThis cannot be undone. Never start the lost brokers again with their old data; the cluster will reject them."
+        "\nThis cannot be undone. Never start the lost brokers again with their old data; the \
+         cluster will reject them."
     )
     .map_err(write_error)?;
     let recovery = build_recovery(&log_dirs, plan, lost, previous)?;
@@ -101,7 +102,9 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     execute::execute(log_dirs, recovery, directory)?;
     writeln!(
         out,
-        "\nDone. Start this broker, then start replacements for the lost brokers with empty, formatted directories. A replacement with the same node.id catches up automatically. For a new node.id, move the replicas to it with kafka-reassign-partitions.sh."
+        "\nDone. Start this broker, then start replacements for the lost brokers with empty, \
+         formatted directories. A replacement with the same node.id catches up automatically. For \
+         a new node.id, move the replicas to it with kafka-reassign-partitions.sh."
     )
     .map_err(write_error)
 }
@@ -115,7 +118,8 @@ fn all_reports(options: &RecoverOptions, local: BrokerReport) -> Result<Vec<Brok
             reports.push(report);
         } else if report != local {
             return Err(format!(
-                "{} is out of date because this broker has run since it was written; write new reports on all surviving brokers",
+                "{} is out of date because this broker has run since it was written; write new \
+                 reports on all surviving brokers",
                 path.display()
             ));
         }
@@ -161,7 +165,8 @@ fn resume(
 ) -> Result<(), String> {
     let (lost, replicas) = (&interrupted.lost, interrupted.steps.len());
     println!(
-        "A recovery from the loss of brokers {lost:?} was interrupted on this broker. It changes {replicas} replicas and will be completed with its original plan."
+        "A recovery from the loss of brokers {lost:?} was interrupted on this broker. It changes \
+         {replicas} replicas and will be completed with its original plan."
     );
     if options.json || options.dry_run {
         return Err(

@@ -113,7 +113,9 @@ pub fn plan(
     match unreported.is_empty() {
         true => Ok(plan),
         false => Err(format!(
-            "reports from brokers {} are needed to plan the recovery. On each of them, run `millrace recover <config file> --json > <file>`, then pass all the files here with --reports. If they are lost too, add them to --lost",
+            "reports from brokers {} are needed to plan the recovery. On each of them, run \
+             `millrace recover <config file> --json > <file>`, then pass all the files here with \
+             --reports. If they are lost too, add them to --lost",
             list(&unreported)
         )),
     }
@@ -124,7 +126,8 @@ fn check(reports: &[BrokerReport], lost: &BTreeSet<BrokerId>) -> Result<(), Stri
     for report in reports {
         if report.cluster_id != reports[0].cluster_id {
             return Err(format!(
-                "the reports are from different clusters: broker {} is in cluster {}, but broker {} is in cluster {}",
+                "the reports are from different clusters: broker {} is in cluster {}, but broker \
+                 {} is in cluster {}",
                 report.broker, report.cluster_id, reports[0].broker, reports[0].cluster_id
             ));
         }

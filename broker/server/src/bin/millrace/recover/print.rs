@@ -45,7 +45,8 @@ pub fn plan(
         let groups = plan.intact;
         writeln!(
             out,
-            "{groups} groups (partitions or the metadata) still have a majority without the lost brokers and are left unchanged."
+            "{groups} groups (partitions or the metadata) still have a majority without the lost \
+             brokers and are left unchanged."
         )?;
     }
     let mut topics: BTreeMap<&str, Vec<&GroupRecovery>> = BTreeMap::new();
@@ -66,7 +67,8 @@ pub fn plan(
     if !plan.unrecoverable.is_empty() {
         writeln!(
             out,
-            "\nGONE: {} partitions have no surviving replica: {}. They stay offline; delete their topics, or wait for their brokers to return.",
+            "\nGONE: {} partitions have no surviving replica: {}. They stay offline; delete their \
+             topics, or wait for their brokers to return.",
             plan.unrecoverable.len(),
             names(&plan.unrecoverable, is_verbose)
         )?;
@@ -89,7 +91,8 @@ fn metadata(
     logs(out, finding)?;
     writeln!(
         out,
-        "  At risk: the latest changes to topics, configs and memberships. The chosen log has entries up to {}, known to be committed up to {}; any later entries are lost.",
+        "  At risk: the latest changes to topics, configs and memberships. The chosen log has \
+         entries up to {}, known to be committed up to {}; any later entries are lost.",
         replica.last_index, replica.committed_index
     )?;
     chosen_replica(out, finding, me)
@@ -123,17 +126,21 @@ fn topic(
     if local.clone().count() == 0 {
         return writeln!(
             out,
-            "  Replicas on other surviving brokers become the sole voters; the local replicas are rebuilt from them."
+            "  Replicas on other surviving brokers become the sole voters; the local replicas are \
+             rebuilt from them."
         );
     }
     writeln!(
         out,
-        "  For {} of them, this broker's replica becomes the sole voter and keeps its {records} records. The last {unconfirmed} of those are not recorded as committed (the commit index is only saved periodically) and will now count as committed.",
+        "  For {} of them, this broker's replica becomes the sole voter and keeps its {records} \
+         records. The last {unconfirmed} of those are not recorded as committed (the commit index \
+         is only saved periodically) and will now count as committed.",
         local.count()
     )?;
     writeln!(
         out,
-        "  At risk: records beyond the end of each local log that the lost brokers acknowledged without this broker. There is no way to tell whether any exist."
+        "  At risk: records beyond the end of each local log that the lost brokers acknowledged \
+         without this broker. There is no way to tell whether any exist."
     )
 }
 
@@ -147,7 +154,8 @@ fn group(
     logs(out, finding)?;
     writeln!(
         out,
-        "    offsets {} to {} are present, known to be committed up to {}; {} to {} may never have been acknowledged, and records from {} on may be missing",
+        "    offsets {} to {} are present, known to be committed up to {}; {} to {} may never have \
+         been acknowledged, and records from {} on may be missing",
         replica.log_start,
         replica.end,
         replica.committed,
@@ -183,7 +191,8 @@ fn chosen_replica(out: &mut impl Write, finding: &GroupRecovery, me: BrokerId) -
         (true, _) => writeln!(out, "  This broker's replica becomes the sole voter."),
         (false, chosen) => writeln!(
             out,
-            "  The replica on broker {chosen} becomes the sole voter; the local replica is rebuilt from it."
+            "  The replica on broker {chosen} becomes the sole voter; the local replica is rebuilt \
+             from it."
         ),
     }
 }
@@ -197,7 +206,8 @@ pub fn orders(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {
     let rebuilt = plan.orders.len() - promoted;
     writeln!(
         out,
-        "\nChanges on this broker: {promoted} replicas become sole voters, {rebuilt} are deleted and rebuilt from other surviving brokers."
+        "\nChanges on this broker: {promoted} replicas become sole voters, {rebuilt} are deleted \
+         and rebuilt from other surviving brokers."
     )
 }
 

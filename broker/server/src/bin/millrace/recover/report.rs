@@ -114,7 +114,8 @@ impl BrokerReport {
         let size = std::fs::metadata(path).map_err(|error| format!("{display_path}: {error}"))?;
         if size.len() > MAX_FILE_BYTES {
             return Err(format!(
-                "{display_path} has {} bytes, which is too large for a report from `millrace recover --json`",
+                "{display_path} has {} bytes, which is too large for a report from `millrace \
+                 recover --json`",
                 size.len()
             ));
         }

@@ -53,7 +53,10 @@ impl OfflineLogDirs {
             let found = MetaProperties::read(path)
                 .map_err(|error| error.to_string())?
                 .ok_or_else(|| {
-                    format!("{display_path} is not a broker log directory: it has no meta.properties. If its disk is lost, remove it from log.dirs")
+                    format!(
+                        "{display_path} is not a broker log directory: it has no \
+                         meta.properties. If its disk is lost, remove it from log.dirs"
+                    )
                 })?;
             if found.node_id != config.node_id {
                 return Err(format!(
@@ -65,7 +68,8 @@ impl OfflineLogDirs {
                 && first.cluster_id != found.cluster_id
             {
                 return Err(format!(
-                    "{display_path} belongs to cluster {}, but another log directory belongs to cluster {}",
+                    "{display_path} belongs to cluster {}, but another log directory belongs to \
+                     cluster {}",
                     found.cluster_id, first.cluster_id
                 ));
             }

@@ -1,8 +1,9 @@
 //! The cache of partition leaders, built from leader announcements. A leader announces each change
 //! immediately, and sends all of its leaderships to a broker that connects.
 
-use super::dispatcher::{ANNOUNCE_LEADERS, encode};
-use super::{Cluster, Inner, lock};
+use super::Leadership;
+use crate::connections::dispatcher::{ANNOUNCE_LEADERS, encode};
+use crate::context::lock;
 use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
@@ -49,7 +50,7 @@ impl LeaderAndIsr {
 
 /// A broker's announcements for the groups that it leads.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct LeaderAnnouncements {
+pub(crate) struct LeaderAnnouncements {
     led: Vec<LeaderAnnouncement>,
 }
 
@@ -81,7 +82,7 @@ impl LeaderCache {
     }
 
     /// Stores `leader` unless a later term is known. Returns true if the cache changed.
-    pub(super) fn update(&self, group: GroupId, leader: LeaderAndIsr) -> bool {
+    pub(crate) fn update(&self, group: GroupId, leader: LeaderAndIsr) -> bool {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match known.get(&group) {
             Some(before) if before.term > leader.term || *before == leader => false,
@@ -95,7 +96,7 @@ impl LeaderCache {
 
     /// Processes announcements from a broker. They are accepted only for partitions of which it has
     /// a replica.
-    pub(super) fn on_announcements(
+    pub(crate) fn on_announcements(
         &self,
         from: BrokerId,
         announcements: LeaderAnnouncements,
@@ -132,7 +133,7 @@ impl LeaderCache {
 
     /// Accepts the unconfirmed announcements that the new metadata image confirms, and drops
     /// expired announcements.
-    pub(super) fn confirm(&self, image: &MetadataImage) {
+    pub(crate) fn confirm(&self, image: &MetadataImage) {
         let mut unconfirmed = self.unconfirmed();
         if unconfirmed.is_empty() {
             return;
@@ -230,56 +231,57 @@ fn has_replica(image: &MetadataImage, group: GroupId, broker: BrokerId) -> bool 
     partition.is_some_and(|partition| partition.replicas.contains(&broker))
 }
 
-impl Cluster {
+impl Leadership {
     /// Returns true if the partition recently lost its leader and a majority is up to elect a new
     /// leader.
     pub fn is_electing(&self, partition: &Partition) -> bool {
-        let leaders = self.leaders();
+        let leaders = &self.leaders;
         let lost_leader_recently = match leaders.get(partition.group) {
-            Some(leader) if leader.broker == self.me() => {
+            Some(leader) if leader.broker == self.context.me => {
                 leaders.expects_successor(partition.group, leader.broker)
             }
             Some(leader) => {
-                let down_since = lock(&self.inner.down_since).get(&leader.broker).copied();
+                let down_since = lock(&self.context.down_since).get(&leader.broker).copied();
                 down_since.is_some_and(|at| at.elapsed() < SUCCESSOR_TIMEOUT)
             }
             None => false,
         };
-        let up = partition.replicas.iter().filter(|id| self.is_up(**id));
+        let up = partition
+            .replicas
+            .iter()
+            .filter(|id| self.context.is_up(**id));
         lost_leader_recently && up.count() > partition.replicas.len() / 2
     }
 
     /// Spawns the task that announces this broker's new leaderships to the other brokers.
-    pub(super) fn spawn_leader_announcer(&self) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
-            let Some(engine) = inner.engine() else {
+    pub(crate) fn spawn_leader_announcer(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
+            let Some(engine) = this.context.engine() else {
                 return;
             };
             loop {
                 tokio::select! {
-                    () = inner.stop.cancelled() => return,
+                    () = this.context.stop.cancelled() => return,
                     () = engine.role_changes().wait() => {}
                 }
                 tokio::time::sleep(ANNOUNCEMENT_LINGER).await;
                 let changed = engine.role_changes().take();
-                inner.on_role_changes(&changed);
-                inner.prune_deleted();
+                this.on_role_changes(&changed);
+                this.prune_deleted();
             }
         });
     }
-}
 
-impl Inner {
     fn prune_deleted(&self) {
-        if let Some(metadata) = self.metadata.get() {
+        if let Some(metadata) = self.context.metadata.get() {
             self.leaders.prune_deleted(&metadata.image());
         }
     }
 
     /// Handles role changes of local replicas and announces new leaderships.
     fn on_role_changes(&self, groups: &BTreeSet<GroupId>) {
-        let Some(engine) = self.engine() else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
         let mut changed = Vec::new();
@@ -289,7 +291,7 @@ impl Inner {
             };
             let positions = handle.positions();
             if positions.role != Role::Leader {
-                self.leaders.record_step_down(*group, self.me);
+                self.leaders.record_step_down(*group, self.context.me);
             }
             if positions.role != Role::Leader || !positions.has_committed_in_term {
                 continue;
@@ -306,7 +308,7 @@ impl Inner {
             };
             let leader = LeaderAndIsr {
                 term: positions.term,
-                broker: self.me,
+                broker: self.context.me,
                 in_sync,
             };
             self.leaders.update(*group, leader.clone());
@@ -316,20 +318,20 @@ impl Inner {
     }
 
     /// Updates the ISR of partitions led by this broker and announces any changes.
-    pub(super) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
+    pub(crate) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
         let mut changed = updates;
         changed.retain(|(group, leader)| self.leaders.update(*group, leader.clone()));
         self.announce(&changed, None);
     }
 
-    pub(super) fn announce_leaders_to(&self, broker: BrokerId) {
-        self.announce(&self.leaders.led_by(self.me), Some(broker));
+    pub(crate) fn announce_leaders_to(&self, broker: BrokerId) {
+        self.announce(&self.leaders.led_by(self.context.me), Some(broker));
     }
 
     fn announce(&self, led: &[(GroupId, LeaderAndIsr)], to: Option<BrokerId>) {
         let to: Vec<BrokerId> = match to {
             Some(broker) => vec![broker],
-            None => self.up().keys().copied().collect(),
+            None => self.context.up().keys().copied().collect(),
         };
         for chunk in led.chunks(MAX_ANNOUNCEMENTS_PER_MESSAGE) {
             let led = chunk.iter().map(|(group, leader)| LeaderAnnouncement {
@@ -340,19 +342,21 @@ impl Inner {
             let body = encode(&LeaderAnnouncements { led: led.collect() });
             for broker in &to {
                 // An unresponsive broker receives all announcements again when it recovers.
-                self.peers().notify(*broker, ANNOUNCE_LEADERS, body.clone());
+                self.context
+                    .peers()
+                    .notify(*broker, ANNOUNCE_LEADERS, body.clone());
             }
         }
     }
 
-    pub(super) fn members_up(&self, handle: &millrace_replica::PartitionHandle) -> Arc<[BrokerId]> {
+    pub(crate) fn members_up(&self, handle: &millrace_replica::PartitionHandle) -> Arc<[BrokerId]> {
         let members = handle.members();
         if members.is_empty() {
             // A single-replica partition.
-            return [self.me].into();
+            return [self.context.me].into();
         }
         let alive = members.iter().map(|(_, broker)| *broker);
-        let alive = alive.filter(|broker| self.is_up(*broker));
+        let alive = alive.filter(|broker| self.context.is_up(*broker));
         alive.collect()
     }
 }

@@ -14,8 +14,9 @@
 //! contacts brokers whose metadata is no newer than its own. Only the first entry of `log.dirs`,
 //! which holds the metadata, is checked.
 
-use super::dispatcher::{BrokerInfo, STALE_DISK, encode};
-use super::{Inner, lock};
+use super::Quorum;
+use crate::connections::dispatcher::{BrokerInfo, STALE_DISK, encode};
+use crate::context::lock;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataCommand, ObservedProgress};
 use millrace_raft::RaftStatus;
@@ -25,7 +26,8 @@ use std::time::{Duration, Instant};
 /// How often the replicas' log positions are recorded.
 const RECORD_INTERVAL: Duration = Duration::from_secs(60);
 
-const STALE_DISK_ADVICE: &str = "its log directories are an old copy that lacks data the broker has since acknowledged: reformat all of them and start the broker as a new member";
+const STALE_DISK_ADVICE: &str = "its log directories are an old copy that lacks data the broker \
+     has since acknowledged: reformat all of them and start the broker as a new member";
 
 /// Returns true if an incarnation that started at `last_index` has a stale disk, given the
 /// replica's recorded position.
@@ -34,9 +36,9 @@ fn is_stale(recorded: Option<&ObservedProgress>, incarnation: u64, last_index: u
         .is_some_and(|recorded| recorded.incarnation != incarnation && last_index < recorded.index)
 }
 
-impl Inner {
+impl Quorum {
     /// Returns the reason for rejecting `broker` if its disk is stale.
-    pub(super) fn check_stale_disk(
+    pub(crate) fn check_stale_disk(
         &self,
         broker: BrokerId,
         info: &BrokerInfo,
@@ -47,7 +49,7 @@ impl Inner {
             return Ok(());
         };
         let replica = info.metadata_replica;
-        let Some(metadata) = self.metadata.get() else {
+        let Some(metadata) = self.context.metadata.get() else {
             return Ok(());
         };
         let image = metadata.image();
@@ -58,16 +60,18 @@ impl Inner {
         let recorded_index = recorded.map_or(0, |recorded| recorded.index);
         // The notification is delivered over this broker's outbound connection, which it keeps
         // redialing.
-        self.peers()
+        self.context
+            .peers()
             .notify(broker, STALE_DISK, encode(&(replica, recorded_index)));
         Err(format!(
-            "the metadata log of broker {broker} ends at entry {last_index}, but it previously had entry {recorded_index} on disk: {STALE_DISK_ADVICE}"
+            "the metadata log of broker {broker} ends at entry {last_index}, but it previously had \
+             entry {recorded_index} on disk: {STALE_DISK_ADVICE}"
         ))
     }
 
     /// Handles another broker's report that this broker started with a shorter metadata log than it
     /// once had.
-    pub(super) fn on_stale_disk_notice(
+    pub(crate) fn on_stale_disk_notice(
         &self,
         from: BrokerId,
         replica: PeerId,
@@ -77,10 +81,13 @@ impl Inner {
         // The reporter may be comparing against progress made by this incarnation before learning
         // of the incarnation itself.
         let current_index = self
+            .context
             .metadata
             .get()
             .map_or(0, |metadata| metadata.image().version);
-        if replica != self.metadata_replica || startup_index.max(current_index) >= recorded_index {
+        if replica != self.context.metadata_replica
+            || startup_index.max(current_index) >= recorded_index
+        {
             return;
         }
         tracing::error!(
@@ -89,13 +96,13 @@ impl Inner {
             recorded_index,
             "stopping this broker: {STALE_DISK_ADVICE}"
         );
-        match self.engine() {
+        match self.context.engine() {
             Some(engine) => engine.fence_metadata(STALE_DISK_ADVICE),
-            None => self.stop.cancel(),
+            None => self.context.stop.cancel(),
         }
     }
 
-    pub(super) fn record_incarnation(&self, info: &BrokerInfo) {
+    pub(crate) fn record_incarnation(&self, info: &BrokerInfo) {
         if let Some(incarnation) = info.incarnation {
             let mut incarnations = lock(&self.incarnations);
             incarnations.insert(info.metadata_replica, incarnation);
@@ -104,7 +111,7 @@ impl Inner {
 
     /// On the active controller, records each replica's log position in the metadata. Does so
     /// periodically, and when a down replica has more than was last recorded.
-    pub(super) async fn record_log_positions(
+    pub(crate) async fn record_log_positions(
         &self,
         status: &RaftStatus,
         last_recorded: &mut Instant,
@@ -133,7 +140,7 @@ impl Inner {
             });
             positions.collect()
         };
-        let Some(metadata) = self.metadata.get() else {
+        let Some(metadata) = self.context.metadata.get() else {
             return;
         };
         // Compare positions instead of checking for a new outage, because the broker may have
@@ -153,7 +160,7 @@ impl Inner {
             return;
         }
         *last_recorded = Instant::now();
-        let by = self.me;
+        let by = self.context.me;
         if let Err(error) = metadata
             .submit_local(MetadataCommand::RecordProgress {
                 controller: by,

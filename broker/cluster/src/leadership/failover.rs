@@ -2,15 +2,14 @@
 //! new leader immediately instead of waiting for the election timeout. A broker that shuts down
 //! transfers its leaderships first.
 
+use super::Leadership;
 use super::election_slots::is_own_slot;
-use super::{Cluster, Inner};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, GROUP};
 use millrace_partition::Role;
 use millrace_raft as raft;
 use millrace_replica::{Engine, PartitionHandle};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The length of one election slot.
@@ -35,7 +34,7 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// The brokers that are eligible to receive a leadership.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TransferTargets {
+pub(crate) enum TransferTargets {
     All,
     /// Brokers whose disks are not stalled or full right now.
     NotStuck,
@@ -43,49 +42,42 @@ pub(super) enum TransferTargets {
     Healthy,
 }
 
-impl Cluster {
+impl Leadership {
     /// Runs elections for newly created groups, favoring the preferred replica, until each has a
     /// leader. Failover does not cover them, because they have no leader to lose.
-    pub fn elect_initial_leaders(&self, new: Vec<PartitionHandle>) {
+    pub fn elect_initial_leaders(self: &Arc<Self>, new: Vec<PartitionHandle>) {
         if !new.is_empty() {
-            self.inner.tasks.spawn(run_elections(
-                self.inner.clone(),
-                new,
-                PREFERRED_LEADER_SLOTS,
-            ));
+            self.context
+                .tasks
+                .spawn(run_elections(self.clone(), new, PREFERRED_LEADER_SLOTS));
         }
     }
 
     /// Performs a controlled shutdown. Transfers every leadership that has an eligible target,
     /// waits to be demoted in two-replica groups, and gives clients time to learn about the new
     /// leaders from this broker.
-    pub async fn controlled_shutdown(&self) {
-        let (Some(engine), Some(metadata)) = (self.inner.engine(), self.inner.metadata.get())
+    pub(crate) async fn controlled_shutdown(&self) {
+        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return;
         };
-        self.inner.is_serving.store(false, Ordering::Relaxed);
-        self.inner.health.mark_leaving();
+        self.health.mark_leaving();
         let deadline = Instant::now() + LEADER_TRANSFER_TIMEOUT;
         for poll in 0_usize.. {
             // Give each target some time to catch up before trying the next.
             let attempt = poll.is_multiple_of(POLLS_PER_ATTEMPT);
             let attempt = attempt.then_some(poll / POLLS_PER_ATTEMPT);
-            let led = self.inner.transfer_partition_leaderships(
+            let led = self.transfer_partition_leaderships(
                 &engine,
                 attempt,
                 |_| true,
                 TransferTargets::All,
             );
-            let transfer = self.inner.transfer_metadata_leadership(
-                &engine,
-                metadata,
-                attempt,
-                TransferTargets::All,
-            );
+            let transfer =
+                self.transfer_metadata_leadership(&engine, metadata, attempt, TransferTargets::All);
             let transfer = tokio::time::timeout_at(deadline.into(), transfer);
             let leads_metadata = transfer.await.unwrap_or(true);
-            let needed = self.inner.needed_votes(&engine);
+            let needed = self.needed_votes(&engine);
             if led == 0 && !leads_metadata && needed == 0 {
                 if poll > 0 {
                     tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
@@ -97,45 +89,46 @@ impl Cluster {
                     partitions = led,
                     metadata = leads_metadata,
                     votes = needed,
-                    "controlled shutdown timed out; this broker still has leaderships or is needed for a majority"
+                    "controlled shutdown timed out; this broker still has leaderships or is needed \
+                     for a majority"
                 );
                 return;
             }
             tokio::time::sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
         }
     }
-}
 
-impl Inner {
     /// Returns the number of two-replica partitions in which the other replica still needs this
     /// broker's vote.
     fn needed_votes(&self, engine: &Engine) -> usize {
         let partitions = engine.partitions().into_iter();
         let is_needed = |handle: &PartitionHandle| {
             let members = handle.members();
-            let mut others = members.iter().filter(|(_, broker)| *broker != self.me);
+            let mut others = members
+                .iter()
+                .filter(|(_, broker)| *broker != self.context.me);
             let Some((_, other)) = others.next().filter(|_| members.len() == 2) else {
                 return false;
             };
-            let is_alive =
-                self.up().contains_key(other) && !self.health.is_leaving(*other, self.me);
+            let is_alive = self.context.up().contains_key(other)
+                && !self.health.is_leaving(*other, self.context.me);
             // The other replica may be the leader without having announced it yet.
             let leader = self.leaders.get(handle.group());
             let leader = leader.filter(|leader| leader.broker == *other);
             is_alive
                 && handle.positions().role != Role::Leader
-                && leader.is_none_or(|leader| leader.in_sync.contains(&self.me))
+                && leader.is_none_or(|leader| leader.in_sync.contains(&self.context.me))
         };
         partitions.filter(is_needed).count()
     }
 
     /// Handles a broker going down: its followers here drop it as their leader and start elections.
-    pub(super) fn on_broker_down(self: &Arc<Self>, broker: BrokerId) {
-        let Some(engine) = self.engine() else {
+    pub(crate) fn on_broker_down(self: &Arc<Self>, broker: BrokerId) {
+        let Some(engine) = self.context.engine() else {
             return;
         };
-        self.wake_groups_shared_with(broker);
-        let followers = self.followers_of(broker);
+        self.context.wake_groups_shared_with(broker);
+        let followers = self.context.followers_of(broker);
         for (handle, leader) in &followers {
             engine.leader_lost(handle.group(), *leader);
         }
@@ -147,9 +140,11 @@ impl Inner {
                 partitions = handles.len(),
                 "leader's broker is down; starting elections"
             );
-            self.tasks.spawn(run_elections(self.clone(), handles, 0));
+            self.context
+                .tasks
+                .spawn(run_elections(self.clone(), handles, 0));
         }
-        let members = self.metadata_members();
+        let members = self.context.metadata_members();
         let lost: Vec<PeerId> = members
             .iter()
             .filter_map(|(peer, broker_id)| (*broker_id == broker).then_some(*peer))
@@ -157,15 +152,9 @@ impl Inner {
         for peer in lost {
             engine.leader_lost(GROUP, peer);
         }
-        self.tasks.spawn(run_metadata_election(self.clone()));
-    }
-
-    /// Wakes the quiesced groups that have a replica on `broker`, after its state has changed.
-    pub(super) fn wake_groups_shared_with(&self, broker: BrokerId) {
-        self.connectivity_changes.fetch_add(1, Ordering::Relaxed);
-        if let Some(engine) = self.engine() {
-            engine.wake(&self.partitions_shared_with(broker));
-        }
+        self.context
+            .tasks
+            .spawn(run_metadata_election(self.clone()));
     }
 
     fn has_live_leader(&self, handle: &PartitionHandle) -> bool {
@@ -174,7 +163,7 @@ impl Inner {
             Role::Leaderless => false,
             Role::Follower { leader } => {
                 let broker = handle.broker_of(leader);
-                broker.is_some_and(|broker| self.up().contains_key(&broker))
+                broker.is_some_and(|broker| self.context.up().contains_key(&broker))
             }
         }
     }
@@ -182,7 +171,7 @@ impl Inner {
     /// Returns the number of partitions matching `filter` that are led here and have an eligible
     /// target. If `attempt` is set, also starts a transfer to the target at that position, with
     /// slow brokers ordered last.
-    pub(super) fn transfer_partition_leaderships(
+    pub(crate) fn transfer_partition_leaderships(
         &self,
         engine: &Engine,
         attempt: Option<usize>,
@@ -201,7 +190,9 @@ impl Inner {
             let members = handle.members();
             let candidates = members.iter().filter(|(_, broker)| {
                 let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
-                is_in_sync && self.is_eligible(*broker, targets) && self.up().contains_key(broker)
+                is_in_sync
+                    && self.is_eligible(*broker, targets)
+                    && self.context.up().contains_key(broker)
             });
             let mut candidates: Vec<(PeerId, BrokerId)> = candidates.copied().collect();
             candidates.sort_by_key(|(_, broker)| self.health.is_slow(*broker));
@@ -227,7 +218,7 @@ impl Inner {
 
     /// Like `transfer_partition_leaderships`, for the metadata group. Returns true if it is led
     /// here and has an eligible target.
-    pub(super) async fn transfer_metadata_leadership(
+    pub(crate) async fn transfer_metadata_leadership(
         &self,
         engine: &Engine,
         metadata: &metadata::MetadataHandle,
@@ -239,16 +230,16 @@ impl Inner {
             _ => return false,
         };
         let candidates = status.progress.iter().filter(|progress| {
-            let broker = self.broker_of(progress.peer);
+            let broker = self.context.broker_of(progress.peer);
             let is_eligible = broker.is_none_or(|broker| self.is_eligible(broker, targets));
             is_eligible
                 && progress.is_voter
                 && progress.peer != status.peer
-                && self.is_connected(progress.peer)
+                && self.context.is_connected(progress.peer)
         });
         let mut candidates: Vec<_> = candidates.collect();
         candidates.sort_by_key(|progress| {
-            let broker = self.broker_of(progress.peer);
+            let broker = self.context.broker_of(progress.peer);
             let is_slow = broker.is_some_and(|broker| self.health.is_slow(broker));
             (is_slow, std::cmp::Reverse(progress.matched))
         });
@@ -263,23 +254,23 @@ impl Inner {
 }
 
 async fn run_elections(
-    inner: Arc<Inner>,
+    this: Arc<Leadership>,
     mut handles: Vec<PartitionHandle>,
     reserved_slots: usize,
 ) {
-    let Some(engine) = inner.engine() else {
+    let Some(engine) = this.context.engine() else {
         return;
     };
     for slot in 0..MAX_ELECTION_SLOTS {
-        handles.retain(|handle| !inner.has_live_leader(handle));
-        if handles.is_empty() || inner.stop.is_cancelled() {
+        handles.retain(|handle| !this.has_live_leader(handle));
+        if handles.is_empty() || this.context.stop.is_cancelled() {
             return;
         }
         for handle in &handles {
             let members = handle.members();
             let alive: Vec<PeerId> = members
                 .iter()
-                .filter(|(_, broker)| inner.is_up(*broker))
+                .filter(|(_, broker)| this.context.is_up(*broker))
                 .map(|(peer, _)| *peer)
                 .collect();
             if is_own_slot(slot, reserved_slots, &alive, handle.peer()) {
@@ -290,23 +281,25 @@ async fn run_elections(
     }
 }
 
-async fn run_metadata_election(inner: Arc<Inner>) {
-    let (Some(engine), Some(metadata)) = (inner.engine(), inner.metadata.get()) else {
+async fn run_metadata_election(this: Arc<Leadership>) {
+    let (Some(engine), Some(metadata)) = (this.context.engine(), this.context.metadata.get())
+    else {
         return;
     };
     for slot in 0..MAX_ELECTION_SLOTS {
         let Some(status) = metadata.status().await else {
             return;
         };
-        if inner.stop.is_cancelled() {
+        if this.context.stop.is_cancelled() {
             return;
         }
-        let has_live_leader = status.leader == status.peer || inner.is_connected(status.leader);
+        let has_live_leader =
+            status.leader == status.peer || this.context.is_connected(status.leader);
         if has_live_leader || !status.membership.voters.contains(&status.peer) {
             return;
         }
         let voters = status.membership.voters.iter().copied();
-        let alive = voters.filter(|peer| *peer == status.peer || inner.is_connected(*peer));
+        let alive = voters.filter(|peer| *peer == status.peer || this.context.is_connected(*peer));
         let mut alive: Vec<PeerId> = alive.collect();
         alive.sort_unstable();
         if is_own_slot(slot, 0, &alive, status.peer) {

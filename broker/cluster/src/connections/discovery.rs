@@ -7,17 +7,23 @@
 //! authenticated like any other.
 
 use super::dispatcher::{BrokerInfo, decode};
-use super::{Cluster, Inner, lock};
+use crate::InitialController;
+use crate::context::{Context, lock};
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::BrokerId;
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// The bounds of the exponential backoff between probes.
 const MIN_PROBE_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_PROBE_BACKOFF: Duration = Duration::from_secs(1);
+const PROBE_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(MIN_PROBE_BACKOFF)
+    .with_max_delay(MAX_PROBE_BACKOFF)
+    .without_max_times();
 
 /// How long a broker that is about to bootstrap a cluster waits for unresponsive addresses.
 const EXISTING_CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,14 +41,15 @@ struct DiscoveredBroker {
     since: Instant,
 }
 
+/// The addresses of discovered brokers.
 #[derive(Debug, Default)]
-pub(super) struct Discovery {
+struct AddressBook {
     brokers: Mutex<BTreeMap<BrokerId, DiscoveredBroker>>,
     /// For each bootstrap address, whether the last probe found a broker.
     reached: Mutex<BTreeMap<String, bool>>,
 }
 
-impl Discovery {
+impl AddressBook {
     fn brokers(&self) -> MutexGuard<'_, BTreeMap<BrokerId, DiscoveredBroker>> {
         lock(&self.brokers)
     }
@@ -75,7 +82,7 @@ impl Discovery {
         brokers.len() < before
     }
 
-    pub(super) fn known(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
+    fn known(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
         let brokers = self.brokers();
         let known = brokers.iter();
         known
@@ -105,15 +112,88 @@ struct ProbeOutcome {
     errors: String,
 }
 
-impl Cluster {
+/// Finds the other brokers and keeps the peer connections dialing all of them.
+pub struct Discovery {
+    context: Arc<Context>,
+    pub(crate) controllers: Vec<InitialController>,
+    /// The addresses in `controller.quorum.bootstrap.servers`.
+    pub(crate) bootstrap: Vec<PeerAddress>,
+    book: AddressBook,
+    /// Serializes updates to the set of brokers to dial.
+    dial_lock: Mutex<()>,
+    /// Whether the local metadata replica is a member of the metadata raft group.
+    has_joined: AtomicBool,
+}
+
+impl Discovery {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        controllers: Vec<InitialController>,
+        bootstrap: Vec<PeerAddress>,
+    ) -> Discovery {
+        Discovery {
+            context,
+            controllers,
+            bootstrap,
+            book: AddressBook::default(),
+            dial_lock: Mutex::default(),
+            has_joined: AtomicBool::new(false),
+        }
+    }
+
+    /// From now on, bootstrap addresses are probed only while no broker is connected.
+    pub(crate) fn mark_joined(&self) {
+        self.has_joined.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the minimum expected cluster size, which is the number of initial controllers.
+    pub fn initial_controller_count(&self) -> usize {
+        self.controllers.len()
+    }
+
+    /// Dials all known brokers.
+    pub(crate) fn dial_known_brokers(&self) {
+        {
+            // Hold the lock so that an older address list cannot overwrite a newer list.
+            let _guard = lock(&self.dial_lock);
+            self.context.peers().set_addresses(self.known_addresses());
+        }
+        self.context.update_metadata_routes();
+    }
+
+    /// Returns the addresses of all other known brokers, most recent source first: discovery, then
+    /// the metadata, then the configuration.
+    pub(crate) fn known_addresses(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
+        let mut others = self.book.known();
+        let mut add = |broker: BrokerId, address: PeerAddress| {
+            let addresses: &mut Vec<PeerAddress> = others.entry(broker).or_default();
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        };
+        if let Some(metadata) = self.context.metadata.get() {
+            for broker in metadata.image().brokers.values() {
+                if let Some(peer) = &broker.peer {
+                    let (host, port) = (peer.host.clone(), peer.port);
+                    add(broker.id, PeerAddress { host, port });
+                }
+            }
+        }
+        for controller in &self.controllers {
+            add(controller.id, controller.address.clone());
+        }
+        others.remove(&self.context.me);
+        others
+    }
+
     /// Spawns one task per bootstrap address, which probes it whenever this broker needs peers.
-    pub(super) fn spawn_discovery(&self) {
-        for server in self.inner.bootstrap.clone() {
-            let inner = self.inner.clone();
-            self.inner.tasks.spawn(async move {
+    pub(crate) fn spawn_discovery(self: &Arc<Self>) {
+        for server in self.bootstrap.clone() {
+            let this = self.clone();
+            self.context.tasks.spawn(async move {
                 tokio::select! {
-                    () = inner.stop.cancelled() => {}
-                    () = probe_loop(&inner, &server) => {}
+                    () = this.context.stop.cancelled() => {}
+                    () = probe_loop(&this, &server) => {}
                 }
             });
         }
@@ -123,36 +203,39 @@ impl Cluster {
     /// responded to the last probe, and their total number. Returns `None` if there are no such
     /// addresses.
     pub fn bootstrap_servers(&self) -> Option<(usize, usize)> {
-        let count = self.inner.bootstrap.len();
-        (count > 0).then(|| (self.inner.discovery.count_reached(), count))
+        let count = self.bootstrap.len();
+        (count > 0).then(|| (self.book.count_reached(), count))
     }
 }
 
-async fn probe_loop(inner: &Arc<Inner>, server: &PeerAddress) {
-    let mut backoff = MIN_PROBE_BACKOFF;
+async fn probe_loop(this: &Arc<Discovery>, server: &PeerAddress) {
+    let mut backoff = PROBE_BACKOFF.build();
     let mut last_errors = String::new();
     loop {
-        let is_needed = !inner.has_joined.load(Ordering::Relaxed) || inner.up().is_empty();
+        let is_needed = !this.has_joined.load(Ordering::Relaxed) || this.context.up().is_empty();
         if !is_needed {
-            backoff = MIN_PROBE_BACKOFF;
+            backoff = PROBE_BACKOFF.build();
             tokio::time::sleep(MAX_PROBE_BACKOFF).await;
             continue;
         }
-        let errors = inner.probe(server).await.errors;
+        let errors = this.probe(server).await.errors;
         if !errors.is_empty() && errors != last_errors {
-            tracing::warn!(%server, reason = errors, "no broker found at an address in controller.quorum.bootstrap.servers");
+            tracing::warn!(
+                %server,
+                reason = errors,
+                "no broker found at an address in controller.quorum.bootstrap.servers"
+            );
         }
         last_errors = errors;
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_PROBE_BACKOFF);
+        tokio::time::sleep(backoff.next().unwrap_or(MAX_PROBE_BACKOFF)).await;
     }
 }
 
-impl Inner {
+impl Discovery {
     async fn probe(&self, server: &PeerAddress) -> ProbeOutcome {
-        let probes = self.peers().probe(server).await;
+        let probes = self.context.peers().probe(server).await;
         let is_reachable = probes.iter().any(|probe| probe.outcome.is_ok());
-        self.discovery.record_probe(server, is_reachable);
+        self.book.record_probe(server, is_reachable);
         let mut errors = Vec::new();
         let mut knows_a_cluster = false;
         for ProbeResult {
@@ -170,8 +253,12 @@ impl Inner {
                 }) => {
                     let info = decode::<BrokerInfo>(broker, &info);
                     knows_a_cluster |= info.is_some_and(|info| info.knows_a_cluster);
-                    if self.discovery.record(broker, at) {
-                        tracing::info!(%server, broker, "discovered a broker through controller.quorum.bootstrap.servers");
+                    if self.book.record(broker, at) {
+                        tracing::info!(
+                            %server,
+                            broker,
+                            "discovered a broker through controller.quorum.bootstrap.servers"
+                        );
                         self.dial_known_brokers();
                     }
                 }
@@ -187,7 +274,7 @@ impl Inner {
     /// Returns true if a broker at a bootstrap address, or a connected broker, already belongs to a
     /// cluster. Unresponsive addresses are retried for a while, because a pod's network takes a
     /// moment to come up.
-    pub(super) async fn cluster_exists(&self) -> bool {
+    pub(crate) async fn cluster_exists(&self) -> bool {
         let started_at = Instant::now();
         loop {
             let mut all_responded = true;
@@ -198,12 +285,12 @@ impl Inner {
                 }
                 all_responded &= outcome.errors.is_empty();
             }
-            if self.up().values().any(|info| info.knows_a_cluster) {
+            if self.context.up().values().any(|info| info.knows_a_cluster) {
                 return true;
             }
             if all_responded
                 || started_at.elapsed() >= EXISTING_CLUSTER_TIMEOUT
-                || self.stop.is_cancelled()
+                || self.context.stop.is_cancelled()
             {
                 return false;
             }
@@ -212,10 +299,10 @@ impl Inner {
     }
 
     /// Records broker addresses reported by those brokers or by their peers.
-    pub(super) fn record_addresses(&self, others: BTreeMap<BrokerId, Vec<PeerAddress>>) {
+    pub(crate) fn record_addresses(&self, others: BTreeMap<BrokerId, Vec<PeerAddress>>) {
         let mut is_new = false;
         for (broker, addresses) in others {
-            is_new |= broker != self.me && self.discovery.record(broker, addresses);
+            is_new |= broker != self.context.me && self.book.record(broker, addresses);
         }
         if is_new {
             self.dial_known_brokers();
@@ -223,16 +310,13 @@ impl Inner {
     }
 
     /// Stops dialing brokers that are down and not registered in the metadata.
-    pub(super) fn expire_unregistered_brokers(&self) {
-        let Some(metadata) = self.metadata.get() else {
+    pub(crate) fn expire_unregistered_brokers(&self) {
+        let Some(metadata) = self.context.metadata.get() else {
             return;
         };
         let image = metadata.image();
-        let is_unregistered = |id| !image.brokers.contains_key(&id) && !self.is_up(id);
-        if self
-            .discovery
-            .expire(is_unregistered, UNREGISTERED_BROKER_TTL)
-        {
+        let is_unregistered = |id| !image.brokers.contains_key(&id) && !self.context.is_up(id);
+        if self.book.expire(is_unregistered, UNREGISTERED_BROKER_TTL) {
             self.dial_known_brokers();
         }
     }
@@ -249,21 +333,21 @@ mod tests {
 
     #[test]
     fn newest_address_replaces_older_addresses() {
-        let discovery = Discovery::default();
-        assert!(discovery.record(3, at(1)));
-        assert!(!discovery.record(3, at(1)));
-        assert!(discovery.record(3, at(2)));
-        assert!(!discovery.record(4, Vec::new()));
-        assert_eq!(discovery.known(), [(3, at(2))].into());
+        let book = AddressBook::default();
+        assert!(book.record(3, at(1)));
+        assert!(!book.record(3, at(1)));
+        assert!(book.record(3, at(2)));
+        assert!(!book.record(4, Vec::new()));
+        assert_eq!(book.known(), [(3, at(2))].into());
     }
 
     #[test]
     fn unregistered_brokers_expire() {
-        let discovery = Discovery::default();
-        discovery.record(3, at(1));
-        discovery.record(4, at(1));
-        assert!(!discovery.expire(|_| true, UNREGISTERED_BROKER_TTL));
-        assert!(discovery.expire(|id| id == 4, Duration::ZERO));
-        assert_eq!(discovery.known(), [(3, at(1))].into());
+        let book = AddressBook::default();
+        book.record(3, at(1));
+        book.record(4, at(1));
+        assert!(!book.expire(|_| true, UNREGISTERED_BROKER_TTL));
+        assert!(book.expire(|id| id == 4, Duration::ZERO));
+        assert_eq!(book.known(), [(3, at(1))].into());
     }
 }

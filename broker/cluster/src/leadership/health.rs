@@ -2,14 +2,15 @@
 //! alive. Its leaderships are transferred to other brokers and do not return until it has been
 //! healthy for a while.
 
-use super::dispatcher::{decode, encode};
+use super::Leadership;
 use super::failover::TransferTargets;
-use super::{Cluster, Inner};
+use crate::connections::dispatcher::{decode, encode};
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use std::time::{Duration, Instant};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A disk is stalled when a write has been in progress for this long.
-pub(super) const STALL_THRESHOLD: Duration = Duration::from_secs(1);
+pub(crate) const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// After this long, a stalled disk is considered hung. Before that, other disks may be just as
 /// slow, and a transfer costs more syncs than waiting, so leadership only moves to brokers that
@@ -46,7 +47,7 @@ struct HealthReport {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct DiskHealth {
+pub(crate) struct DiskHealth {
     /// Set while a local disk is stalled or full, and for the recovery period afterwards.
     slow_until: Mutex<Option<Instant>>,
     is_stuck: AtomicBool,
@@ -69,11 +70,11 @@ impl DiskHealth {
 
     /// Marks this broker as shutting down. Other brokers then prefer different transfer targets, so
     /// brokers that stop together do not pass leaderships to each other.
-    pub(super) fn mark_leaving(&self) {
+    pub(crate) fn mark_leaving(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn keepalive_payload(&self) -> Bytes {
+    pub(crate) fn keepalive_payload(&self) -> Bytes {
         let is_leaving = self.is_leaving.load(Ordering::Relaxed);
         let is_slow = self.slow_until().is_some() || is_leaving;
         match is_slow {
@@ -88,7 +89,7 @@ impl DiskHealth {
 
     /// Processes a keepalive from another broker. Returns true the first time it reports that it is
     /// shutting down.
-    pub(super) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
+    pub(crate) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
         let report = match body {
             [] => Some(HealthReport::default()),
             body => decode::<HealthReport>(from, body),
@@ -103,24 +104,24 @@ impl DiskHealth {
         report.is_leaving && !before.is_some_and(|before| before.is_leaving)
     }
 
-    pub(super) fn on_broker_down(&self, broker: BrokerId) {
+    pub(crate) fn on_broker_down(&self, broker: BrokerId) {
         self.slow().remove(&broker);
     }
 
     /// Returns true if other brokers should be preferred over `broker` as leaders.
-    pub(super) fn is_slow(&self, broker: BrokerId) -> bool {
+    pub(crate) fn is_slow(&self, broker: BrokerId) -> bool {
         self.slow().contains_key(&broker)
     }
 
     /// Returns true if `broker` has a disk that is stalled or full right now.
-    pub(super) fn is_stuck(&self, broker: BrokerId) -> bool {
+    pub(crate) fn is_stuck(&self, broker: BrokerId) -> bool {
         self.slow()
             .get(&broker)
             .is_some_and(|report| report.is_stuck)
     }
 
     /// Returns true if `broker`, which may be this broker (`me`), is shutting down.
-    pub(super) fn is_leaving(&self, broker: BrokerId, me: BrokerId) -> bool {
+    pub(crate) fn is_leaving(&self, broker: BrokerId, me: BrokerId) -> bool {
         match broker == me {
             true => self.is_leaving.load(Ordering::Relaxed),
             false => self
@@ -145,27 +146,26 @@ impl DiskHealth {
     }
 }
 
-impl Cluster {
-    pub(super) fn spawn_disk_monitor(&self) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
+impl Leadership {
+    pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
             let mut checks = 0;
             loop {
                 tokio::select! {
-                    () = inner.stop.cancelled() => return,
+                    () = this.context.stop.cancelled() => return,
                     () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 }
-                inner.check_disks(&mut checks).await;
+                this.check_disks(&mut checks).await;
             }
         });
     }
-}
 
-impl Inner {
     /// Checks the disks and transfers leaderships away from unhealthy disks. `checks` counts the
     /// checks since a disk became unhealthy.
     async fn check_disks(&self, checks: &mut usize) {
-        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
+        else {
             return;
         };
         let write_duration = engine.current_write_duration();

@@ -1,4 +1,4 @@
-//! Bootstraps the metadata quorum, admits brokers to it, and maintains its set of voters.
+//! Bootstraps the metadata quorum and admits brokers to it.
 //!
 //! A single broker chooses the initial voters: the initial controller with the lowest id, as named
 //! in the configuration or by `format`. It queries all the others, and proceeds only if none of
@@ -10,13 +10,15 @@
 //! vote until it has caught up. Brokers that start together, in any order, form at most one
 //! cluster.
 
-use super::dispatcher::{BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode};
-use super::members;
+use super::Quorum;
 use super::voters::{self, BootstrapDecision, ControllerState};
-use super::{Cluster, Inner};
+use crate::connections::dispatcher::{
+    BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
+};
+use crate::isr::members;
 use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{self as metadata, BrokerId};
-use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole, Reply};
+use millrace_raft::{MembershipChangeError, RaftError, RaftRole, Reply};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::PeerAddress;
 use raft::eraftpb::{ConfChangeSingle, ConfState};
@@ -36,13 +38,8 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a waiting broker logs that it is still waiting.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often the active controller checks the set of voters.
-const VOTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long a voter may be down before another broker replaces it.
-const VOTER_REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
-
-const FENCED_REASON: &str = "its metadata replica was abandoned by `millrace recover`, and the cluster continued without its data";
+const FENCED_REASON: &str = "its metadata replica was abandoned by `millrace recover`, and the \
+     cluster continued without its data";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -54,7 +51,7 @@ pub enum Error {
 
 /// A broker's response to a `BOOTSTRAP_STATUS` request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct BootstrapStatus {
+pub(crate) struct BootstrapStatus {
     metadata_replica: PeerId,
     /// True if the broker knows of no cluster. `None` if it cannot tell yet.
     is_empty: Option<bool>,
@@ -74,27 +71,27 @@ impl BootstrapStatus {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum JoinResponse {
+pub(crate) enum JoinResponse {
     Member,
     /// This broker is not the active controller.
     NotLeader,
     Failed(String),
 }
 
-impl Cluster {
-    pub(super) async fn bootstrap_or_join(
+impl Quorum {
+    pub(crate) async fn bootstrap_or_join(
         &self,
         engine: &Arc<Engine>,
         metadata: &metadata::MetadataHandle,
     ) -> Result<(), Error> {
         if !engine.has_metadata() {
             let first = self
-                .inner
+                .discovery
                 .controllers
                 .iter()
                 .map(|controller| controller.id)
                 .min();
-            let voters = match first == Some(self.inner.me) {
+            let voters = match first == Some(self.context.me) {
                 true => self.initial_voters().await?,
                 false => Vec::new(),
             };
@@ -116,8 +113,8 @@ impl Cluster {
         let mut last_logged = Instant::now();
         loop {
             let mut states = BTreeMap::new();
-            for controller in &self.inner.controllers {
-                if controller.id != self.inner.me {
+            for controller in &self.discovery.controllers {
+                if controller.id != self.context.me {
                     let status = self.request_bootstrap_status(controller.id).await;
                     states.insert(
                         controller.id,
@@ -125,12 +122,12 @@ impl Cluster {
                     );
                 }
             }
-            let missing = match voters::decide_bootstrap(self.inner.metadata_replica, &states) {
+            let missing = match voters::decide_bootstrap(self.context.metadata_replica, &states) {
                 BootstrapDecision::Wait(missing) => missing,
                 BootstrapDecision::Join => return Ok(Vec::new()),
                 // A reformatted first controller must not bootstrap a second cluster next to the
                 // existing cluster.
-                BootstrapDecision::Bootstrap(_) if self.inner.cluster_exists().await => {
+                BootstrapDecision::Bootstrap(_) if self.discovery.cluster_exists().await => {
                     return Ok(Vec::new());
                 }
                 BootstrapDecision::Bootstrap(voters) => return Ok(voters),
@@ -148,6 +145,7 @@ impl Cluster {
 
     async fn request_bootstrap_status(&self, broker: BrokerId) -> Option<BootstrapStatus> {
         let response = self
+            .context
             .peers()
             .request(broker, BOOTSTRAP_STATUS, encode(&()), REQUEST_TIMEOUT)
             .await;
@@ -155,7 +153,7 @@ impl Cluster {
     }
 
     /// Returns the last log index of the local metadata replica.
-    pub(super) async fn metadata_last_index(
+    pub(crate) async fn metadata_last_index(
         &self,
         metadata: &metadata::MetadataHandle,
     ) -> Result<u64, Error> {
@@ -185,14 +183,18 @@ impl Cluster {
             }
             if last_discovery
                 .is_none_or(|last_discovery| last_discovery.elapsed() >= DISCOVERY_INTERVAL)
-                && self.up().len() > 1
+                && !self.context.up().is_empty()
             {
                 last_discovery = Some(Instant::now());
                 self.discover_from_peers().await;
             }
             if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
                 last_logged = Instant::now();
-                tracing::warn!(up = ?self.up(), bootstrap = ?self.inner.bootstrap, "waiting for the metadata quorum to elect a leader and admit this broker");
+                tracing::warn!(
+                    up = ?self.context.peers().live_brokers(),
+                    bootstrap = ?self.discovery.bootstrap,
+                    "waiting for the metadata quorum to elect a leader and admit this broker"
+                );
             }
             self.backoff().await?;
         }
@@ -201,9 +203,10 @@ impl Cluster {
     /// Sends a join request to each connected broker. `last_rejection` keeps a repeated rejection
     /// from being logged more than once.
     async fn request_join(&self, last_rejection: &mut Option<String>) {
-        for broker in self.peers().live_brokers() {
-            let body = encode(&self.inner.metadata_replica);
+        for broker in self.context.peers().live_brokers() {
+            let body = encode(&self.context.metadata_replica);
             let response = self
+                .context
                 .peers()
                 .request(broker, JOIN_QUORUM, body, REQUEST_TIMEOUT)
                 .await;
@@ -223,42 +226,22 @@ impl Cluster {
     /// Learns broker addresses from connected peers, because the active controller may not be known
     /// to this broker yet.
     async fn discover_from_peers(&self) {
-        for broker in self.peers().live_brokers() {
+        for broker in self.context.peers().live_brokers() {
             if let Some(status) = self.request_bootstrap_status(broker).await {
-                self.inner.record_addresses(status.others);
+                self.discovery.record_addresses(status.others);
             }
         }
     }
 
     async fn backoff(&self) -> Result<(), Error> {
         tokio::select! {
-            () = self.inner.stop.cancelled() => Err(Error::Stopped),
+            () = self.context.stop.cancelled() => Err(Error::Stopped),
             () = tokio::time::sleep(RETRY_BACKOFF) => Ok(()),
         }
     }
 
-    /// Spawns the task that maintains the set of voters while this broker is the active controller.
-    pub(super) fn spawn_quorum_maintenance(&self) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
-            let mut down_since: BTreeMap<PeerId, Instant> = BTreeMap::new();
-            let mut last_recorded = Instant::now();
-            loop {
-                tokio::select! {
-                    () = inner.stop.cancelled() => return,
-                    () = tokio::time::sleep(VOTER_CHECK_INTERVAL) => {}
-                }
-                inner
-                    .maintain_quorum(&mut down_since, &mut last_recorded)
-                    .await;
-            }
-        });
-    }
-}
-
-impl Inner {
-    pub(super) async fn bootstrap_status(&self) -> BootstrapStatus {
-        let is_empty = match (self.engine(), self.metadata.get()) {
+    pub(crate) async fn bootstrap_status(&self) -> BootstrapStatus {
+        let is_empty = match (self.context.engine(), self.context.metadata.get()) {
             (Some(engine), Some(_)) if !engine.has_metadata() => Some(true),
             (Some(_), Some(metadata)) => metadata
                 .status()
@@ -267,16 +250,16 @@ impl Inner {
             _ => None,
         };
         BootstrapStatus {
-            metadata_replica: self.metadata_replica,
+            metadata_replica: self.context.metadata_replica,
             is_empty,
-            others: self.known_addresses(),
+            others: self.discovery.known_addresses(),
         }
     }
 
     /// Adds a broker's metadata replica as a learner, and removes the broker's previous replica, if
     /// any.
-    pub(super) async fn handle_join(&self, broker: BrokerId, replica: PeerId) -> JoinResponse {
-        let Some(metadata) = self.metadata.get() else {
+    pub(crate) async fn handle_join(&self, broker: BrokerId, replica: PeerId) -> JoinResponse {
+        let Some(metadata) = self.context.metadata.get() else {
             return JoinResponse::NotLeader;
         };
         let status = match metadata.status().await {
@@ -314,42 +297,45 @@ impl Inner {
     /// Tells `broker` to stop if its replica was fenced by a recovery. Fenced brokers that return
     /// together could otherwise form their own cluster. The notice is sent on connect and repeated
     /// until the broker disconnects.
-    pub(super) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
-        let Some(metadata) = self.metadata.get() else {
+    pub(crate) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
+        let Some(metadata) = self.context.metadata.get() else {
             return;
         };
         if metadata.image().fenced_replicas.contains(&replica) {
             tracing::error!(
                 broker,
                 replica,
-                "a broker that was abandoned by a recovery has returned with its old data; telling it to stop"
+                "a broker that was abandoned by a recovery has returned with its old data; telling \
+                 it to stop"
             );
-            self.peers()
+            self.context
+                .peers()
                 .notify(broker, REPLICA_FENCED, encode(&replica));
         }
     }
 
     /// Handles another broker's notice that this broker's metadata replica was fenced.
-    pub(super) fn on_fenced_notice(&self, from: BrokerId, replica: PeerId) {
-        if replica != self.metadata_replica {
+    pub(crate) fn on_fenced_notice(&self, from: BrokerId, replica: PeerId) {
+        if replica != self.context.metadata_replica {
             return;
         }
         tracing::error!(
             from,
             replica,
-            "this broker was fenced while it was down: {FENCED_REASON}; reformat its log directories and start it as a new member"
+            "this broker was fenced while it was down: {FENCED_REASON}; reformat its log \
+             directories and start it as a new member"
         );
-        match self.engine() {
+        match self.context.engine() {
             Some(engine) => engine.fence_metadata(FENCED_REASON),
-            None => self.stop.cancel(),
+            None => self.context.stop.cancel(),
         }
     }
 
-    pub(super) async fn change_members(
+    pub(crate) async fn change_members(
         &self,
         changes: Vec<ConfChangeSingle>,
     ) -> Result<ConfState, RaftError<MembershipChangeError>> {
-        let engine = self.engine().ok_or(RaftError::Stopped)?;
+        let engine = self.context.engine().ok_or(RaftError::Stopped)?;
         let change = members::change(changes);
         let (sender, receiver) = oneshot::channel();
         let reply = Reply::new(move |result| {
@@ -360,97 +346,5 @@ impl Inner {
         changed
             .unwrap_or(Ok(Err(RaftError::Stopped)))
             .unwrap_or(Err(RaftError::Stopped))
-    }
-
-    /// Runs one round of quorum maintenance. `last_recorded` is when the replicas' log positions
-    /// were last recorded.
-    async fn maintain_quorum(
-        &self,
-        down_since: &mut BTreeMap<PeerId, Instant>,
-        last_recorded: &mut Instant,
-    ) {
-        let Some(metadata) = self.metadata.get() else {
-            return;
-        };
-        self.expire_unregistered_brokers();
-        let up = self.up().clone();
-        for (broker, info) in up {
-            self.notify_if_fenced(broker, info.metadata_replica);
-            // Check again, because the metadata may have advanced since the broker connected.
-            if let Err(reason) = self.check_stale_disk(broker, &info) {
-                tracing::error!(
-                    broker,
-                    reason,
-                    "broker has a stale disk; telling it to stop"
-                );
-            }
-        }
-        let status = match metadata.status().await {
-            Some(status) if status.role == RaftRole::Leader => status,
-            _ => return down_since.clear(),
-        };
-        let now = Instant::now();
-        let is_alive = |progress: &PeerProgress| {
-            progress.peer == status.peer || self.is_connected(progress.peer)
-        };
-        for progress in &status.progress {
-            match is_alive(progress) {
-                true => {
-                    down_since.remove(&progress.peer);
-                }
-                false => {
-                    down_since.entry(progress.peer).or_insert(now);
-                }
-            }
-        }
-        self.record_log_positions(&status, last_recorded, down_since)
-            .await;
-        let is_lost = |peer: &PeerId| {
-            let since = down_since.get(peer);
-            since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
-        };
-        let lost: Vec<PeerId> = status
-            .membership
-            .voters
-            .iter()
-            .copied()
-            .filter(is_lost)
-            .collect();
-        let ready = status.progress.iter().filter(|progress| {
-            !progress.is_voter
-                && is_alive(progress)
-                && self.may_vote(progress.peer)
-                && members::is_caught_up(progress, &status)
-        });
-        let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
-        let changes = voters::plan_voter_changes(&status.membership.voters, &lost, &ready);
-        if changes.is_empty() {
-            return;
-        }
-        tracing::info!(?changes, "changing the metadata quorum's voters");
-        match self.change_members(changes).await {
-            Ok(_) => {}
-            // This broker or the next active controller retries in the next round.
-            Err(
-                error @ (RaftError::Rejected(MembershipChangeError::Pending)
-                | RaftError::NotLeader { .. }
-                | RaftError::Transferring { .. }),
-            ) => tracing::debug!(%error, "metadata voter change postponed"),
-            Err(error) => {
-                tracing::warn!(%error, "cannot change the metadata quorum's voters");
-            }
-        }
-    }
-
-    fn may_vote(&self, replica: PeerId) -> bool {
-        let up = self.up();
-        let mut hosts = up
-            .iter()
-            .filter(|(_, info)| info.metadata_replica == replica);
-        let is_excluded = |broker: &BrokerId| {
-            let metadata = self.metadata.get();
-            metadata.is_some_and(|metadata| metadata.image().excluded_from_voting.contains(broker))
-        };
-        hosts.any(|(broker, info)| info.is_controller && !is_excluded(broker))
     }
 }

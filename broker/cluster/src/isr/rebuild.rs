@@ -7,8 +7,8 @@
 //! its current raft state and never on announcements. All acknowledged data is then on a majority
 //! that excludes the corrupt replica.
 
-use super::dispatcher::{CHECK_REBUILD, decode, encode};
-use super::{Cluster, Inner};
+use super::IsrManager;
+use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::{RaftRole, RaftStatus};
@@ -71,7 +71,14 @@ impl RebuildAttempts {
             error,
             ..
         } = corrupt;
-        tracing::warn!(%group, topic = name, partition, %error, reason, "cannot rebuild a corrupt replica");
+        tracing::warn!(
+            %group,
+            topic = name,
+            partition,
+            %error,
+            reason,
+            "cannot rebuild a corrupt replica"
+        );
     }
 }
 
@@ -102,30 +109,29 @@ fn has_majority_without(status: &RaftStatus, peer: PeerId) -> bool {
     status.role == RaftRole::Leader && is_settled && others > membership.voters.len() / 2
 }
 
-impl Cluster {
-    pub(super) fn spawn_corruption_monitor(&self) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
+impl IsrManager {
+    pub(crate) fn spawn_corruption_monitor(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
             let mut attempts = HashMap::new();
             loop {
                 tokio::select! {
-                    () = inner.stop.cancelled() => return,
+                    () = this.context.stop.cancelled() => return,
                     () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 }
-                inner.rebuild_corrupt_replicas(&mut attempts).await;
+                this.rebuild_corrupt_replicas(&mut attempts).await;
             }
         });
     }
 
     /// Returns the number of corrupt local replicas abandoned for a rebuild since startup.
     pub fn rebuilt_replicas(&self) -> u64 {
-        self.inner.rebuilt_replicas.load(Ordering::Relaxed)
+        self.rebuilt_replicas.load(Ordering::Relaxed)
     }
-}
 
-impl Inner {
     async fn rebuild_corrupt_replicas(&self, attempts: &mut HashMap<GroupId, RebuildAttempts>) {
-        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
+        else {
             return;
         };
         let errors = engine.corrupt_replicas();
@@ -144,7 +150,8 @@ impl Inner {
                     match replica.replicas {
                         1 => "it is the partition's only replica",
                         _ => {
-                            "the previous replacements were also corrupt: check this broker's disk and memory"
+                            "the previous replacements were also corrupt: check this broker's disk \
+                             and memory"
                         }
                     },
                 );
@@ -170,7 +177,13 @@ impl Inner {
                 error,
                 ..
             } = replica;
-            tracing::warn!(%group, topic = name, partition, %error, "replica is corrupt; rebuilding it from the other replicas");
+            tracing::warn!(
+                %group,
+                topic = name,
+                partition,
+                %error,
+                "replica is corrupt; rebuilding it from the other replicas"
+            );
             topics
                 .entry(replica.topic)
                 .or_default()
@@ -180,7 +193,7 @@ impl Inner {
             return;
         }
         let replicas: usize = topics.values().map(Vec::len).sum();
-        let broker = self.me;
+        let broker = self.context.me;
         let command = MetadataCommand::ReplaceReplicas { broker, topics };
         match metadata.submit(command).await {
             Ok(_) => {
@@ -205,8 +218,8 @@ impl Inner {
         for topic in image.topics.values() {
             for (index, partition) in (0..).zip(&topic.partitions) {
                 if let Some(error) = errors.get(&partition.group)
-                    && let Some(peer) = partition.peer_of(self.me)
-                    && partition.created.contains(&self.me)
+                    && let Some(peer) = partition.peer_of(self.context.me)
+                    && partition.created.contains(&self.context.me)
                 {
                     corrupt.push(CorruptReplica {
                         group: partition.group,
@@ -230,8 +243,8 @@ impl Inner {
         let mut requests: BTreeMap<BrokerId, Vec<(GroupId, PeerId)>> = BTreeMap::new();
         for replica in corrupt {
             // If this broker was the leader, no successor is known yet.
-            if let Some(leader) = self.leaders.get(replica.group)
-                && leader.broker != self.me
+            if let Some(leader) = self.leadership.leaders.get(replica.group)
+                && leader.broker != self.context.me
             {
                 let request = requests.entry(leader.broker).or_default();
                 request.push((replica.group, replica.peer));
@@ -240,6 +253,7 @@ impl Inner {
         let mut approved = BTreeSet::new();
         for (leader, request) in requests {
             let result = self
+                .context
                 .peers()
                 .request(leader, CHECK_REBUILD, encode(&request), REQUEST_TIMEOUT)
                 .await;
@@ -254,8 +268,8 @@ impl Inner {
     }
 
     /// Returns the groups that are led by this broker and can do without the given replica.
-    pub(super) async fn approve_rebuilds(&self, replicas: &[(GroupId, PeerId)]) -> Vec<GroupId> {
-        let Some(engine) = self.engine() else {
+    pub(crate) async fn approve_rebuilds(&self, replicas: &[(GroupId, PeerId)]) -> Vec<GroupId> {
+        let Some(engine) = self.context.engine() else {
             return Vec::new();
         };
         let mut statuses = leader_statuses(&engine, replicas);

@@ -7,9 +7,9 @@
 //! **Invariant:** a manually removed voter is not promoted automatically until it is added manually
 //! again. The exclusion is written to the metadata before the voter is demoted.
 
-use super::dispatcher::{CHANGE_VOTERS, decode, encode};
-use super::members::{is_caught_up, single};
-use super::{Cluster, Inner};
+use super::Quorum;
+use crate::connections::dispatcher::{CHANGE_VOTERS, decode, encode};
+use crate::isr::members::{is_caught_up, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, Broker, BrokerId, MetadataCommand};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus};
@@ -59,7 +59,7 @@ pub enum VoterChangeError {
     NotLeader,
 }
 
-impl Cluster {
+impl Quorum {
     /// Adds or removes a voter. Temporary failures are retried for a while, but not past
     /// `deadline`.
     pub async fn change_voters(
@@ -84,29 +84,35 @@ impl Cluster {
 
     async fn try_change_voters(&self, change: VoterChange) -> Result<(), VoterChangeError> {
         let metadata = self
-            .inner
+            .context
             .metadata
             .get()
             .ok_or(VoterChangeError::NotLeader)?;
         let status = metadata.status().await.ok_or(VoterChangeError::NotLeader)?;
         if status.role == RaftRole::Leader {
-            return self.inner.change_voters(change).await;
+            return self.change_voters_as_leader(change).await;
         }
-        let leader = self.inner.broker_of(status.leader);
+        let leader = self.context.broker_of(status.leader);
         let leader = leader.ok_or(VoterChangeError::NotLeader)?;
         let response = self
+            .context
             .peers()
             .request(leader, CHANGE_VOTERS, encode(&change), REQUEST_TIMEOUT)
             .await;
         let response = response.map_err(|_| VoterChangeError::NotLeader)?;
         decode(leader, &response).unwrap_or(Err(VoterChangeError::NotLeader))
     }
-}
 
-impl Inner {
     /// Applies a voter change. Fails unless this broker is the active controller.
-    pub(super) async fn change_voters(&self, change: VoterChange) -> Result<(), VoterChangeError> {
-        let metadata = self.metadata.get().ok_or(VoterChangeError::NotLeader)?;
+    pub(crate) async fn change_voters_as_leader(
+        &self,
+        change: VoterChange,
+    ) -> Result<(), VoterChangeError> {
+        let metadata = self
+            .context
+            .metadata
+            .get()
+            .ok_or(VoterChangeError::NotLeader)?;
         let status = metadata.status().await;
         let status = status.filter(|status| status.role == RaftRole::Leader);
         let status = status.ok_or(VoterChangeError::NotLeader)?;
@@ -162,18 +168,20 @@ impl Inner {
         let Some(registered) = registered.filter(|registered| key(registered) == new) else {
             let directory = millrace_wire::uuid::to_text(directory);
             return retriable(format!(
-                "no broker {broker} with directory {directory} has joined the cluster: start it first"
+                "no broker {broker} with directory {directory} has joined the cluster: start it \
+                 first"
             ));
         };
         let replica = registered.metadata_replica;
-        let is_controller = match self.up().get(&broker) {
+        let is_controller = match self.context.up().get(&broker) {
             Some(info) => info.is_controller,
-            None if broker == self.me => self.is_controller,
+            None if broker == self.context.me => self.context.is_controller,
             None => return retriable(format!("broker {broker} is down")),
         };
         if !is_controller {
             return Err(VoterChangeError::Invalid(format!(
-                "broker {broker} lacks the controller role: set process.roles=broker,controller in its configuration"
+                "broker {broker} lacks the controller role: set process.roles=broker,controller in \
+                 its configuration"
             )));
         }
         let progress = status

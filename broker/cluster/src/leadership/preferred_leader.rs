@@ -1,12 +1,14 @@
 //! Preferred leader election: moves leadership back to a partition's first replica when that
 //! replica is up and in sync.
 
-use super::dispatcher::{TRANSFER_LEADERSHIP, encode};
-use super::{Cluster, Inner, LeaderAndIsr};
+use super::LeaderAndIsr;
+use super::Leadership;
+use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, Partition};
 use millrace_partition::Role;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -28,12 +30,12 @@ pub enum PreferredElectionError {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct TransferRequest {
+pub(crate) struct TransferRequest {
     group: GroupId,
     to: PeerId,
 }
 
-impl Cluster {
+impl Leadership {
     /// Returns the partition's leader, waiting briefly (at most until `deadline`) if none is known.
     pub async fn wait_for_leader(&self, group: GroupId, deadline: Instant) -> Option<LeaderAndIsr> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
@@ -55,8 +57,8 @@ impl Cluster {
     }
 
     fn live_leader(&self, group: GroupId) -> Option<LeaderAndIsr> {
-        let leader = self.leaders().get(group);
-        leader.filter(|leader| self.is_up(leader.broker))
+        let leader = self.leaders.get(group);
+        leader.filter(|leader| self.context.is_up(leader.broker))
     }
 
     /// Transfers leadership to the partition's first replica.
@@ -74,7 +76,7 @@ impl Cluster {
         if leader.broker == *broker {
             return Err(PreferredElectionError::NotNeeded);
         }
-        let is_eligible = self.is_up(*broker) && !self.inner.health.is_slow(*broker);
+        let is_eligible = self.context.is_up(*broker) && !self.health.is_slow(*broker);
         if !is_eligible || !leader.in_sync.contains(broker) {
             return Err(PreferredElectionError::NotAvailable);
         }
@@ -82,15 +84,16 @@ impl Cluster {
             group: partition.group,
             to: *peer,
         };
-        if leader.broker == self.me() {
-            self.inner.transfer(&transfer);
+        if leader.broker == self.context.me {
+            self.transfer(&transfer);
         } else {
-            self.peers()
+            self.context
+                .peers()
                 .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
         }
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
         let is_leader = || {
-            let leader = self.leaders().get(partition.group);
+            let leader = self.leaders.get(partition.group);
             leader.is_some_and(|leader| leader.broker == *broker)
         };
         while !is_leader() {
@@ -104,28 +107,26 @@ impl Cluster {
 
     /// Spawns the task that transfers this broker's leaderships to their preferred replicas every
     /// `interval`.
-    pub fn spawn_leader_rebalancer(&self, interval: Duration) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
+    pub fn spawn_leader_rebalancer(self: &Arc<Self>, interval: Duration) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
             loop {
                 tokio::select! {
-                    () = inner.stop.cancelled() => return,
-                    () = tokio::time::sleep(interval) => inner.rebalance_leaders(),
+                    () = this.context.stop.cancelled() => return,
+                    () = tokio::time::sleep(interval) => this.rebalance_leaders(),
                 }
             }
         });
     }
-}
 
-impl Inner {
-    pub(super) fn transfer(&self, transfer: &TransferRequest) {
-        if let Some(engine) = self.engine() {
+    pub(crate) fn transfer(&self, transfer: &TransferRequest) {
+        if let Some(engine) = self.context.engine() {
             engine.transfer_leadership(transfer.group, transfer.to);
         }
     }
 
     fn rebalance_leaders(&self) {
-        let Some(engine) = self.engine() else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
         let mut transferred = 0;
@@ -134,7 +135,7 @@ impl Inner {
             let Some((peer, broker)) = members.first() else {
                 continue;
             };
-            if *broker == self.me || handle.positions().role != Role::Leader {
+            if *broker == self.context.me || handle.positions().role != Role::Leader {
                 continue;
             }
             let is_eligible =
@@ -154,7 +155,7 @@ impl Inner {
 
     fn is_in_sync(&self, group: GroupId, broker: BrokerId) -> bool {
         let leader = self.leaders.get(group);
-        self.up().contains_key(&broker)
+        self.context.up().contains_key(&broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
     }
 }

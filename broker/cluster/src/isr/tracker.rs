@@ -4,9 +4,9 @@
 //! The ISR is reported to clients and tools, and is checked against `min.insync.replicas` before an
 //! append. The durability of acknowledged records depends on raft, not on the ISR.
 
-use super::leaders::LeaderAndIsr;
+use super::IsrManager;
 use super::members;
-use super::{Cluster, Inner};
+use crate::leadership::leaders::LeaderAndIsr;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand};
 use millrace_partition::Role;
@@ -72,40 +72,43 @@ impl IsrTracker {
     }
 }
 
-impl Cluster {
-    pub(super) fn spawn_isr_monitor(&self) {
-        let inner = self.inner.clone();
-        self.inner.tasks.spawn(async move {
+impl IsrManager {
+    pub(crate) fn spawn_isr_monitor(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
             let mut trackers = HashMap::new();
             let mut connectivity_changes = 0;
             loop {
                 tokio::select! {
-                    () = inner.stop.cancelled() => return,
+                    () = this.context.stop.cancelled() => return,
                     () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 }
                 let before = connectivity_changes;
-                connectivity_changes = inner.connectivity_changes.load(Ordering::Relaxed);
+                connectivity_changes = this.context.connectivity_changes.load(Ordering::Relaxed);
                 let same_brokers_up = connectivity_changes == before;
-                inner.check_followers(&mut trackers, same_brokers_up).await;
+                this.check_followers(&mut trackers, same_brokers_up).await;
             }
         });
     }
-}
 
-impl Inner {
     /// Asks the active controller to complete a reassignment. The command is idempotent.
     fn complete_reassignment(&self, id: Uuid, partition: u32, peers: Vec<PeerId>) {
-        let Some(metadata) = self.metadata.get().cloned() else {
+        let Some(metadata) = self.context.metadata.get().cloned() else {
             return;
         };
-        self.tasks.spawn(async move {
+        self.context.tasks.spawn(async move {
             let command = MetadataCommand::EndReassignment {
                 id,
                 partition,
                 peers,
             };
             if let Err(error) = metadata.submit(command).await {
-                tracing::warn!(topic = %id, partition, %error, "cannot record the completion of a reassignment");
+                tracing::warn!(
+                    topic = %id,
+                    partition,
+                    %error,
+                    "cannot record the completion of a reassignment"
+                );
             }
         });
     }
@@ -117,7 +120,8 @@ impl Inner {
         trackers: &mut HashMap<GroupId, IsrTracker>,
         same_brokers_up: bool,
     ) {
-        let (Some(engine), Some(metadata)) = (self.engine(), self.metadata.get()) else {
+        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
+        else {
             return;
         };
         let image = metadata.image();
@@ -161,7 +165,7 @@ impl Inner {
             }
             let is_up = |peer: PeerId| {
                 let mut members = members.iter();
-                members.any(|(id, broker)| *id == peer && self.is_up(*broker))
+                members.any(|(id, broker)| *id == peer && self.context.is_up(*broker))
             };
             tracker.update(&status, is_up, now);
             tracker.is_settled = false;
@@ -177,7 +181,7 @@ impl Inner {
             let desired: Vec<PeerId> = partition.target_members().map(|(peer, _)| peer).collect();
             let leaving = members
                 .iter()
-                .filter(|(_, broker)| self.health.is_leaving(*broker, self.me));
+                .filter(|(_, broker)| self.leadership.health.is_leaving(*broker, self.context.me));
             let leaving: Vec<PeerId> = leaving.map(|(peer, _)| *peer).collect();
             let is_converged = members::is_converged(&status, &desired);
             let change = members::next_change(&status, &desired, &leaving);
@@ -189,26 +193,29 @@ impl Inner {
                 self.complete_reassignment(topic, index, desired);
             }
             let in_sync = members.iter().filter(|(peer, broker)| {
-                self.is_up(*broker) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
+                self.context.is_up(*broker) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
             });
             let in_sync: Arc<[BrokerId]> = in_sync.map(|(_, broker)| *broker).collect();
             // A new leader announces itself once it has committed an entry in its term.
             if self
+                .leadership
                 .leaders
                 .get(group)
                 .is_some_and(|leader| leader.term == status.term)
             {
-                let alive = members.iter().filter(|(_, broker)| self.is_up(*broker));
+                let alive = members
+                    .iter()
+                    .filter(|(_, broker)| self.context.is_up(*broker));
                 tracker.is_settled = is_converged && !is_changing && alive.count() == in_sync.len();
                 let leader = LeaderAndIsr {
                     term: status.term,
-                    broker: self.me,
+                    broker: self.context.me,
                     in_sync,
                 };
                 updates.push((group, leader));
             }
         }
-        self.update_isr(updates);
+        self.leadership.update_isr(updates);
     }
 }
 

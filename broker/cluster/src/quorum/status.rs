@@ -1,7 +1,7 @@
 //! The status of the metadata quorum, as seen locally and by the active controller.
 
-use super::dispatcher::{DESCRIBE_QUORUM, decode, encode};
-use super::{Cluster, Inner};
+use super::Quorum;
+use crate::connections::dispatcher::{DESCRIBE_QUORUM, decode, encode};
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
@@ -45,14 +45,14 @@ pub struct LocalQuorumStatus {
     pub voters_up: usize,
 }
 
-impl Cluster {
+impl Quorum {
     /// Returns the local view of the quorum, or `None` if the local replica's status is
     /// unavailable.
     pub async fn local_quorum_status(&self) -> Option<LocalQuorumStatus> {
-        let metadata = self.inner.metadata.get()?;
+        let metadata = self.context.metadata.get()?;
         let status = metadata.status().await?;
         let voters = status.membership.voters.iter().copied();
-        let alive = voters.filter(|peer| *peer == status.peer || self.inner.is_connected(*peer));
+        let alive = voters.filter(|peer| *peer == status.peer || self.context.is_connected(*peer));
         Some(LocalQuorumStatus {
             is_leader: status.role == RaftRole::Leader,
             term: status.term,
@@ -66,38 +66,37 @@ impl Cluster {
     /// Returns the active controller's view of the quorum, or `None` if there is no active
     /// controller or it is unreachable.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        let metadata = self.inner.metadata.get()?;
+        let metadata = self.context.metadata.get()?;
         let status = metadata.status().await?;
         if status.role == RaftRole::Leader {
-            return self.inner.describe_quorum_as_leader().await;
+            return self.describe_quorum_as_leader().await;
         }
-        let leader = self.inner.broker_of(status.leader)?;
+        let leader = self.context.broker_of(status.leader)?;
         let response = self
+            .context
             .peers()
             .request(leader, DESCRIBE_QUORUM, encode(&()), REQUEST_TIMEOUT)
             .await;
         decode::<Option<QuorumDescription>>(leader, &response.ok()?)?
     }
-}
 
-impl Inner {
-    pub(super) async fn describe_quorum_as_leader(&self) -> Option<QuorumDescription> {
-        let status = self.metadata.get()?.status().await?;
+    pub(crate) async fn describe_quorum_as_leader(&self) -> Option<QuorumDescription> {
+        let status = self.context.metadata.get()?.status().await?;
         if status.role != RaftRole::Leader {
             return None;
         }
         let replicas = status.progress.iter().map(|progress| {
-            let broker = self.broker_of(progress.peer);
+            let broker = self.context.broker_of(progress.peer);
             QuorumReplica {
                 replica: progress.peer,
                 broker,
                 is_voter: progress.is_voter,
                 matched: progress.matched,
-                is_up: broker.is_some_and(|id| self.is_up(id)),
+                is_up: broker.is_some_and(|id| self.context.is_up(id)),
             }
         });
         Some(QuorumDescription {
-            leader: self.me,
+            leader: self.context.me,
             term: status.term,
             commit: status.commit,
             replicas: replicas.collect(),

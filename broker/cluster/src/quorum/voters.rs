@@ -1,6 +1,6 @@
 //! Pure functions that choose the voters of the metadata quorum.
 
-use super::members::single;
+use crate::isr::members::single;
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType};

@@ -1,7 +1,7 @@
 //! Forwards metadata commands to the active controller.
 
-use super::dispatcher::{FORWARD_COMMAND, decode, encode};
-use super::{Cluster, Inner};
+use super::Quorum;
+use crate::connections::dispatcher::{FORWARD_COMMAND, decode, encode};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, CommandResponse, MetadataCommand};
 use millrace_raft::RaftError;
@@ -11,31 +11,29 @@ use std::time::Duration;
 /// How long the active controller may take to commit a command.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Cluster {
-    pub(super) fn enable_forwarding(&self, metadata: &metadata::MetadataHandle) {
-        // A weak reference avoids a cycle, because `Inner` holds the metadata handle.
-        let inner = Arc::downgrade(&self.inner);
+impl Quorum {
+    pub(crate) fn enable_forwarding(self: &Arc<Self>, metadata: &metadata::MetadataHandle) {
+        // A weak reference avoids a cycle, because the context holds the metadata handle.
+        let this = Arc::downgrade(self);
         metadata.set_forwarder(Box::new(move |leader, command| {
-            let inner = inner.upgrade();
+            let this = this.upgrade();
             Box::pin(async move {
-                match inner {
-                    Some(inner) => inner.forward_command(leader, command).await,
+                match this {
+                    Some(this) => this.forward_command(leader, command).await,
                     None => Err(RaftError::Stopped),
                 }
             })
         }));
     }
-}
 
-impl Inner {
     async fn forward_command(
         &self,
         leader: PeerId,
         command: MetadataCommand,
     ) -> Result<CommandResponse, metadata::MetadataError> {
         let unknown = || RaftError::NotLeader { leader: 0 };
-        let broker = self.broker_of(leader).ok_or_else(unknown)?;
-        let peers = self.peers();
+        let broker = self.context.broker_of(leader).ok_or_else(unknown)?;
+        let peers = self.context.peers();
         let body = encode(&command);
         let response = peers
             .request(broker, FORWARD_COMMAND, body, FORWARD_TIMEOUT)

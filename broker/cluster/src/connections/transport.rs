@@ -1,0 +1,103 @@
+//! Carries raft messages and snapshot transfers over the peer connections.
+
+use super::dispatcher;
+use crate::context::Context;
+use crate::snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
+use bytes::Bytes;
+use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_metadata::BrokerId;
+use millrace_replica::{Network, RaftTransport};
+use millrace_rpc::{self as rpc, Lane};
+use raft::eraftpb::Message;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Provides the engine with raft transports over the peer connections.
+pub(crate) struct ClusterNetwork {
+    pub context: Arc<Context>,
+    pub snapshot_transfer: SnapshotTransfer,
+}
+
+impl Network for ClusterNetwork {
+    fn for_partitions(&self) -> Box<dyn RaftTransport> {
+        Box::new(ClusterTransport {
+            transport: self.context.peers().transport(Lane::Bulk),
+            snapshot_transfer: Some(self.snapshot_transfer.clone()),
+            liveness: Some(self.context.clone()),
+        })
+    }
+
+    fn for_metadata(&self) -> Box<dyn RaftTransport> {
+        Box::new(ClusterTransport {
+            transport: self.context.peers().transport(Lane::Urgent),
+            // A metadata snapshot is self-contained and needs no record transfer.
+            snapshot_transfer: None,
+            // The metadata group never quiesces: it is a single group, and everything depends on
+            // it.
+            liveness: None,
+        })
+    }
+}
+
+struct ClusterTransport {
+    transport: rpc::PeerTransport,
+    /// Handles partition snapshots, which refer to records instead of containing them.
+    snapshot_transfer: Option<SnapshotTransfer>,
+    /// The source of broker liveness. Groups can quiesce only if it is set.
+    liveness: Option<Arc<Context>>,
+}
+
+impl Transport for ClusterTransport {
+    fn send(&mut self, group: GroupId, mut messages: Vec<Message>) {
+        if let Some(snapshot_transfer) = &self.snapshot_transfer
+            && messages.iter().any(SnapshotTransfer::is_snapshot)
+        {
+            let snapshots =
+                messages.extract_if(.., |message| SnapshotTransfer::is_snapshot(message));
+            snapshots.for_each(|message| snapshot_transfer.enqueue(group, message));
+        }
+        self.transport.send(group, messages);
+    }
+
+    fn flush(&mut self) {
+        self.transport.flush();
+    }
+
+    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
+        let Some(liveness) = &self.liveness else {
+            return false;
+        };
+        let broker = self.transport.broker_of(group, peer);
+        broker.is_some_and(|broker| liveness.is_up(broker))
+    }
+}
+
+impl RaftTransport for ClusterTransport {
+    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
+        self.transport.set_route(group, members.iter().copied());
+    }
+
+    fn remove_route(&mut self, group: GroupId) {
+        self.transport.remove_route(group);
+    }
+}
+
+/// Carries snapshot transfers over the peer connections.
+pub(crate) struct PeerSnapshotTransport(pub Arc<Context>);
+
+impl SnapshotTransport for PeerSnapshotTransport {
+    fn request(&self, to: BrokerId, request: Bytes, timeout: Duration) -> ResponseFuture<'_> {
+        Box::pin(
+            self.0
+                .peers()
+                .bulk_request(to, dispatcher::SNAPSHOT_TRANSFER, request, timeout),
+        )
+    }
+
+    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message) {
+        let mut transport = self.0.peers().transport(Lane::Bulk);
+        transport.set_route(group, std::iter::once((message.to, to)));
+        transport.send(group, vec![message]);
+        transport.flush();
+    }
+}

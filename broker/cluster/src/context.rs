@@ -1,0 +1,143 @@
+//! The state that all cluster components share: this broker's identity, its handles to the engine,
+//! the metadata and the peer connections, and the table of connected brokers.
+
+use crate::connections::dispatcher::BrokerInfo;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::{BrokerId, MetadataHandle};
+use millrace_replica::{self as replica, Engine};
+use millrace_rpc::Peers;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub(crate) struct Context {
+    pub me: BrokerId,
+    /// The raft peer id of this broker's metadata replica.
+    pub metadata_replica: PeerId,
+    /// Whether the metadata replica may become a voter.
+    pub is_controller: bool,
+    /// The connected brokers and their handshake information.
+    pub up: Mutex<BTreeMap<BrokerId, BrokerInfo>>,
+    /// When each broker last went down.
+    pub down_since: Mutex<BTreeMap<BrokerId, Instant>>,
+    /// The number of times a broker has connected, disconnected or begun to shut down.
+    pub connectivity_changes: AtomicU64,
+    pub peers: OnceLock<Peers>,
+    /// A weak reference, because the code that closes the engine must hold the last strong
+    /// reference, and the engine's raft transports point back here.
+    pub engine: OnceLock<Weak<Engine>>,
+    pub metadata: OnceLock<MetadataHandle>,
+    pub stop: CancellationToken,
+    pub tasks: TaskTracker,
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Context {
+    pub(crate) fn peers(&self) -> &Peers {
+        self.peers
+            .get()
+            .expect("peers is set before the cluster is shared")
+    }
+
+    pub(crate) fn engine(&self) -> Option<Arc<Engine>> {
+        self.engine.get()?.upgrade()
+    }
+
+    pub(crate) fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, BrokerInfo>> {
+        lock(&self.up)
+    }
+
+    /// Returns true if `broker` is connected or is this broker.
+    pub(crate) fn is_up(&self, broker: BrokerId) -> bool {
+        broker == self.me || self.up().contains_key(&broker)
+    }
+
+    pub(crate) fn may_be_partitioned(&self) -> bool {
+        let metadata = self.metadata.get();
+        let known = metadata.map_or(0, |metadata| metadata.image().brokers.len());
+        let alive = self.up().len() + 1;
+        alive * 2 <= known
+    }
+
+    /// Returns true if another connected broker hosts this metadata replica.
+    pub(crate) fn is_connected(&self, metadata_replica: PeerId) -> bool {
+        let up = self.up();
+        up.values()
+            .any(|info| info.metadata_replica == metadata_replica)
+    }
+
+    pub(crate) fn broker_of(&self, metadata_replica: PeerId) -> Option<BrokerId> {
+        let members = self.metadata_members();
+        let found = members.iter().find(|(peer, _)| *peer == metadata_replica);
+        found.map(|(_, broker)| *broker)
+    }
+
+    /// Maps metadata replicas to brokers, using handshakes first and the metadata image second.
+    pub(crate) fn metadata_members(&self) -> Vec<(PeerId, BrokerId)> {
+        let mut members: Vec<(PeerId, BrokerId)> = vec![(self.metadata_replica, self.me)];
+        let up = self.up();
+        members.extend(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
+        drop(up);
+        if let Some(metadata) = self.metadata.get() {
+            for broker in metadata.image().brokers.values() {
+                if members
+                    .iter()
+                    .all(|(peer, _)| *peer != broker.metadata_replica)
+                {
+                    members.push((broker.metadata_replica, broker.id));
+                }
+            }
+        }
+        members
+    }
+
+    pub(crate) fn update_metadata_routes(&self) {
+        if let Some(engine) = self.engine() {
+            engine.set_metadata_members(self.metadata_members());
+        }
+    }
+
+    /// Returns the local partitions that also have a replica on `broker`.
+    pub(crate) fn partitions_shared_with(&self, broker: BrokerId) -> Vec<GroupId> {
+        let Some(engine) = self.engine() else {
+            return Vec::new();
+        };
+        let partitions = engine.partitions().into_iter();
+        let is_shared = |handle: &replica::PartitionHandle| {
+            let members = handle.members();
+            members.iter().any(|(_, other)| *other == broker)
+        };
+        let shared = partitions.filter(is_shared);
+        shared.map(|handle| handle.group()).collect()
+    }
+
+    /// Returns the local followers whose leader is on `broker`, each with the leader's peer id.
+    pub(crate) fn followers_of(&self, broker: BrokerId) -> Vec<(replica::PartitionHandle, PeerId)> {
+        let Some(engine) = self.engine() else {
+            return Vec::new();
+        };
+        let mut followers = Vec::new();
+        for handle in engine.partitions() {
+            if let millrace_partition::Role::Follower { leader } = handle.positions().role
+                && handle.broker_of(leader) == Some(broker)
+            {
+                followers.push((handle, leader));
+            }
+        }
+        followers
+    }
+
+    /// Wakes the quiesced groups that have a replica on `broker`, after its state has changed.
+    pub(crate) fn wake_groups_shared_with(&self, broker: BrokerId) {
+        self.connectivity_changes.fetch_add(1, Ordering::Relaxed);
+        if let Some(engine) = self.engine() {
+            engine.wake(&self.partitions_shared_with(broker));
+        }
+    }
+}

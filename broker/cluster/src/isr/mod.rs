@@ -1,0 +1,36 @@
+//! The replicas of each partition: tracking which are in sync, keeping the raft membership in line
+//! with the metadata, and rebuilding corrupt replicas.
+
+pub mod members;
+mod rebuild;
+mod tracker;
+
+use crate::context::Context;
+use crate::leadership::Leadership;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+/// Runs the tasks that monitor followers and corrupt replicas.
+pub struct IsrManager {
+    context: Arc<Context>,
+    leadership: Arc<Leadership>,
+    /// `replica.lag.time.max.ms`
+    max_replica_lag: Duration,
+    rebuilt_replicas: AtomicU64,
+}
+
+impl IsrManager {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        leadership: Arc<Leadership>,
+        max_replica_lag: Duration,
+    ) -> IsrManager {
+        IsrManager {
+            context,
+            leadership,
+            max_replica_lag,
+            rebuilt_replicas: AtomicU64::new(0),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Periodic maintenance of the metadata quorum. The active controller replaces voters that stay
+//! down and promotes learners that have caught up.
+
+use super::{Quorum, voters};
+use crate::isr::members;
+use millrace_common::ports::PeerId;
+use millrace_metadata::BrokerId;
+use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How often the active controller checks the set of voters.
+const VOTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a voter may be down before another broker replaces it.
+const VOTER_REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Quorum {
+    /// Spawns the task that maintains the set of voters while this broker is the active controller.
+    pub(crate) fn spawn_quorum_maintenance(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
+            let mut down_since: BTreeMap<PeerId, Instant> = BTreeMap::new();
+            let mut last_recorded = Instant::now();
+            loop {
+                tokio::select! {
+                    () = this.context.stop.cancelled() => return,
+                    () = tokio::time::sleep(VOTER_CHECK_INTERVAL) => {}
+                }
+                this.maintain_quorum(&mut down_since, &mut last_recorded)
+                    .await;
+            }
+        });
+    }
+
+    /// Runs one round of quorum maintenance. `last_recorded` is when the replicas' log positions
+    /// were last recorded.
+    async fn maintain_quorum(
+        &self,
+        down_since: &mut BTreeMap<PeerId, Instant>,
+        last_recorded: &mut Instant,
+    ) {
+        let Some(metadata) = self.context.metadata.get() else {
+            return;
+        };
+        self.discovery.expire_unregistered_brokers();
+        let up = self.context.up().clone();
+        for (broker, info) in up {
+            self.notify_if_fenced(broker, info.metadata_replica);
+            // Check again, because the metadata may have advanced since the broker connected.
+            if let Err(reason) = self.check_stale_disk(broker, &info) {
+                tracing::error!(
+                    broker,
+                    reason,
+                    "broker has a stale disk; telling it to stop"
+                );
+            }
+        }
+        let status = match metadata.status().await {
+            Some(status) if status.role == RaftRole::Leader => status,
+            _ => return down_since.clear(),
+        };
+        let now = Instant::now();
+        let is_alive = |progress: &PeerProgress| {
+            progress.peer == status.peer || self.context.is_connected(progress.peer)
+        };
+        for progress in &status.progress {
+            match is_alive(progress) {
+                true => {
+                    down_since.remove(&progress.peer);
+                }
+                false => {
+                    down_since.entry(progress.peer).or_insert(now);
+                }
+            }
+        }
+        self.record_log_positions(&status, last_recorded, down_since)
+            .await;
+        let is_lost = |peer: &PeerId| {
+            let since = down_since.get(peer);
+            since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
+        };
+        let lost: Vec<PeerId> = status
+            .membership
+            .voters
+            .iter()
+            .copied()
+            .filter(is_lost)
+            .collect();
+        let ready = status.progress.iter().filter(|progress| {
+            !progress.is_voter
+                && is_alive(progress)
+                && self.may_vote(progress.peer)
+                && members::is_caught_up(progress, &status)
+        });
+        let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
+        let changes = voters::plan_voter_changes(&status.membership.voters, &lost, &ready);
+        if changes.is_empty() {
+            return;
+        }
+        tracing::info!(?changes, "changing the metadata quorum's voters");
+        match self.change_members(changes).await {
+            Ok(_) => {}
+            // This broker or the next active controller retries in the next round.
+            Err(
+                error @ (RaftError::Rejected(MembershipChangeError::Pending)
+                | RaftError::NotLeader { .. }
+                | RaftError::Transferring { .. }),
+            ) => tracing::debug!(%error, "metadata voter change postponed"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot change the metadata quorum's voters");
+            }
+        }
+    }
+
+    fn may_vote(&self, replica: PeerId) -> bool {
+        let up = self.context.up();
+        let mut hosts = up
+            .iter()
+            .filter(|(_, info)| info.metadata_replica == replica);
+        let is_excluded = |broker: &BrokerId| {
+            let metadata = self.context.metadata.get();
+            metadata.is_some_and(|metadata| metadata.image().excluded_from_voting.contains(broker))
+        };
+        hosts.any(|(broker, info)| info.is_controller && !is_excluded(broker))
+    }
+}
