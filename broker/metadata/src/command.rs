@@ -135,7 +135,7 @@ pub enum MetadataOutput {
 pub enum MetadataRejection {
     #[error("this replica is not the leader in term {term}")]
     NotLeader { term: u64 },
-    #[error("a topic named '{0}' already exists")]
+    #[error("Topic '{0}' already exists.")]
     TopicExists(String),
     #[error(
         "topic name '{name}' collides with the existing topic '{other}', because metric names do \

@@ -406,8 +406,8 @@ mod tests {
                 0 5..9: at 5
                 0 0..4: duplicate of 0
                 0 5..9: duplicate of 5
-                0 11..12: refused: producer 1 in epoch 0 sent sequence 11 for offset 10, expected 10 after 9
-                0 5..8: refused: producer 1 in epoch 0 sent sequence 5 for offset 10, expected 10 after 9
+                0 11..12: rejected: producer 1 in epoch 0 sent sequence 11 for offset 10, expected 10 after 9
+                0 5..8: rejected: producer 1 in epoch 0 sent sequence 5 for offset 10, expected 10 after 9
                 0 10..10: at 10
             "#]],
         );
@@ -433,7 +433,7 @@ mod tests {
                 0 4..4: at 4
                 0 0..0: duplicate of 0
                 0 5..5: at 5
-                0 0..0: refused: producer 1 in epoch 0 sent sequence 0 for offset 6, expected 6 after 5
+                0 0..0: rejected: producer 1 in epoch 0 sent sequence 0 for offset 6, expected 6 after 5
                 0 1..1: duplicate of 1
             "#]],
         );
@@ -449,9 +449,9 @@ mod tests {
              4 2..2",
             expect![[r#"
                 3 0..4: at 0
-                4 5..6: refused: producer 1 in epoch 4 sent sequence 5 for offset 5, expected 0 after -1
+                4 5..6: rejected: producer 1 in epoch 4 sent sequence 5 for offset 5, expected 0 after -1
                 4 0..1: at 5
-                3 5..6: refused: producer 1 sent epoch 3 for offset 7, but epoch 4 was seen
+                3 5..6: rejected: producer 1 sent epoch 3 for offset 7, but its current epoch is 4
                 4 2..2: at 7
             "#]],
         );
@@ -466,7 +466,7 @@ mod tests {
             expect![[r#"
                 2 57..59: at 0
                 2 60..60: at 3
-                2 62..62: refused: producer 1 in epoch 2 sent sequence 62 for offset 4, expected 61 after 60
+                2 62..62: rejected: producer 1 in epoch 2 sent sequence 62 for offset 4, expected 61 after 60
             "#]],
         );
     }
@@ -485,7 +485,7 @@ mod tests {
                 0 0..1: at 3
                 0 2147483645..2147483647: duplicate of 0
                 0 2..2147483647: at 5
-                0 2147483647..0: refused: producer 1 in epoch 0 sent sequence 2147483647 for offset 2147483651, expected 0 after 2147483647
+                0 2147483647..0: rejected: producer 1 in epoch 0 sent sequence 2147483647 for offset 2147483651, expected 0 after 2147483647
                 0 0..0: at 2147483651
             "#]],
         );
@@ -512,11 +512,11 @@ mod tests {
              end 0 by 6",
             expect![[r#"
                 0 0..4 txn: at 0
-                0 5..5: refused: producer 1 sent records outside its open transaction, which began at offset 0, for offset 5
+                0 5..5: rejected: producer 1 sent non-transactional records for offset 5 while its transaction from offset 0 is open
                 0 5..6 txn: at 5
                 end 0 by 7: ends the transaction from 0
                 0 7..7: at 8
-                end 0 by 6: refused: coordinator epoch 6 ends a transaction of producer 1, but epoch 7 was seen
+                end 0 by 6: rejected: transaction marker for producer 1 has coordinator epoch 6, but the current coordinator epoch is 7
             "#]],
         );
     }
@@ -534,13 +534,13 @@ mod tests {
              end 1 by 1 v2",
             expect![[r#"
                 0 0..4 txn: at 0
-                end 0 by 1 v2: refused: producer 1 sent epoch 0 for offset 5, but epoch 0 was seen
+                end 0 by 1 v2: rejected: producer 1 sent epoch 0 for offset 5, but its current epoch is 0
                 end 1 by 1 v2: ends the transaction from 0
                 end 1 by 1 v2: ends nothing
-                0 5..5 txn: refused: producer 1 sent epoch 0 for offset 7, but epoch 1 was seen
-                1 5..5 txn: refused: producer 1 in epoch 1 sent sequence 5 for offset 7, expected 0 after -1
+                0 5..5 txn: rejected: producer 1 sent epoch 0 for offset 7, but its current epoch is 1
+                1 5..5 txn: rejected: producer 1 in epoch 1 sent sequence 5 for offset 7, expected 0 after -1
                 1 0..0 txn: at 7
-                end 1 by 1 v2: refused: producer 1 sent epoch 1 for offset 8, but epoch 1 was seen
+                end 1 by 1 v2: rejected: producer 1 sent epoch 1 for offset 8, but its current epoch is 1
             "#]],
         );
     }

@@ -96,17 +96,22 @@ mod tests {
 
     #[test]
     fn entity_is_user_and_client_id_or_ip() {
-        assert_rejected(&[], expect!["Invalid empty client quota entity"]);
-        assert_rejected(&[("user", Some(""))], expect!["Empty user not supported"]);
+        assert_rejected(
+            &[],
+            expect!["The quota entity is empty; name a user, client-id or ip."],
+        );
+        assert_rejected(
+            &[("user", Some(""))],
+            expect!["The user name is empty; give a name, or null for the default."],
+        );
         assert_rejected(
             &[("group", Some("g"))],
-            expect!["Unhandled client quota entity type: group"],
+            expect!["Quota entity type 'group' is not supported; use user, client-id or ip."],
         );
         assert_rejected(
             &[("ip", None), ("user", None)],
             expect![
-                "Invalid quota entity combination, IP entity shouldnot be combined with User or \
-                 ClientId"
+                "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
             ],
         );
         assert_rejected(
@@ -151,39 +156,39 @@ mod tests {
             "user",
             "consumer_byte_rate",
             0.0,
-            expect!["Quota consumer_byte_rate must be greater than 0"],
+            expect!["The value of consumer_byte_rate must be a positive number."],
         );
         check(
             "user",
             "consumer_byte_rate",
             1e19,
-            expect!["Proposed value for consumer_byte_rate is too large for a LONG."],
+            expect!["The value of consumer_byte_rate does not fit in a 64-bit integer."],
         );
         check("client-id", "request_percentage", 0.5, expect![""]);
         check(
             "client-id",
             "controller_mutation_rate",
             f64::NAN,
-            expect!["Quota controller_mutation_rate must be greater than 0"],
+            expect!["The value of controller_mutation_rate must be a positive number."],
         );
         check("ip", "connection_creation_rate", 5.0, expect![""]);
         check(
             "ip",
             "connection_creation_rate",
             1e10,
-            expect!["Proposed value for connection_creation_rate is too large for an INT."],
+            expect!["The value of connection_creation_rate does not fit in a 32-bit integer."],
         );
         check(
             "ip",
             "producer_byte_rate",
             5.0,
-            expect!["Invalid configuration key producer_byte_rate"],
+            expect!["'producer_byte_rate' is not a quota key for this entity type."],
         );
         check(
             "user",
             "connection_creation_rate",
             5.0,
-            expect!["Invalid configuration key connection_creation_rate"],
+            expect!["'connection_creation_rate' is not a quota key for this entity type."],
         );
     }
 }

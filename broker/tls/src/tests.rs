@@ -32,15 +32,13 @@ fn an_encrypted_key_needs_its_password() {
     assert_rejected(
         of(None),
         expect![
-            "ssl.keystore.certificate.chain: its key is encrypted; write the password in \
-             ssl.key.password"
+            "ssl.keystore.certificate.chain: its key is encrypted; write the password in ssl.key.password"
         ],
     );
     assert_rejected(
         of(Some("chaff")),
         expect![
-            "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: \
-             PKCS#5 decryption failed"
+            "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: PKCS#5 decryption failed"
         ],
     );
 }
@@ -65,8 +63,7 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     check(
         format!("{key}{begin}{certificate}"),
         expect![
-            "ssl.keystore.certificate.chain: its key does not belong to its first certificate, \
-             which must be this broker's own"
+            "ssl.keystore.certificate.chain: its key does not belong to its first certificate, which must be this broker's own"
         ],
     );
     check(
@@ -76,15 +73,13 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     check(
         format!("{begin}{certificate}"),
         expect![
-            "ssl.keystore.certificate.chain: it has no private key; write it there beside the \
-             certificate, as `cat tls.key tls.crt` does"
+            "ssl.keystore.certificate.chain: it has no private key; write it there beside the certificate, as `cat tls.key tls.crt` does"
         ],
     );
     check(
         format!("{one}{other}"),
         expect![
-            "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first \
-             certificate"
+            "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first certificate"
         ],
     );
     assert_rejected(

@@ -81,11 +81,11 @@ mod tests {
         expect![[r#"
             Option                                   Description
             ------                                   -----------
-            --help                                   Print usage information.
+            --help                                   Show this help.
             --list                                   List all.
-            --topic <String: a name that is rather   The topic to create, alter, describe or
-              long>                                    delete.
-            --version                                Display the version of these tools."#]]
+            --topic <String: a name that is rather   A description that does not fit on a
+              long>                                    single line.
+            --version                                Show the version of these tools."#]]
         .assert_eq(&help);
     }
 }

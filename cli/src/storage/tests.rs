@@ -94,9 +94,12 @@ fn directories_are_formatted_once() {
             Formatting data directory DIR/b.
         "#]],
     );
-    node.check(&format, expect![[r#"
-        Log directory DIR/a is already formatted. Use --ignore-formatted to ignore this directory and format the others.
-        exit 1"#]]);
+    node.check(
+        &format,
+        expect![[r#"
+        DIR/a is already formatted; pass --ignore-formatted to skip it
+        exit 1"#]],
+    );
     node.check(
         &(format + " -g"),
         expect![[r#"
@@ -115,20 +118,20 @@ fn directories_are_formatted_once() {
         "#]],
     );
     node.check("-t 5L6g3nShT-eMCtK--X86sw", expect![[r#"
-        Invalid cluster.id in: DIR/a/meta.properties. Expected 5L6g3nShT-eMCtK--X86sw, but read 4L6g3nShT-eMCtK--X86sw
+        --cluster-id is 5L6g3nShT-eMCtK--X86sw, but DIR/a/meta.properties belongs to cluster 4L6g3nShT-eMCtK--X86sw
         exit 1"#]]);
 }
 
 #[test]
 fn format_requires_valid_cluster_id_and_node_id() {
     Node::new("node.id=1\n").check("-t xx", expect![[r#"
-        Cluster ID string xx does not appear to be a valid UUID: Input string `xx` decoded as 1 bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID
+        invalid value 'xx' for --cluster-id (generate one with kafka-storage random-uuid): `xx` is not a base64 UUID: it decodes to 1 bytes instead of 16
         exit 1"#]]);
     Node::new("").check(
         &format!("-t {ID}"),
         expect![[r#"
-        the configuration has no node.id: write one, as in node.id=1
-        exit 1"#]],
+            node.id is not set; add it to the configuration, as in node.id=1
+            exit 1"#]],
     );
 }
 
@@ -159,7 +162,7 @@ fn each_format_generates_a_new_metadata_replica_id() {
 fn only_dynamic_controllers_require_a_quorum_option() {
     let node = Node::new(DYNAMIC_CONFIG);
     node.check(&format!("-t {ID}"), expect![[r#"
-        Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers.
+        this controller uses a dynamic quorum: pass --standalone or --initial-controllers to start a new one, or --no-initial-controllers to join an existing one
         exit 1"#]]);
     // A broker-only node needs no quorum option, because it discovers the quorum.
     let broker = DYNAMIC_CONFIG.replace("broker,controller", "broker");
@@ -175,11 +178,11 @@ fn only_dynamic_controllers_require_a_quorum_option() {
     node.check(
         &format!("-t {ID} -g --standalone"),
         expect![[r#"
-        You can only use --standalone on a controller.
-        exit 1"#]],
+            --standalone needs process.roles to include controller
+            exit 1"#]],
     );
     Node::new(&broker).check(&format!("-t {ID} -I {INITIAL_CONTROLLERS}"), expect![[r#"
-        --initial-controllers 1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ: node 1 is this one, and its process.roles has no controller; add the role, or leave it out of the list
+        --initial-controllers 1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ: this node (1) is listed, but its process.roles does not include controller; add the role or remove the node from the list
         exit 1"#]]);
     Node::new(&broker.replace("node.id=1", "node.id=3")).check(
         &format!("-t {ID} -I {INITIAL_CONTROLLERS}"),
@@ -269,7 +272,7 @@ fn standalone_controller_is_the_only_voter() {
     check("node.id=1\n", None);
     let unlisted = DYNAMIC_CONFIG.replace(",CONTROLLER://127.0.0.1:9093", "");
     Node::new(&unlisted).check(&format!("-t {ID} -s"), expect![[r#"
-        controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role
+        --standalone needs a controller listener: none of controller.listener.names is defined in listeners
         exit 1"#]]);
 }
 
@@ -290,10 +293,10 @@ fn controller_can_be_formatted_to_join_later() {
 fn static_voters_exclude_dynamic_quorum_options() {
     let node = Node::new(&format!("{DYNAMIC_CONFIG}{STATIC_VOTERS}"));
     node.check(&format!("-t {ID} --standalone"), expect![[r#"
-        You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.
+        --standalone and --initial-controllers create a dynamic quorum, but controller.quorum.voters defines a static one; remove the option, or replace that setting with controller.quorum.bootstrap.servers
         exit 1"#]]);
     node.check(&format!("-t {ID} -I {INITIAL_CONTROLLERS}"), expect![[r#"
-        You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.
+        --standalone and --initial-controllers create a dynamic quorum, but controller.quorum.voters defines a static one; remove the option, or replace that setting with controller.quorum.bootstrap.servers
         exit 1"#]]);
     node.check(
         &format!("-t {ID}"),
@@ -317,31 +320,26 @@ fn static_voters_exclude_dynamic_quorum_options() {
 #[test]
 fn quorum_options_are_mutually_exclusive() {
     let node = Node::new(DYNAMIC_CONFIG);
-    node.check(&format!("-t {ID} --standalone -N"), expect![[r#"
-        usage: kafka-storage format [-h] --config CONFIG --cluster-id CLUSTER_ID
-                             [--ignore-formatted]
-                             [--release-version RELEASE_VERSION]
-                             [--feature FEATURE] [--standalone |
-                             --no-initial-controllers |
-                             --initial-controllers INITIAL_CONTROLLERS]
-        kafka-storage: error: argument --no-initial-controllers/-N: not allowed with argument --standalone/-s
-        exit 1"#]]);
+    node.check(
+        &format!("-t {ID} --standalone -N"),
+        expect![[r#"
+        usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]
+                 [--standalone | --no-initial-controllers | --initial-controllers <voters>]
+        kafka-storage: --no-initial-controllers (-N) cannot be combined with --standalone (-s)
+        exit 1"#]],
+    );
     node.check(
         &format!("-t {ID} -I {INITIAL_CONTROLLERS} --standalone"),
         expect![[r#"
-            usage: kafka-storage format [-h] --config CONFIG --cluster-id CLUSTER_ID
-                                 [--ignore-formatted]
-                                 [--release-version RELEASE_VERSION]
-                                 [--feature FEATURE] [--standalone |
-                                 --no-initial-controllers |
-                                 --initial-controllers INITIAL_CONTROLLERS]
-            kafka-storage: error: argument --standalone/-s: not allowed with argument --initial-controllers/-I
+            usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]
+                     [--standalone | --no-initial-controllers | --initial-controllers <voters>]
+            kafka-storage: --standalone (-s) cannot be combined with --initial-controllers (-I)
             exit 1"#]],
     );
     node.check(
         &format!("-t {ID} --initial-controllers=1@127.0.0.1:9093"),
         expect![[r#"
-            --initial-controllers 1@127.0.0.1:9093: No colon following port could be found.
+            --initial-controllers 1@127.0.0.1:9093: The port must be followed by :directory-id.
             exit 1"#]],
     );
 }

@@ -55,7 +55,7 @@ fn usage_errors_exit_with_code_1_and_a_message() {
     );
     check(
         "kafka-topics --bootstrap-server nowhere --list",
-        "\"nowhere\" is no address: write host:port, as in localhost:9092",
+        "invalid address \"nowhere\": expected host:port, such as localhost:9092",
     );
     check(
         "kafka-console-producer --bootstrap-server h:1",

@@ -34,7 +34,7 @@ from history import History
 
 # The timeout of every wait. It is generous to allow for a busy machine, and does not slow down a
 # passing run.
-TIMEOUT_S = int(os.environ.get("PATIENCE_SECONDS", "240"))
+TIMEOUT_S = int(os.environ.get("TIMEOUT_SECONDS", "240"))
 SESSION_MS = 15_000
 REMOTE = "remote-"
 

@@ -153,9 +153,9 @@ fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
         &starting,
         &[&[4]],
         expect![[r#"
-        [4] not safe
-          4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 starts, stops, or does not answer
-    "#]],
+            [4] not safe
+              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 is starting, stopping, or not responding
+        "#]],
     );
     let mut behind = TestCluster::new(&[3, 4, 5]);
     behind.orders().behind.push(5);
@@ -174,9 +174,9 @@ fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
         &corrupt,
         &[&[4]],
         expect![[r#"
-        [4] not safe
-          4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 has it offline, or on a disk that takes nothing
-    "#]],
+            [4] not safe
+              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 has the replica offline, or on a stalled or full disk
+        "#]],
     );
     let mut replaced = TestCluster::new(&[3, 4]);
     replaced.replicas.push(5);
@@ -185,9 +185,9 @@ fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
         &replaced,
         &[&[4]],
         expect![[r#"
-        [4] not safe
-          4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; 1 are lost, and others are to take their place
-    "#]],
+            [4] not safe
+              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; 1 are lost and awaiting replacement
+        "#]],
     );
 }
 
@@ -216,9 +216,9 @@ fn unavoidable_outage_is_reported_but_does_not_block() {
         &two,
         &[&[4]],
         expect![[r#"
-        [4] safe
-          4 unavailable: orders: nobody leads it, or who does cannot say yet who is in sync
-    "#]],
+            [4] safe
+              4 unavailable: orders: it has no leader, or its leader does not know the ISR yet
+        "#]],
     );
 }
 
@@ -258,10 +258,10 @@ fn unknown_state_is_not_safe() {
         &leaderless,
         &[&[4], &[2]],
         expect![[r#"
-        [4] not safe
-          4 blocked: orders: nobody leads it, or who does cannot say yet who is in sync
-        [2] safe
-    "#]],
+            [4] not safe
+              4 blocked: orders: it has no leader, or its leader does not know the ISR yet
+            [2] safe
+        "#]],
     );
     let mut no_metadata = TestCluster::new(&[3, 4, 5]);
     no_metadata.report(1).led.clear();
@@ -269,9 +269,9 @@ fn unknown_state_is_not_safe() {
         &no_metadata,
         &[&[4]],
         expect![[r#"
-        [4] not safe
-          4 blocked: __cluster_metadata: nobody leads the metadata
-    "#]],
+            [4] not safe
+              4 blocked: __cluster_metadata: there is no active controller
+        "#]],
     );
     check(
         &TestCluster::new(&[3, 4, 5]),

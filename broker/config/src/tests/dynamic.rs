@@ -55,21 +55,24 @@ fn invalid_dynamic_changes_are_rejected() {
         DynamicLevel::Broker,
         "log.roll.hours",
         set("3"),
-        expect!["Cannot update these configs dynamically: [log.roll.hours]"],
+        expect![
+            "log.roll.hours is read-only at runtime; change it in the broker's settings and restart"
+        ],
     );
     check(
         DynamicLevel::Broker,
         "num.partitions",
         set("3"),
-        expect!["Cannot update these configs dynamically: [num.partitions]"],
+        expect![
+            "num.partitions is read-only at runtime; change it in the broker's settings and restart"
+        ],
     );
     check(
         DynamicLevel::Cluster,
         "ssl.keystore.location",
         set("x"),
         expect![
-            "Cannot update these configs at default cluster level, broker id must be specified: \
-             [ssl.keystore.location]"
+            "Cannot update these configs at default cluster level, broker id must be specified: [ssl.keystore.location]"
         ],
     );
     check(
@@ -89,8 +92,7 @@ fn invalid_dynamic_changes_are_rejected() {
         "log.retention.ms",
         set("0"),
         expect![
-            "Invalid value 0 for configuration log.retention.ms: Value must be -1, for ever, or at \
-             least 1"
+            "Invalid value 0 for configuration log.retention.ms: Value must be -1, for ever, or at least 1"
         ],
     );
     check(
@@ -110,8 +112,7 @@ fn invalid_dynamic_changes_are_rejected() {
         "sasl.jaas.config",
         set("secret"),
         expect![
-            "sasl.jaas.config is not served: TLS and SASL are not served to clients yet; listen \
-             with PLAINTEXT inside a trusted network and leave it out"
+            "sasl.jaas.config is not served: TLS and SASL are not served to clients yet; listen with PLAINTEXT inside a trusted network and leave it out"
         ],
     );
     check(
@@ -181,15 +182,13 @@ fn dynamic_value_must_be_within_static_bounds() {
     check(
         "499",
         expect![
-            "group.consumer.assignment.interval.ms must be greater than or equal to \
-             group.consumer.min.assignment.interval.ms"
+            "group.consumer.assignment.interval.ms must be greater than or equal to group.consumer.min.assignment.interval.ms"
         ],
     );
     check(
         "2001",
         expect![
-            "group.consumer.assignment.interval.ms must be less than or equal to \
-             group.consumer.max.assignment.interval.ms"
+            "group.consumer.assignment.interval.ms must be less than or equal to group.consumer.max.assignment.interval.ms"
         ],
     );
 }

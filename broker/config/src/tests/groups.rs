@@ -56,25 +56,25 @@ fn group_overrides_must_be_within_broker_bounds() {
             consumer.session.timeout.ms=45000
                 [consumer.session.timeout.ms=45000]
             consumer.session.timeout.ms=44999
-                consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.
+                consumer.session.timeout.ms is out of range: this broker allows 45000 to 60000
             consumer.session.timeout.ms=60000
                 [consumer.session.timeout.ms=60000]
             consumer.session.timeout.ms=60001
-                consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.
+                consumer.session.timeout.ms is out of range: this broker allows 45000 to 60000
             consumer.heartbeat.interval.ms=4999
-                consumer.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive.
+                consumer.heartbeat.interval.ms is out of range: this broker allows 5000 to 15000
             consumer.heartbeat.interval.ms=15001
-                consumer.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive.
+                consumer.heartbeat.interval.ms is out of range: this broker allows 5000 to 15000
             consumer.heartbeat.interval.ms= 15000 
                 [consumer.heartbeat.interval.ms=15000 consumer.session.timeout.ms=60000]
             consumer.assignment.interval.ms=0
                 [consumer.assignment.interval.ms=0 consumer.heartbeat.interval.ms=15000 consumer.session.timeout.ms=60000]
             consumer.assignment.interval.ms=15001
-                consumer.assignment.interval.ms must be in the range 0 to 15000 inclusive.
+                consumer.assignment.interval.ms is out of range: this broker allows 0 to 15000
             consumer.assignment.interval.ms=-1
-                Invalid value -1 for configuration consumer.assignment.interval.ms: Value must be at least 0
+                Invalid value -1 for consumer.assignment.interval.ms: the minimum is 0
             consumer.assignment.interval.ms=1 & consumer.heartbeat.interval.ms=1
-                consumer.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive.
+                consumer.heartbeat.interval.ms is out of range: this broker allows 5000 to 15000
             consumer.heartbeat.interval.ms & consumer.session.timeout.ms & no.such.setting
                 [consumer.assignment.interval.ms=0]
         "#]],
@@ -93,13 +93,13 @@ fn group_overrides_must_be_within_broker_bounds() {
         ],
         expect![[r#"
             consumer.heartbeat.interval.ms=6000
-                consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms
+                consumer.session.timeout.ms must be longer than consumer.heartbeat.interval.ms
             consumer.heartbeat.interval.ms=15000 & consumer.session.timeout.ms=15000
-                consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms
+                consumer.session.timeout.ms must be longer than consumer.heartbeat.interval.ms
             consumer.heartbeat.interval.ms=15000 & consumer.session.timeout.ms=15001
                 [consumer.heartbeat.interval.ms=15000 consumer.session.timeout.ms=15001]
             consumer.session.timeout.ms
-                consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms
+                consumer.session.timeout.ms must be longer than consumer.heartbeat.interval.ms
         "#]],
     );
 }
@@ -121,23 +121,23 @@ fn invalid_group_settings_are_rejected() {
         ],
         expect![[r#"
             retention.ms=5
-                Unknown group config name: retention.ms
+                Unknown group config retention.ms
             group.consumer.session.timeout.ms=50000
-                Unknown group config name: group.consumer.session.timeout.ms
+                Unknown group config group.consumer.session.timeout.ms
             consumer.session.timeout.ms=
-                Invalid value  for configuration consumer.session.timeout.ms: Not a number of type INT
+                Invalid value  for consumer.session.timeout.ms: expected a number of type INT
             consumer.session.timeout.ms=1.5
-                Invalid value 1.5 for configuration consumer.session.timeout.ms: Not a number of type INT
+                Invalid value 1.5 for consumer.session.timeout.ms: expected a number of type INT
             share.record.lock.duration.ms=20000
-                share.record.lock.duration.ms is not served: share groups are not served yet
+                share.record.lock.duration.ms is not supported: share groups are not supported yet
             share.record.lock.duration.ms=1
-                Invalid value 1 for configuration share.record.lock.duration.ms: Value must be at least 1000
+                Invalid value 1 for share.record.lock.duration.ms: the minimum is 1000
             share.isolation.level=none
-                Invalid value none for configuration share.isolation.level: String must be one of: read_committed, read_uncommitted
+                Invalid value none for share.isolation.level: expected one of read_committed, read_uncommitted
             streams.num.standby.replicas=1
-                streams.num.standby.replicas is not served: streams groups are not served yet
+                streams.num.standby.replicas is not supported: streams groups are not supported yet
             errors.deadletterqueue.topic.name=dlq.x
-                errors.deadletterqueue.topic.name is not served: share groups are not served yet
+                errors.deadletterqueue.topic.name is not supported: share groups are not supported yet
         "#]],
     );
     let change = ConfigChange::Append("5".to_owned());
@@ -215,33 +215,25 @@ fn broker_values_must_be_within_their_bounds() {
     check_start(
         &["group.consumer.session.timeout.ms=30000"],
         expect![
-            "--override: group.consumer.session.timeout.ms=30000: \
-             group.consumer.min.session.timeout.ms (45000) may not be more than \
-             group.consumer.session.timeout.ms (30000)"
+            "--override: group.consumer.session.timeout.ms=30000: group.consumer.min.session.timeout.ms (45000) may not be more than group.consumer.session.timeout.ms (30000)"
         ],
     );
     check_start(
         &["group.consumer.heartbeat.interval.ms=1000"],
         expect![
-            "--override: group.consumer.heartbeat.interval.ms=1000: \
-             group.consumer.min.heartbeat.interval.ms (5000) may not be more than \
-             group.consumer.heartbeat.interval.ms (1000)"
+            "--override: group.consumer.heartbeat.interval.ms=1000: group.consumer.min.heartbeat.interval.ms (5000) may not be more than group.consumer.heartbeat.interval.ms (1000)"
         ],
     );
     check_start(
         &["group.consumer.min.heartbeat.interval.ms=20000"],
         expect![
-            "--override: group.consumer.min.heartbeat.interval.ms=20000: \
-             group.consumer.min.heartbeat.interval.ms (20000) may not be more than \
-             group.consumer.heartbeat.interval.ms (5000)"
+            "--override: group.consumer.min.heartbeat.interval.ms=20000: group.consumer.min.heartbeat.interval.ms (20000) may not be more than group.consumer.heartbeat.interval.ms (5000)"
         ],
     );
     check_start(
         &["group.consumer.assignment.interval.ms=15001"],
         expect![
-            "--override: group.consumer.assignment.interval.ms=15001: \
-             group.consumer.assignment.interval.ms (15001) may not be more than \
-             group.consumer.max.assignment.interval.ms (15000)"
+            "--override: group.consumer.assignment.interval.ms=15001: group.consumer.assignment.interval.ms (15001) may not be more than group.consumer.max.assignment.interval.ms (15000)"
         ],
     );
     let equal = [
@@ -251,9 +243,7 @@ fn broker_values_must_be_within_their_bounds() {
     check_start(
         &equal,
         expect![
-            "--override: group.consumer.session.timeout.ms=5000: \
-             group.consumer.heartbeat.interval.ms (5000) must be less than \
-             group.consumer.session.timeout.ms (5000)"
+            "--override: group.consumer.session.timeout.ms=5000: group.consumer.heartbeat.interval.ms (5000) must be less than group.consumer.session.timeout.ms (5000)"
         ],
     );
     let longer = [
@@ -269,10 +259,7 @@ fn only_known_assignors_are_accepted() {
     check_start(
         &["group.consumer.assignors=sticky"],
         expect![
-            "--override: group.consumer.assignors=sticky: String must be one of: uniform, range, \
-             org.apache.kafka.coordinator.group.assignor.UniformAssignor, \
-             org.apache.kafka.coordinator.group.assignor.RangeAssignor; write a list with commas, \
-             as in uniform,range"
+            "--override: group.consumer.assignors=sticky: String must be one of: uniform, range, org.apache.kafka.coordinator.group.assignor.UniformAssignor, org.apache.kafka.coordinator.group.assignor.RangeAssignor; write a list with commas, as in uniform,range"
         ],
     );
     check_start(
@@ -289,9 +276,7 @@ fn only_known_assignors_are_accepted() {
     check_start(
         &[&format!("group.consumer.assignors=range,{class}")],
         expect![
-            "--override: \
-             group.consumer.assignors=range,org.apache.kafka.coordinator.group.assignor.RangeAssignor: \
-             range is there twice"
+            "--override: group.consumer.assignors=range,org.apache.kafka.coordinator.group.assignor.RangeAssignor: range is there twice"
         ],
     );
     check_start(
@@ -301,9 +286,7 @@ fn only_known_assignors_are_accepted() {
     check_start(
         &["group.consumer.migration.policy=up"],
         expect![
-            "--override: group.consumer.migration.policy=up: String must be one of (case \
-             insensitive): DISABLED, DOWNGRADE, UPGRADE, BIDIRECTIONAL; write text, as in \
-             bidirectional"
+            "--override: group.consumer.migration.policy=up: String must be one of (case insensitive): DISABLED, DOWNGRADE, UPGRADE, BIDIRECTIONAL; write text, as in bidirectional"
         ],
     );
 }
@@ -319,23 +302,19 @@ fn the_classic_protocol_is_always_offered() {
     check_start(
         &[&format!("{NAME}=consumer")],
         expect![
-            "--override: group.coordinator.rebalance.protocols=consumer: the classic protocol \
-             cannot be left out; write classic,consumer, or classic"
+            "--override: group.coordinator.rebalance.protocols=consumer: the classic protocol cannot be left out; write classic,consumer, or classic"
         ],
     );
     check_start(
         &[&format!("{NAME}=")],
         expect![
-            "--override: group.coordinator.rebalance.protocols=: the classic protocol cannot be \
-             left out; write classic,consumer, or classic"
+            "--override: group.coordinator.rebalance.protocols=: the classic protocol cannot be left out; write classic,consumer, or classic"
         ],
     );
     check_start(
         &[&format!("{NAME}=classic,other")],
         expect![
-            "--override: group.coordinator.rebalance.protocols=classic,other: String must be one \
-             of: consumer, classic, share, streams; write a list with commas, as in \
-             classic,consumer,streams"
+            "--override: group.coordinator.rebalance.protocols=classic,other: String must be one of: consumer, classic, share, streams; write a list with commas, as in classic,consumer,streams"
         ],
     );
 }

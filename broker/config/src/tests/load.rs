@@ -46,19 +46,19 @@ fn all_errors_are_reported_together() {
         ],
         &["compression.type=rar", "nonsense"],
         expect![[r#"
-            server.properties:1: num.partitions=abc: Not a number of type INT; write a whole number in [1,...], as in 1
-            server.properties:3: num.partition: no such setting; did you mean num.partitions?
-            server.properties:4: ssl.keystore.password=[hidden]: a PEM file has no password of its own; write that of an encrypted key in ssl.key.password, and convert a JKS or PKCS12 file to PEM (docs/cluster.md says how)
-            server.properties:5: port=9092: write listeners=PLAINTEXT://host:port, and advertised.listeners for what clients connect to
-            server.properties:6: delete.topic.enable=yes: Expected value to be either true or false; write true or false, as in true
-            environment variable MILLRACE_MAX_CONECTIONS: no such setting; did you mean MILLRACE_MAX_CONNECTIONS?
-            environment variable MILLRACE_MAX_CONNECTIONS: max.connections=-1: Value must be at least 0; write a whole number in [0,...], as in 2147483647
-            --override: compression.type=rar: String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer; write text, as in producer
-            --override: nonsense: write it as name=value
-            node.id: missing; give each broker a number of its own, as in node.id=1
-            server.properties:9: listener.name.internal.ssl.key.password: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-            server.properties:7: group.min.session.timeout.ms=9000000: group.min.session.timeout.ms (9000000) may not be more than group.max.session.timeout.ms (1800000)
-            server.properties:8: log.retention.hours=0: nothing would be kept; write 1 or more, or -1 for ever
+            server.properties:1: num.partitions=abc: expected a number of type INT; use an integer in [1,...], such as 1
+            server.properties:3: num.partition: unknown setting; did you mean num.partitions?
+            server.properties:4: ssl.keystore.password=[hidden]: PEM files have no store password; use ssl.key.password for an encrypted key, and convert JKS or PKCS12 files to PEM (see docs/cluster.md)
+            server.properties:5: port=9092: use listeners=PLAINTEXT://host:port, and advertised.listeners for the address that clients connect to
+            server.properties:6: delete.topic.enable=yes: expected a boolean; use true or false, such as true
+            environment variable MILLRACE_MAX_CONECTIONS: unknown setting; did you mean MILLRACE_MAX_CONNECTIONS?
+            environment variable MILLRACE_MAX_CONNECTIONS: max.connections=-1: the minimum is 0; use an integer in [0,...], such as 2147483647
+            --override: compression.type=rar: expected one of uncompressed, zstd, lz4, snappy, gzip, producer; use a string, such as producer
+            --override: nonsense: expected name=value
+            node.id: missing; give each broker a unique ID, such as node.id=1
+            server.properties:9: listener.name.internal.ssl.key.password: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+            server.properties:7: group.min.session.timeout.ms=9000000: group.min.session.timeout.ms (9000000) must not exceed group.max.session.timeout.ms (1800000)
+            server.properties:8: log.retention.hours=0: 0 would retain no records; use 1 or more, or -1 for unlimited retention
         "#]],
     );
 }
@@ -71,7 +71,7 @@ fn ignored_setting_produces_a_warning() {
         &["remote.log.storage.system.enable=false"],
         expect![[r#"
             server.properties:3: log.flush.interval.messages has no effect: every record is synced to disk before it is acknowledged
-            server.properties:2: num.network.threads has no effect: the number of threads follows the machine
+            server.properties:2: num.network.threads has no effect: thread counts are derived from the number of cores
         "#]],
     );
 }
@@ -92,7 +92,7 @@ fn only_builtin_replica_selectors_are_accepted() {
         &[],
         &["replica.selector.class=org.example.Nearest"],
         expect![[r#"
-            --override: replica.selector.class=org.example.Nearest: String must be one of: org.apache.kafka.common.replica.LeaderSelector, org.apache.kafka.common.replica.RackAwareReplicaSelector; write text
+            --override: replica.selector.class=org.example.Nearest: expected one of org.apache.kafka.common.replica.LeaderSelector, org.apache.kafka.common.replica.RackAwareReplicaSelector; use a string
         "#]],
     );
 }
@@ -104,31 +104,31 @@ fn node_id_is_required() {
         &[],
         &[],
         expect![[r#"
-        node.id: missing; give each broker a number of its own, as in node.id=1
-    "#]],
+            node.id: missing; give each broker a unique ID, such as node.id=1
+        "#]],
     );
     check(
         "broker.id=-1",
         &[],
         &[],
         expect![[r#"
-        server.properties:1: broker.id=-1: brokers are not numbered by themselves; give this one a number from 0 on
-    "#]],
+            server.properties:1: broker.id=-1: broker IDs are not generated automatically; set an ID of 0 or greater
+        "#]],
     );
     check(
         "broker.id=1\nnode.id=2",
         &[],
         &[],
         expect![[r#"
-        server.properties:1: broker.id=1: node.id is 2; leave broker.id out
-    "#]],
+            server.properties:1: broker.id=1: conflicts with node.id=2; remove broker.id
+        "#]],
     );
     check(
         "node.id=x",
         &[],
         &[],
         expect![[r#"
-            server.properties:1: node.id=x: Not a number of type INT; write a whole number in [0,...]
+            server.properties:1: node.id=x: expected a number of type INT; use an integer in [0,...]
         "#]],
     );
     let config = try_load("broker.id=7", &[], &[])
@@ -203,19 +203,19 @@ fn invalid_listeners_are_rejected() {
     rejected(
         &["listeners=localhost:9092"],
         expect![[r#"
-        --override: listeners=localhost:9092: "localhost:9092" is no listener; write NAME://host:port, as in PLAINTEXT://localhost:9092
-    "#]],
+            --override: listeners=localhost:9092: invalid listener "localhost:9092"; expected NAME://host:port, such as PLAINTEXT://localhost:9092
+        "#]],
     );
     rejected(
         &["listeners=PLAINTEXT://:99999"],
         expect![[r#"
-        --override: listeners=PLAINTEXT://:99999: "99999" is no port; 0 to 65535 are
-    "#]],
+            --override: listeners=PLAINTEXT://:99999: invalid port "99999"; expected 0 to 65535
+        "#]],
     );
     rejected(
         &["listeners=SASL_SSL://:9092"],
         expect![[r#"
-            --override: listeners=SASL_SSL://:9092: SASL_SSL would speak SASL_SSL, and TLS and SASL are not served to clients yet; use PLAINTEXT inside a trusted network
+            --override: listeners=SASL_SSL://:9092: listener SASL_SSL uses SASL_SSL, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network
         "#]],
     );
     rejected(
@@ -227,8 +227,8 @@ fn invalid_listeners_are_rejected() {
     rejected(
         &["listeners="],
         expect![[r#"
-        --override: listeners=: there is none for clients; write one, as in PLAINTEXT://localhost:9092
-    "#]],
+            --override: listeners=: no client listener is defined; add one, such as PLAINTEXT://localhost:9092
+        "#]],
     );
     rejected(
         &[
@@ -236,13 +236,13 @@ fn invalid_listeners_are_rejected() {
             "controller.listener.names=CONTROLLER",
         ],
         expect![[r#"
-            --override: listeners=CONTROLLER://:9093: there is none for clients; write one, as in PLAINTEXT://localhost:9092
+            --override: listeners=CONTROLLER://:9093: no client listener is defined; add one, such as PLAINTEXT://localhost:9092
         "#]],
     );
     rejected(
         &["listeners=PLAINTEXT://:9092,PLAINTEXT://:9093"],
         expect![[r#"
-            --override: listeners=PLAINTEXT://:9092,PLAINTEXT://:9093: listener PLAINTEXT is there twice
+            --override: listeners=PLAINTEXT://:9092,PLAINTEXT://:9093: listener PLAINTEXT is listed twice
         "#]],
     );
     rejected(
@@ -251,55 +251,55 @@ fn invalid_listeners_are_rejected() {
             "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
         ],
         expect![[r#"
-            --override: listeners=A://:9092,B://:9092: A and B share port 9092; give each its own
+            --override: listeners=A://:9092,B://:9092: A and B both use port 9092; give each listener its own port
         "#]],
     );
     rejected(
         &["advertised.listeners=PLAINTEXT://0.0.0.0:9092"],
         expect![[r#"
-            --override: advertised.listeners=PLAINTEXT://0.0.0.0:9092: no client can connect to 0.0.0.0; write this machine's name or address
+            --override: advertised.listeners=PLAINTEXT://0.0.0.0:9092: clients cannot connect to 0.0.0.0; use this machine's hostname or address
         "#]],
     );
     rejected(
         &["listener.security.protocol.map=PLAINTEXT"],
         expect![[r#"
-        --override: listener.security.protocol.map=PLAINTEXT: "PLAINTEXT" is no NAME:PROTOCOL, as in CONTROLLER:PLAINTEXT
-    "#]],
+            --override: listener.security.protocol.map=PLAINTEXT: invalid entry "PLAINTEXT"; expected NAME:PROTOCOL, such as CONTROLLER:PLAINTEXT
+        "#]],
     );
     rejected(
         &["listener.security.protocol.map=PLAINTEXT:TLS"],
         expect![[r#"
-            --override: listener.security.protocol.map=PLAINTEXT:TLS: "TLS" is no protocol; there are PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL
+            --override: listener.security.protocol.map=PLAINTEXT:TLS: unknown protocol "TLS"; expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL
         "#]],
     );
     rejected(
         &["inter.broker.listener.name=X"],
         expect![[r#"
-        --override: inter.broker.listener.name=X: no such listener; there are PLAINTEXT
-    "#]],
+            --override: inter.broker.listener.name=X: unknown listener; expected one of PLAINTEXT
+        "#]],
     );
     rejected(
         &["security.inter.broker.protocol=SSL"],
         expect![[r#"
-            --override: security.inter.broker.protocol=SSL: TLS and SASL are not served yet; use PLAINTEXT inside a trusted network
+            --override: security.inter.broker.protocol=SSL: TLS and SASL are not supported here yet; use PLAINTEXT on a trusted network
         "#]],
     );
     rejected(
         &["process.roles=controller"],
         expect![[r#"
-            --override: process.roles=controller: a controller alone is not served: every process is a broker, and brokers hold the metadata; write broker, or broker,controller
+            --override: process.roles=controller: dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller
         "#]],
     );
     rejected(
         &["log.dirs="],
         expect![[r#"
-        --override: log.dirs=: name at least one directory
-    "#]],
+            --override: log.dirs=: at least one directory is required
+        "#]],
     );
     rejected(
         &["log.dirs=/a,,/b"],
         expect![[r#"
-            --override: log.dirs=/a,,/b: Values must not be empty; write a list with commas
+            --override: log.dirs=/a,,/b: list items must not be empty; use a comma-separated list
         "#]],
     );
 }
@@ -311,10 +311,10 @@ fn conflicting_settings_are_rejected() {
         &[],
         &[],
         expect![[r#"
-            server.properties:2: group.consumer.session.timeout.ms=70000: group.consumer.session.timeout.ms (70000) may not be more than group.consumer.max.session.timeout.ms (60000)
-            server.properties:5: log.cleaner.min.compaction.lag.ms=5: log.cleaner.min.compaction.lag.ms (5) may not be more than log.cleaner.max.compaction.lag.ms (4)
-            server.properties:4: millrace.log.limit.bytes=134217728: millrace.log.budget.bytes (1073741824) may not be more than millrace.log.limit.bytes (134217728)
-            server.properties:3: queued.max.request.bytes=5: one request may have 104857600 bytes (socket.request.max.bytes)
+            server.properties:2: group.consumer.session.timeout.ms=70000: group.consumer.session.timeout.ms (70000) must not exceed group.consumer.max.session.timeout.ms (60000)
+            server.properties:5: log.cleaner.min.compaction.lag.ms=5: log.cleaner.min.compaction.lag.ms (5) must not exceed log.cleaner.max.compaction.lag.ms (4)
+            server.properties:4: millrace.log.limit.bytes=134217728: millrace.log.budget.bytes (1073741824) must not exceed millrace.log.limit.bytes (134217728)
+            server.properties:3: queued.max.request.bytes=5: must be large enough for one request of 104857600 bytes (socket.request.max.bytes)
         "#]],
     );
 }
@@ -347,8 +347,8 @@ fn http_listener_is_host_port_or_empty() {
             "millrace.control.listener=localhost:http",
         ],
         expect![[r#"
-            --override: millrace.metrics.listener=9644: "9644" is no host:port, as in 127.0.0.1:9644, or :9644 for every interface
-            --override: millrace.control.listener=localhost:http: "http" is no port; 0 to 65535 are
+            --override: millrace.metrics.listener=9644: invalid address "9644"; expected host:port, such as 127.0.0.1:9644, or :9644 for all interfaces
+            --override: millrace.control.listener=localhost:http: invalid port "http"; expected 0 to 65535
         "#]],
     );
 }

@@ -23,24 +23,25 @@ fn valid_names_are_accepted() {
 
 #[test]
 fn invalid_names_are_rejected() {
+    check("", expect!["Invalid topic name: it must not be empty"]);
     check(
-        "",
-        expect!["Topic name is invalid: the empty string is not allowed"],
+        ".",
+        expect!["Invalid topic name '.': '.' and '..' are reserved"],
     );
-    check(".", expect!["Topic name is invalid: '.' is not allowed"]);
-    check("..", expect!["Topic name is invalid: '..' is not allowed"]);
+    check(
+        "..",
+        expect!["Invalid topic name '..': '.' and '..' are reserved"],
+    );
     check(
         "a b",
         expect![
-            "Topic name is invalid: 'a b' contains one or more characters other than ASCII \
-             alphanumerics, '.', '_' and '-'"
+            "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
         ],
     );
     check(
         "ä",
         expect![
-            "Topic name is invalid: 'ä' contains one or more characters other than ASCII \
-             alphanumerics, '.', '_' and '-'"
+            "Topic name is invalid: 'ä' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
         ],
     );
     let long = "a".repeat(250);

@@ -52,62 +52,62 @@ fn invalid_or_unreachable_voters_are_rejected() {
     voters(
         "1",
         expect![[r#"
-        --override: controller.quorum.voters=1: "1" is no voter; write each as id@host:port, as in 1@localhost:9093
-    "#]],
+            --override: controller.quorum.voters=1: invalid voter "1"; expected id@host:port, such as 1@localhost:9093
+        "#]],
     );
     voters(
         "1@h",
         expect![[r#"
-        --override: controller.quorum.voters=1@h: "1@h" is no voter; write each as id@host:port, as in 1@localhost:9093
-    "#]],
+            --override: controller.quorum.voters=1@h: invalid voter "1@h"; expected id@host:port, such as 1@localhost:9093
+        "#]],
     );
     voters(
         "1@h:x",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:x: "x" is no port; 0 to 65535 are
-    "#]],
+            --override: controller.quorum.voters=1@h:x: invalid port "x"; expected 0 to 65535
+        "#]],
     );
     voters(
         "1@h:99999",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:99999: "99999" is no port; 0 to 65535 are
-    "#]],
+            --override: controller.quorum.voters=1@h:99999: invalid port "99999"; expected 0 to 65535
+        "#]],
     );
     voters(
         "x@h:9093",
         expect![[r#"
-        --override: controller.quorum.voters=x@h:9093: "x" is no voter id; write a number from 0 on
-    "#]],
+            --override: controller.quorum.voters=x@h:9093: invalid voter ID "x"; expected a number of 0 or greater
+        "#]],
     );
     voters(
         "-1@h:9093",
         expect![[r#"
-        --override: controller.quorum.voters=-1@h:9093: "-1" is no voter id; write a number from 0 on
-    "#]],
+            --override: controller.quorum.voters=-1@h:9093: invalid voter ID "-1"; expected a number of 0 or greater
+        "#]],
     );
     voters(
         "1@h:9093,,2@i:9093",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:9093,,2@i:9093: Values must not be empty; write a list with commas
-    "#]],
+            --override: controller.quorum.voters=1@h:9093,,2@i:9093: list items must not be empty; use a comma-separated list
+        "#]],
     );
     voters(
         "1@h:9093,1@i:9093",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:9093,1@i:9093: voter 1 is there twice
-    "#]],
+            --override: controller.quorum.voters=1@h:9093,1@i:9093: voter 1 is listed twice
+        "#]],
     );
     voters(
         "1@h:9093,2@0.0.0.0:9093",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:9093,2@0.0.0.0:9093: nobody can connect to 2@0.0.0.0:9093; write the host and the port of voter 2
-    "#]],
+            --override: controller.quorum.voters=1@h:9093,2@0.0.0.0:9093: cannot connect to 2@0.0.0.0:9093; use the real host and port of voter 2
+        "#]],
     );
     voters(
         "1@h:9093,2@i:0",
         expect![[r#"
-        --override: controller.quorum.voters=1@h:9093,2@i:0: nobody can connect to 2@i:0; write the host and the port of voter 2
-    "#]],
+            --override: controller.quorum.voters=1@h:9093,2@i:0: cannot connect to 2@i:0; use the real host and port of voter 2
+        "#]],
     );
 }
 
@@ -122,20 +122,20 @@ fn bootstrap_servers_need_a_host_and_a_port() {
     servers(
         "h",
         expect![[r#"
-        --override: controller.quorum.bootstrap.servers=h: "h" is no server; write each as host:port, as in localhost:9093
-    "#]],
+            --override: controller.quorum.bootstrap.servers=h: invalid server "h"; expected host:port, such as localhost:9093
+        "#]],
     );
     servers(
         "h:x",
         expect![[r#"
-        --override: controller.quorum.bootstrap.servers=h:x: "x" is no port; 0 to 65535 are
-    "#]],
+            --override: controller.quorum.bootstrap.servers=h:x: invalid port "x"; expected 0 to 65535
+        "#]],
     );
     servers(
         "1@h:9093",
         expect![[r#"
-        --override: controller.quorum.bootstrap.servers=1@h:9093: "1@h:9093" is no server; write each as host:port, as in localhost:9093
-    "#]],
+            --override: controller.quorum.bootstrap.servers=1@h:9093: invalid server "1@h:9093"; expected host:port, such as localhost:9093
+        "#]],
     );
 }
 
@@ -144,8 +144,8 @@ fn roles_and_voters_agree() {
     rejected(
         &["controller.quorum.voters=2@h:9093"],
         expect![[r#"
-        --override: controller.quorum.voters=2@h:9093: as a controller, node 1 must be among the voters; add 1@host:port, or write process.roles=broker
-    "#]],
+            --override: controller.quorum.voters=2@h:9093: node 1 is a controller, so it must be a voter; add 1@host:port, or set process.roles=broker
+        "#]],
     );
     rejected(
         &[
@@ -153,20 +153,20 @@ fn roles_and_voters_agree() {
             "controller.quorum.voters=2@h:9093",
         ],
         expect![[r#"
-            --override: controller.quorum.voters=2@h:9093: as a controller, node 1 must be among the voters; add 1@host:port, or write process.roles=broker
+            --override: controller.quorum.voters=2@h:9093: node 1 is a controller, so it must be a voter; add 1@host:port, or set process.roles=broker
         "#]],
     );
     rejected(
         &["process.roles=broker", "controller.quorum.voters=1@h:9093"],
         expect![[r#"
-            --override: controller.quorum.voters=1@h:9093: process.roles has just broker, so node 1 must not be among the voters; leave it out, or write process.roles=broker,controller
+            --override: controller.quorum.voters=1@h:9093: node 1 has only the broker role, so it must not be a voter; remove it, or set process.roles=broker,controller
         "#]],
     );
     rejected(
         &["process.roles=broker"],
         expect![[r#"
-        --override: process.roles=broker: a broker alone needs controllers; name them in controller.quorum.bootstrap.servers or controller.quorum.voters, or write broker,controller
-    "#]],
+            --override: process.roles=broker: a node with only the broker role needs controllers; list them in controller.quorum.bootstrap.servers or controller.quorum.voters, or use broker,controller
+        "#]],
     );
     rejected(
         &[
@@ -174,7 +174,7 @@ fn roles_and_voters_agree() {
             "controller.quorum.voters=1@h:9093",
         ],
         expect![[r#"
-            --override: process.roles=controller: a controller alone is not served: every process is a broker, and brokers hold the metadata; write broker, or broker,controller
+            --override: process.roles=controller: dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller
         "#]],
     );
     rejected(
@@ -183,7 +183,7 @@ fn roles_and_voters_agree() {
             "controller.quorum.voters=1@h:9093,2@i:9093",
         ],
         expect![[r#"
-            --override: controller.listener.names=CONTROLLER: other voters must find this one: it must name at least one of listeners, as in controller.listener.names=CONTROLLER and listeners=...,CONTROLLER://localhost:9093
+            --override: controller.listener.names=CONTROLLER: other voters must be able to reach this node, so this must name an entry of listeners, such as controller.listener.names=CONTROLLER with listeners=...,CONTROLLER://localhost:9093
         "#]],
     );
 }
@@ -196,8 +196,8 @@ fn one_mistake_is_reported_once() {
             "controller.quorum.bootstrap.servers=h",
         ],
         expect![[r#"
-        --override: controller.quorum.bootstrap.servers=h: "h" is no server; write each as host:port, as in localhost:9093
-    "#]],
+            --override: controller.quorum.bootstrap.servers=h: invalid server "h"; expected host:port, such as localhost:9093
+        "#]],
     );
     rejected(
         &[
@@ -205,8 +205,8 @@ fn one_mistake_is_reported_once() {
             "controller.quorum.voters=1@h:9093,2@i:9093",
         ],
         expect![[r#"
-        --override: listeners=localhost:9092: "localhost:9092" is no listener; write NAME://host:port, as in PLAINTEXT://localhost:9092
-    "#]],
+            --override: listeners=localhost:9092: invalid listener "localhost:9092"; expected NAME://host:port, such as PLAINTEXT://localhost:9092
+        "#]],
     );
 }
 
@@ -309,8 +309,8 @@ fn peers_have_one_secret_or_two() {
     rejected(
         &["millrace.peer.secret.files=/a,/b,/c"],
         expect![[r#"
-        --override: millrace.peer.secret.files=/a,/b,/c: there are 3; name the one to use, and one more that is accepted
-    "#]],
+            --override: millrace.peer.secret.files=/a,/b,/c: 3 files are listed; list the active secret and at most one other to accept
+        "#]],
     );
 }
 

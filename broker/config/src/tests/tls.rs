@@ -87,9 +87,9 @@ fn invalid_stores_are_reported_with_a_fix() {
     rejected(
         &TLS_LISTENERS,
         expect![[r#"
-        ssl.keystore.type=JKS: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
-        ssl.truststore.type=JKS: only PEM is read; write ssl.truststore.type=PEM, and convert another file by `keytool -list -rfc -keystore truststore.jks > truststore.pem`
-    "#]],
+            ssl.keystore.type=JKS: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
+            ssl.truststore.type=JKS: only PEM is supported; set ssl.truststore.type=PEM and convert the file with `keytool -list -rfc -keystore truststore.jks > truststore.pem`
+        "#]],
     );
     let jks = [
         "ssl.keystore.location=/tls/keystore.jks",
@@ -98,27 +98,27 @@ fn invalid_stores_are_reported_with_a_fix() {
     rejected(
         &[&TLS_LISTENERS[..], &jks[..]].concat(),
         expect![[r#"
-        ssl.keystore.type=JKS: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `keytool -importkeystore -srckeystore /tls/keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
-        ssl.truststore.type=JKS: only PEM is read; write ssl.truststore.type=PEM, and convert another file by `keytool -list -rfc -keystore /tls/truststore.jks > truststore.pem`
-    "#]],
+            ssl.keystore.type=JKS: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `keytool -importkeystore -srckeystore /tls/keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
+            ssl.truststore.type=JKS: only PEM is supported; set ssl.truststore.type=PEM and convert the file with `keytool -list -rfc -keystore /tls/truststore.jks > truststore.pem`
+        "#]],
     );
     rejected(
         &with(&["ssl.keystore.type=PKCS12"]),
         expect![[r#"
-        --override: ssl.keystore.type=PKCS12: only PEM is read; write ssl.keystore.type=PEM, and convert another file by `openssl pkcs12 -in /tls/keystore.pem -nodes -out keystore.pem`
-    "#]],
+            --override: ssl.keystore.type=PKCS12: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `openssl pkcs12 -in /tls/keystore.pem -nodes -out keystore.pem`
+        "#]],
     );
     rejected(
         &with(&["ssl.keystore.key=key"]),
         expect![[r#"
-        --override: ssl.keystore.location=/tls/keystore.pem: ssl.keystore.certificate.chain and ssl.keystore.key say it, too; keep the file or these
-    "#]],
+            --override: ssl.keystore.location=/tls/keystore.pem: conflicts with ssl.keystore.certificate.chain and ssl.keystore.key; use either the file or the inline values
+        "#]],
     );
     rejected(
         &with(&["ssl.client.auth=requested"]),
         expect![[r#"
-        --override: ssl.client.auth=requested: brokers always show each other certificates; write required, or leave it out
-    "#]],
+            --override: ssl.client.auth=requested: brokers always require certificates from each other; use required, or remove this setting
+        "#]],
     );
 }
 
@@ -127,28 +127,28 @@ fn unused_or_unsupported_tls_settings_are_rejected() {
     rejected(
         &FILES,
         expect![[r#"
-        --override: ssl.keystore.type=PEM: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-        --override: ssl.keystore.location=/tls/keystore.pem: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-        --override: ssl.truststore.type=PEM: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-        --override: ssl.truststore.location=/tls/ca.pem: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-    "#]],
+            --override: ssl.keystore.type=PEM: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+            --override: ssl.keystore.location=/tls/keystore.pem: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+            --override: ssl.truststore.type=PEM: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+            --override: ssl.truststore.location=/tls/ca.pem: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+        "#]],
     );
     rejected(
         &["listener.name.plaintext.ssl.key.password=x"],
         expect![[r#"
-        --override: listener.name.plaintext.ssl.key.password: no listener speaks TLS: it is served between brokers only so far, where listener.security.protocol.map says SSL for the first of controller.listener.names; leave it out, or write that
-    "#]],
+            --override: listener.name.plaintext.ssl.key.password: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
+        "#]],
     );
     rejected(
         &with(&["listener.name.plaintext.ssl.key.password=x"]),
         expect![[r#"
-            --override: listener.name.plaintext.ssl.key.password: TLS is served between brokers only so far, at listener CONTROLLER; leave it out
+            --override: listener.name.plaintext.ssl.key.password: TLS is currently supported only between brokers, on listener CONTROLLER; remove this setting
         "#]],
     );
     rejected(
         &["listener.security.protocol.map=PLAINTEXT:SSL"],
         expect![[r#"
-            listeners=PLAINTEXT://:9092: PLAINTEXT would speak SSL, and TLS and SASL are not served to clients yet; use PLAINTEXT inside a trusted network
+            listeners=PLAINTEXT://:9092: listener PLAINTEXT uses SSL, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network
         "#]],
     );
     rejected(
@@ -157,7 +157,7 @@ fn unused_or_unsupported_tls_settings_are_rejected() {
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL",
         ],
         expect![[r#"
-            --override: listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL: CONTROLLER would speak SASL_SSL, and brokers do not log in at each other by SASL; use SSL, with certificates, or PLAINTEXT
+            --override: listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL: listener CONTROLLER uses SASL_SSL, but SASL is not supported between brokers; use SSL with certificates, or PLAINTEXT
         "#]],
     );
 }

@@ -70,15 +70,15 @@ fn lists_grow_and_shrink() {
             SUBTRACT cleanup.policy=compact
                 cleanup.policy=
             APPEND cleanup.policy=foo
-                Invalid value foo for configuration cleanup.policy: String must be one of: compact, delete
+                Invalid value foo for cleanup.policy: expected one of compact, delete
             APPEND retention.ms=5
-                Can't APPEND to key retention.ms because its type is not LIST.
+                APPEND works only on list settings, and retention.ms is not a list
             SUBTRACT foo=5
-                Can't SUBTRACT to key foo because its type is not LIST.
+                SUBTRACT works only on list settings, and foo is not a list
             DELETE cleanup.policy
-                
+    
             DELETE nosuch
-                
+    
         "#]],
     );
 }
@@ -95,7 +95,7 @@ fn changes_are_applied_atomically() {
             SET segment.bytes=5242880 & SET retention.ms= 5 
                 retention.ms=5 segment.bytes=5242880
             SET retention.ms=7 & SET foo=1
-                Unknown topic config name: foo
+                Unknown topic config foo
             DELETE segment.bytes & SET max.message.bytes=9
                 max.message.bytes=9 retention.ms=5
         "#]],
@@ -131,49 +131,49 @@ fn invalid_values_are_rejected() {
         ],
         expect![[r#"
             SET foo=1
-                Unknown topic config name: foo
+                Unknown topic config foo
             SET retention.ms=abc
-                Invalid value abc for configuration retention.ms: Not a number of type LONG
+                Invalid value abc for retention.ms: expected a number of type LONG
             SET retention.ms=-2
-                Invalid value -2 for configuration retention.ms: Value must be at least -1
+                Invalid value -2 for retention.ms: the minimum is -1
             SET retention.ms=
-                Invalid value  for configuration retention.ms: Not a number of type LONG
+                Invalid value  for retention.ms: expected a number of type LONG
             SET retention.ms=0x10
-                Invalid value 0x10 for configuration retention.ms: Not a number of type LONG
+                Invalid value 0x10 for retention.ms: expected a number of type LONG
             SET max.message.bytes=99999999999
-                Invalid value 99999999999 for configuration max.message.bytes: Not a number of type INT
+                Invalid value 99999999999 for max.message.bytes: expected a number of type INT
             SET max.message.bytes=-1
-                Invalid value -1 for configuration max.message.bytes: Value must be at least 0
+                Invalid value -1 for max.message.bytes: the minimum is 0
             SET cleanup.policy=delete,,compact
-                Configuration 'cleanup.policy' values must not be empty.
+                Invalid value for cleanup.policy: list items must not be empty
             SET cleanup.policy=Delete
-                Invalid value Delete for configuration cleanup.policy: String must be one of: compact, delete
+                Invalid value Delete for cleanup.policy: expected one of compact, delete
             SET compression.type=GZIP
-                Invalid value GZIP for configuration compression.type: String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer
+                Invalid value GZIP for compression.type: expected one of uncompressed, zstd, lz4, snappy, gzip, producer
             SET compression.gzip.level=0
-                Invalid value 0 for configuration compression.gzip.level: Value must be between 1 and 9 or equal to -1
+                Invalid value 0 for compression.gzip.level: expected 1 to 9, or -1
             SET compression.zstd.level=23
-                Invalid value 23 for configuration compression.zstd.level: Value must be no more than 22
+                Invalid value 23 for compression.zstd.level: the maximum is 22
             SET min.cleanable.dirty.ratio=1.5
-                Invalid value 1.5 for configuration min.cleanable.dirty.ratio: Value must be no more than 1
+                Invalid value 1.5 for min.cleanable.dirty.ratio: the maximum is 1
             SET min.cleanable.dirty.ratio=x
-                Invalid value x for configuration min.cleanable.dirty.ratio: Not a number of type DOUBLE
+                Invalid value x for min.cleanable.dirty.ratio: expected a number of type DOUBLE
             SET preallocate=yes
-                Invalid value yes for configuration preallocate: Expected value to be either true or false
+                Invalid value yes for preallocate: expected a boolean
             SET segment.bytes=1000
-                Invalid value 1000 for configuration segment.bytes: Value must be at least 1048576
+                Invalid value 1000 for segment.bytes: the minimum is 1048576
             SET message.timestamp.type=foo
-                Invalid value foo for configuration message.timestamp.type: String must be one of: CreateTime, LogAppendTime
+                Invalid value foo for message.timestamp.type: expected one of CreateTime, LogAppendTime
             SET min.insync.replicas=0
-                Invalid value 0 for configuration min.insync.replicas: Value must be at least 1
+                Invalid value 0 for min.insync.replicas: the minimum is 1
             SET leader.replication.throttled.replicas=foo
-                Invalid value [foo] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...
+                Invalid value [foo] for leader.replication.throttled.replicas: leader.replication.throttled.replicas takes either * or a comma-separated list of partition:broker pairs, such as 0:1,1:2
             SET leader.replication.throttled.replicas=0:1,*
-                Invalid value [0:1, *] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...
+                Invalid value [0:1, *] for leader.replication.throttled.replicas: leader.replication.throttled.replicas takes either * or a comma-separated list of partition:broker pairs, such as 0:1,1:2
             SET min.compaction.lag.ms=100 & SET max.compaction.lag.ms=10
-                conflict topic config setting min.compaction.lag.ms (100) > max.compaction.lag.ms (10)
+                min.compaction.lag.ms (100) must not exceed max.compaction.lag.ms (10)
             SET remote.storage.enable=true
-                Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.
+                tiered storage is not supported, so remote.storage.enable must be false
         "#]],
     );
 }

@@ -30,11 +30,11 @@ fn members_that_start_together_get_one_generation() {
               c joins: c is in generation 1 range leader a []
             > sync g a 1 a=0 b=1 c=2
               + group g generation 1 range leader a [a=0 b=1 c=2]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > sync g b 1
-              b syncs: does "1"
+              b syncs: assigned "1"
             > sync g c 1
-              c syncs: does "2"
+              c syncs: assigned "2"
             > heartbeat g b 1
               ok
         "#]],
@@ -62,8 +62,8 @@ fn a_follower_that_syncs_first_waits_for_the_leader() {
             > sync g b 1
             > sync g a 1 a=0 b=1
               + group g generation 1 range leader a [a=0 b=1]
-              a syncs: does "0"
-              b syncs: does "1"
+              a syncs: assigned "0"
+              b syncs: assigned "1"
         "#]],
     );
 }
@@ -88,7 +88,7 @@ fn new_member_triggers_a_rebalance() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > join g b range
             > heartbeat g a 1
               RebalanceInProgress
@@ -99,9 +99,9 @@ fn new_member_triggers_a_rebalance() {
               IllegalGeneration
             > sync g a 2 a=0 b=1
               + group g generation 2 range leader a [a=0 b=1]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > sync g b 2
-              b syncs: does "1"
+              b syncs: assigned "1"
         "#]],
     );
 }
@@ -160,9 +160,9 @@ fn session_expiry_removes_the_member_and_rebalances() {
               b joins: b is in generation 1 range leader a []
             > sync g a 1 a=0 b=1
               + group g generation 1 range leader a [a=0 b=1]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > sync g b 1
-              b syncs: does "1"
+              b syncs: assigned "1"
             > advance 9000
             > heartbeat g a 1
               ok
@@ -175,7 +175,7 @@ fn session_expiry_removes_the_member_and_rebalances() {
               a joins: a is in generation 2 range leader a [a a:range]
             > sync g a 2 a=all
               + group g generation 2 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
         "#]],
     );
 }
@@ -203,9 +203,9 @@ fn member_that_does_not_rejoin_in_time_is_removed() {
               b joins: b is in generation 1 range leader a []
             > sync g a 1 a=0 b=1
               + group g generation 1 range leader a [a=0 b=1]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > sync g b 1
-              b syncs: does "1"
+              b syncs: assigned "1"
             > join g a range id=a rebalance=20000 session=100000
             > advance 20000
               a joins: a is in generation 2 range leader a [a a:range]
@@ -237,7 +237,7 @@ fn member_that_never_syncs_is_removed() {
               b joins: b is in generation 1 range leader a []
             > sync g a 1 a=0 b=1
               + group g generation 1 range leader a [a=0 b=1]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > advance 20000
             > heartbeat g b 1
               UnknownMemberId
@@ -266,7 +266,7 @@ fn the_last_member_leaves_an_empty_group() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > leave g a
               ok
               + group g generation 2 - leader - []
@@ -276,7 +276,7 @@ fn the_last_member_leaves_an_empty_group() {
               UnknownMemberId
             > delete g
               ok
-              + group g is gone
+              + group g deleted
             > delete g
               GroupIdNotFound
         "#]],
@@ -307,12 +307,12 @@ fn static_member_rejoins_without_a_rebalance() {
               b joins: b is in generation 1 range leader a []
             > sync g a 1 instance=i a=0 b=1
               + group g generation 1 range leader a [a=0 b=1]
-              a syncs: does "0"
+              a syncs: assigned "0"
             > sync g b 1
-              b syncs: does "1"
+              b syncs: assigned "1"
             > join g a2 range instance=i v=9
               + group g generation 1 range leader a2 [a2=0 b=1]
-              a2 joins: a2 is in generation 1 range leader a2, assigns nothing [a2 a2:range, b b:range]
+              a2 joins: a2 is in generation 1 range leader a2, skips assignment [a2 a2:range, b b:range]
             > heartbeat g a 1 instance=i
               FencedInstanceId
             > sync g a 1 instance=i
@@ -347,9 +347,9 @@ fn static_member_with_zero_rebalance_timeout_is_waited_for() {
             > advance 3000
             > sync g s 1 instance=i s=0 d=1
               + group g generation 1 range leader s [d=1 s=0]
-              s syncs: does "0"
+              s syncs: assigned "0"
             > sync g d 1
-              d syncs: does "1"
+              d syncs: assigned "1"
             > leave g d
               ok
             > advance 5
@@ -377,10 +377,10 @@ fn unchanged_static_leader_skips_the_assignment() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 instance=i a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > join g a range instance=i v=9
               + group g generation 1 range leader a [a=all]
-              a joins: a is in generation 1 range leader a, assigns nothing [a a:range]
+              a joins: a is in generation 1 range leader a, skips assignment [a a:range]
             > join g a range instance=i v=5
               + group g generation 1 range leader a [a=all]
               a joins: a is in generation 1 range leader a []
@@ -404,7 +404,7 @@ fn static_member_leaves_by_instance_id() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all instance=i
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > leave g instance=other
               UnknownMemberId
             > leave g instance=i
@@ -453,7 +453,7 @@ fn member_without_a_common_protocol_is_rejected() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > join g b sticky
               b joins: InconsistentGroupProtocol, id ""
             > join g b range type=connect
@@ -565,9 +565,9 @@ fn new_rebalance_fails_pending_syncs() {
             > sync g b 2
             > sync g a 2 a=0 b=1 c=2
               + group g generation 2 range leader a [a=0 b=1 c=2]
-              a syncs: does "0"
-              b syncs: does "1"
-              c syncs: does "2"
+              a syncs: assigned "0"
+              b syncs: assigned "1"
+              c syncs: assigned "2"
         "#]],
     );
 }
@@ -593,7 +593,7 @@ fn repeated_request_completes_the_earlier_one() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > join g b range
             > join g a range id=a
               a joins: a is in generation 2 range leader a [a a:range, b b:range]
@@ -605,10 +605,10 @@ fn repeated_request_completes_the_earlier_one() {
               b syncs: RebalanceInProgress
             > sync g a 2 a=0 b=1
               + group g generation 2 range leader a [a=0 b=1]
-              a syncs: does "0"
-              b syncs: does "1"
+              a syncs: assigned "0"
+              b syncs: assigned "1"
             > sync g b 2
-              b syncs: does "1"
+              b syncs: assigned "1"
         "#]],
     );
 }

@@ -15,12 +15,12 @@ fn single_member_gets_all_partitions() {
         expect![[r#"
             > topics t=3
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1,2]
-              + member a said
+              a is in epoch 2, assigned [t/0,1,2]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(3)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 3, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 3, revoking 0
             > beat g a 2
               a is in epoch 2
             > members g
@@ -49,38 +49,38 @@ fn partitions_are_reassigned_only_after_revocation() {
         expect![[r#"
             > topics t=4
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1,2,3]
-              + member a said
+              a is in epoch 2, assigned [t/0,1,2,3]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(4)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 4, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 4, revoking 0
             > advance 1000
             > beat g b 0 topics=t
-              b is in epoch 3, reads [], again in 500 ms
-              + member b said
+              b is in epoch 3, assigned [], next heartbeat in 500 ms
+              + member b metadata
               + group g epoch 3
               + target of a: Some(2)
               + target of b: Some(2)
-              + target of epoch Some(3)
-              + place of b: epoch 3 after 0, state 2, reads 0, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of b: epoch 3, previous 0, state 2, assigned 0, revoking 0
             > members g
-              Reconciling 3/3 uniform (a 2: [t/0,1,2,3] of [t/0,1]; b 3: [] of [t/2,3])
+              Reconciling 3/3 uniform (a 2: [t/0,1,2,3] target [t/0,1]; b 3: [] target [t/2,3])
             > beat g b 3
-              b is in epoch 3, again in 500 ms
+              b is in epoch 3, next heartbeat in 500 ms
             > beat g a 2
-              a is in epoch 2, reads [t/0,1]
-              + place of a: epoch 2 after 2, state 1, reads 2, gives back 2
+              a is in epoch 2, assigned [t/0,1]
+              + current assignment of a: epoch 2, previous 2, state 1, assigned 2, revoking 2
             > beat g b 3
-              b is in epoch 3, again in 500 ms
+              b is in epoch 3, next heartbeat in 500 ms
             > beat g a 2 owns=t/0,t/1,t/2,t/3
               a is in epoch 2
             > beat g a 2 owns=t/0,t/1
               a is in epoch 3
-              + place of a: epoch 3 after 2, state 0, reads 2, gives back 0
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 2, revoking 0
             > beat g b 3
-              b is in epoch 3, reads [t/2,3]
-              + place of b: epoch 3 after 3, state 0, reads 2, gives back 0
+              b is in epoch 3, assigned [t/2,3]
+              + current assignment of b: epoch 3, previous 3, state 0, assigned 2, revoking 0
             > members g
               Stable 3/3 uniform (a 3: [t/0,1]; b 3: [t/2,3])
         "#]],
@@ -102,27 +102,27 @@ fn target_assignment_waits_for_the_assignment_interval() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > advance 300
             > beat g b 0 topics=t
-              b is in epoch 2, reads [], again in 500 ms
-              + member b said
+              b is in epoch 2, assigned [], next heartbeat in 500 ms
+              + member b metadata
               + group g epoch 3
-              + place of b: epoch 2 after 0, state 0, reads 0, gives back 0
+              + current assignment of b: epoch 2, previous 0, state 0, assigned 0, revoking 0
             > advance 701
             > beat g b 2
-              b is in epoch 3, again in 500 ms
+              b is in epoch 3, next heartbeat in 500 ms
               + target of a: Some(1)
               + target of b: Some(1)
-              + target of epoch Some(3)
-              + place of b: epoch 3 after 2, state 2, reads 0, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of b: epoch 3, previous 2, state 2, assigned 0, revoking 0
             > members g
-              Reconciling 3/3 uniform (a 2: [t/0,1] of [t/0]; b 3: [] of [t/1])
+              Reconciling 3/3 uniform (a 2: [t/0,1] target [t/0]; b 3: [] target [t/1])
         "#]],
     );
 }
@@ -146,41 +146,41 @@ fn member_that_does_not_revoke_in_time_is_removed() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t rebalance=2000
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > advance 1000
             > beat g b 0 topics=t
-              b is in epoch 3, reads [], again in 500 ms
-              + member b said
+              b is in epoch 3, assigned [], next heartbeat in 500 ms
+              + member b metadata
               + group g epoch 3
               + target of a: Some(1)
               + target of b: Some(1)
-              + target of epoch Some(3)
-              + place of b: epoch 3 after 0, state 2, reads 0, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of b: epoch 3, previous 0, state 2, assigned 0, revoking 0
             > beat g a 2
-              a is in epoch 2, reads [t/0]
-              + place of a: epoch 2 after 2, state 1, reads 1, gives back 1
+              a is in epoch 2, assigned [t/0]
+              + current assignment of a: epoch 2, previous 2, state 1, assigned 1, revoking 1
             > advance 1999
             > members g
-              Reconciling 3/3 uniform (a 2: [t/0,1] of [t/0]; b 3: [] of [t/1])
+              Reconciling 3/3 uniform (a 2: [t/0,1] target [t/0]; b 3: [] target [t/1])
             > advance 1
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 4
             > members g
-              Assigning 3/4 uniform (b 3: [] of [t/1])
+              Assigning 3/4 uniform (b 3: [] target [t/1])
             > beat g b 3
-              b is in epoch 4, reads [t/0,1]
+              b is in epoch 4, assigned [t/0,1]
               + target of b: Some(2)
-              + target of epoch Some(4)
-              + place of b: epoch 4 after 3, state 0, reads 2, gives back 0
+              + target assignment epoch Some(4)
+              + current assignment of b: epoch 4, previous 3, state 0, assigned 2, revoking 0
             > beat g a 2
-              UnknownMemberId: Member a is not a member of group g.
+              UnknownMemberId: Member ID a is unknown in group g.
         "#]],
     );
 }
@@ -200,24 +200,24 @@ fn member_is_removed_on_session_expiry() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > advance 44999
             > members g
               Stable 2/2 uniform (a 2: [t/0,1])
             > advance 1
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 3
             > members g
               Empty 2/3 uniform ()
             > beat g a 2
-              UnknownMemberId: Member a is not a member of group g.
+              UnknownMemberId: Member ID a is unknown in group g.
         "#]],
     );
 }
@@ -240,30 +240,30 @@ fn member_recovers_from_a_lost_response() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1]
+              a is in epoch 2, assigned [t/0,1]
             > topics t=3
             > advance 1000
             > beat g a 2
-              a is in epoch 3, reads [t/0,1,2]
+              a is in epoch 3, assigned [t/0,1,2]
               + group g epoch 3
               + target of a: Some(3)
-              + target of epoch Some(3)
-              + place of a: epoch 3 after 2, state 0, reads 3, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 3, revoking 0
             > beat g a 2 owns=t/0,t/1
               a is in epoch 3
             > beat g a 2
-              FencedMemberEpoch: The consumer group member has a smaller member epoch (2) than the one known by the group coordinator (3). The member must abandon all its partitions and rejoin.
+              FencedMemberEpoch: Member epoch 2 is smaller than the current member epoch 3. Release all partitions and rejoin with epoch 0.
             > beat g a 4
-              FencedMemberEpoch: The consumer group member has a greater member epoch (4) than the one known by the group coordinator (3). The member must abandon all its partitions and rejoin.
+              FencedMemberEpoch: Member epoch 4 is greater than the current member epoch 3. Release all partitions and rejoin with epoch 0.
             > beat g a 3 topics=t owns=t/0 rebalance=60000
-              a is in epoch 3, reads [t/0,1,2]
+              a is in epoch 3, assigned [t/0,1,2]
         "#]],
     );
 }
@@ -293,60 +293,60 @@ fn returning_static_member_keeps_its_assignment() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t instance=i
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > advance 1000
             > beat g b 0 topics=t instance=j
-              b is in epoch 3, reads [], again in 500 ms
-              + member b said
+              b is in epoch 3, assigned [], next heartbeat in 500 ms
+              + member b metadata
               + group g epoch 3
               + target of a: Some(1)
               + target of b: Some(1)
-              + target of epoch Some(3)
-              + place of b: epoch 3 after 0, state 2, reads 0, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of b: epoch 3, previous 0, state 2, assigned 0, revoking 0
             > beat g a 2
-              a is in epoch 2, reads [t/0]
-              + place of a: epoch 2 after 2, state 1, reads 1, gives back 1
+              a is in epoch 2, assigned [t/0]
+              + current assignment of a: epoch 2, previous 2, state 1, assigned 1, revoking 1
             > beat g a 2 owns=t/0
               a is in epoch 3
-              + place of a: epoch 3 after 2, state 0, reads 1, gives back 0
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 1, revoking 0
             > beat g x 0 topics=t instance=i
-              UnreleasedInstanceId: Static member x with instance id i cannot join the group because the instance id is owned by a member.
+              UnreleasedInstanceId: Member x cannot join with instance ID i: member a still uses it and must leave first.
             > quit g a -2 instance=i
               a is in epoch -2
-              + place of a: epoch -2 after 3, state 0, reads 1, gives back 0
+              + current assignment of a: epoch -2, previous 3, state 0, assigned 1, revoking 0
             > members g
-              Reconciling 3/3 uniform (a -2: [t/0]; b 3: [] of [t/1])
+              Reconciling 3/3 uniform (a -2: [t/0]; b 3: [] target [t/1])
             > advance 1000
             > beat g x 0 topics=t instance=i
-              x is in epoch 3, reads [t/0]
-              + place of a is gone
+              x is in epoch 3, assigned [t/0]
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
-              + member x said
+              + member a deleted
+              + member x metadata
               + target of x: Some(1)
-              + place of x: epoch 0 after 0, state 0, reads 0, gives back 0
-              + place of x: epoch 3 after 0, state 0, reads 1, gives back 0
+              + current assignment of x: epoch 0, previous 0, state 0, assigned 0, revoking 0
+              + current assignment of x: epoch 3, previous 0, state 0, assigned 1, revoking 0
             > beat g a 3 instance=i
-              FencedInstanceId: Static member a with instance id i was fenced by member x.
+              FencedInstanceId: Member a is fenced: instance ID i now belongs to member x.
             > beat g x 3 instance=i
               x is in epoch 3
             > quit g a -1 instance=i
-              FencedInstanceId: Static member a with instance id i was fenced by member x.
+              FencedInstanceId: Member a is fenced: instance ID i now belongs to member x.
             > members g
-              Reconciling 3/3 uniform (b 3: [] of [t/1]; x 3: [t/0])
+              Reconciling 3/3 uniform (b 3: [] target [t/1]; x 3: [t/0])
             > quit g x -1 instance=i
               x is in epoch -1
-              + place of x is gone
+              + current assignment of x deleted
               + target of x: None
-              + member x is gone
+              + member x deleted
               + group g epoch 4
             > members g
-              Assigning 3/4 uniform (b 3: [] of [t/1])
+              Assigning 3/4 uniform (b 3: [] target [t/1])
         "#]],
     );
 }
@@ -364,19 +364,19 @@ fn absent_static_member_is_removed_on_session_expiry() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t instance=i
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > quit g a -2 instance=i
               a is in epoch -2
-              + place of a: epoch -2 after 2, state 0, reads 2, gives back 0
+              + current assignment of a: epoch -2, previous 2, state 0, assigned 2, revoking 0
             > advance 45000
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 3
             > members g
               Empty 2/3 uniform ()
@@ -402,40 +402,40 @@ fn pattern_subscription_tracks_topic_changes() {
         expect![[r#"
             > topics logs-a=1 other=1
             > beat g a 0 pattern=logs-.*
-              a is in epoch 2, reads [logs-a/0]
-              + member a said
+              a is in epoch 2, assigned [logs-a/0]
+              + member a metadata
               + pattern logs-.* Some("logs-a")
               + group g epoch 2
               + target of a: Some(1)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 1, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 1, revoking 0
             > topics logs-a=1 logs-b=1 other=1
             > advance 1000
             > beat g a 2
-              a is in epoch 3, reads [logs-a/0 logs-b/0]
+              a is in epoch 3, assigned [logs-a/0 logs-b/0]
               + pattern logs-.* Some("logs-a,logs-b")
               + group g epoch 3
               + target of a: Some(2)
-              + target of epoch Some(3)
-              + place of a: epoch 3 after 2, state 0, reads 2, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 2, revoking 0
             > topics logs-b=1 other=1
             > advance 1000
             > beat g a 3
-              a is in epoch 3, reads [logs-b/0]
+              a is in epoch 3, assigned [logs-b/0]
               + pattern logs-.* Some("logs-b")
               + group g epoch 4
               + target of a: Some(1)
-              + target of epoch Some(4)
-              + place of a: epoch 3 after 3, state 1, reads 1, gives back 1
+              + target assignment epoch Some(4)
+              + current assignment of a: epoch 3, previous 3, state 1, assigned 1, revoking 1
             > beat g a 3 owns=-
               a is in epoch 4
-              + place of a: epoch 4 after 3, state 0, reads 1, gives back 0
+              + current assignment of a: epoch 4, previous 3, state 0, assigned 1, revoking 0
             > beat g a 4 pattern= topics=other
-              a is in epoch 4, reads [], again in 500 ms
-              + member a said
+              a is in epoch 4, assigned [], next heartbeat in 500 ms
+              + member a metadata
               + pattern logs-.* None
               + group g epoch 5
-              + place of a: epoch 4 after 4, state 1, reads 0, gives back 1
+              + current assignment of a: epoch 4, previous 4, state 1, assigned 0, revoking 1
         "#]],
     );
 }
@@ -458,27 +458,27 @@ fn invalid_requests_get_specific_errors() {
         expect![[r#"
             > topics t=1
             > beat g a 0 pattern=(
-              InvalidRegularExpression: SubscribedTopicRegex `(` is not a valid regular expression: regex parse error:
+              InvalidRegularExpression: Cannot compile the subscription pattern `(` as an RE2 regular expression: regex parse error:
                 (
                 ^
             error: unclosed group
             > beat g a 0 topics=t assignor=sticky
-              UnsupportedAssignor: ServerAssignor sticky is not supported. Supported assignors: uniform, range.
+              UnsupportedAssignor: Unknown server-side assignor sticky; this broker offers uniform, range.
             > beat g a 2
               GroupIdNotFound: Group g not found.
             > quit g a -1
               GroupIdNotFound: Group g not found.
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0]
-              + member a said
+              a is in epoch 2, assigned [t/0]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(1)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 1, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 1, revoking 0
             > beat g b 2
-              UnknownMemberId: Member b is not a member of group g.
+              UnknownMemberId: Member ID b is unknown in group g.
             > beat g b 2 instance=i
-              UnknownMemberId: Instance id i is unknown.
+              UnknownMemberId: No member of the group has instance ID i.
             > commit g a 0 t/0=5
               UnsupportedVersion
             > join g c range
@@ -511,12 +511,12 @@ fn stale_epoch_may_commit_only_partitions_it_already_owned() {
         expect![[r#"
             > topics t=2
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1]
-              + member a said
+              a is in epoch 2, assigned [t/0,1]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(2)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > commit g a 2 v=9 t/0=5
               ok
               + offset of g t/0 is 5
@@ -531,11 +531,11 @@ fn stale_epoch_may_commit_only_partitions_it_already_owned() {
             > topics t=3
             > advance 1000
             > beat g a 2
-              a is in epoch 3, reads [t/0,1,2]
+              a is in epoch 3, assigned [t/0,1,2]
               + group g epoch 3
               + target of a: Some(3)
-              + target of epoch Some(3)
-              + place of a: epoch 3 after 2, state 0, reads 3, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 3, revoking 0
             > commit g a 2 v=9 t/0=6 t/2=1
               ok StaleMemberEpoch
               + offset of g t/0 is 6
@@ -543,20 +543,20 @@ fn stale_epoch_may_commit_only_partitions_it_already_owned() {
               GroupSubscribedToTopic
             > quit g a -1
               a is in epoch -1
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 4
             > commit g - -1 v=9 t/0=7
               ok
               + offset of g t/0 is 7
             > forget g t/0=0
               ok
-              + offset of g t/0 is gone
+              + offset of g t/0 deleted
             > delete g
               ok
-              + target of epoch None
-              + group g is gone
+              + target assignment epoch None
+              + group g deleted
         "#]],
     );
 }
@@ -579,26 +579,26 @@ fn empty_group_can_change_protocol() {
               ok
               + offset of g t/0 is 5
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0]
-              + group g is gone
-              + member a said
+              a is in epoch 2, assigned [t/0]
+              + group g deleted
+              + member a metadata
               + group g epoch 2
               + target of a: Some(1)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 1, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 1, revoking 0
             > quit g a -1
               a is in epoch -1
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 3
             > join g c range
-              + target of epoch None
-              + group g is gone
+              + target assignment epoch None
+              + group g deleted
             > advance 3000
               c joins: c is in generation 1 range leader c [c c:range]
             > beat g a 0 topics=t
-              GroupIdNotFound: Cannot upgrade classic group g to consumer group because a group member's subscription is cut short.
+              GroupIdNotFound: Classic group g cannot switch to the consumer protocol: a group member's subscription is truncated.
         "#]],
     );
 }
@@ -617,21 +617,21 @@ fn most_requested_assignor_is_used() {
         expect![[r#"
             > topics t=4
             > beat g a 0 topics=t
-              a is in epoch 2, reads [t/0,1,2,3]
-              + member a said
+              a is in epoch 2, assigned [t/0,1,2,3]
+              + member a metadata
               + group g epoch 2
               + target of a: Some(4)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 4, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 4, revoking 0
             > members g
               Stable 2/2 uniform (a 2: [t/0,1,2,3])
             > advance 1000
             > beat g a 2 assignor=range
               a is in epoch 3
-              + member a said
+              + member a metadata
               + group g epoch 3
-              + target of epoch Some(3)
-              + place of a: epoch 3 after 2, state 0, reads 4, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of a: epoch 3, previous 2, state 0, assigned 4, revoking 0
             > members g
               Stable 3/3 range (a 3: [t/0,1,2,3])
         "#]],

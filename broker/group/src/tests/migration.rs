@@ -50,53 +50,53 @@ fn classic_group_upgrades_member_by_member_and_downgrades() {
               b joins: b is in generation 1 range leader a []
             > sync g a 1 a=t/0,1 b=t/2,3
               + group g generation 1 range leader a [a=t/0,1 b=t/2,3]
-              a syncs: does "t/0,1"
+              a syncs: assigned "t/0,1"
             > sync g b 1
-              b syncs: does "t/2,3"
+              b syncs: assigned "t/2,3"
             > beat g c 0 topics=t
-              c is in epoch 2, reads [], again in 500 ms
-              + group g is gone
-              + member a said
-              + member b said
+              c is in epoch 2, assigned [], next heartbeat in 500 ms
+              + group g deleted
+              + member a metadata
+              + member b metadata
               + group g epoch 1
               + target of a: Some(2)
               + target of b: Some(2)
-              + target of epoch Some(1)
-              + place of a: epoch 1 after 1, state 0, reads 2, gives back 0
-              + place of b: epoch 1 after 1, state 0, reads 2, gives back 0
-              + member c said
+              + target assignment epoch Some(1)
+              + current assignment of a: epoch 1, previous 1, state 0, assigned 2, revoking 0
+              + current assignment of b: epoch 1, previous 1, state 0, assigned 2, revoking 0
+              + member c metadata
               + group g epoch 2
               + target of a: Some(1)
               + target of c: Some(1)
-              + target of epoch Some(2)
-              + place of c: epoch 2 after 0, state 2, reads 0, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of c: epoch 2, previous 0, state 2, assigned 0, revoking 0
             > members g
-              Reconciling 2/2 uniform (a 1: [t/0,1] of [t/0]; b 1: [t/2,3]; c 2: [] of [t/1])
+              Reconciling 2/2 uniform (a 1: [t/0,1] target [t/0]; b 1: [t/2,3]; c 2: [] target [t/1])
             > heartbeat g a 1
               RebalanceInProgress
             > heartbeat g b 1
               RebalanceInProgress
             > join g a range id=a wants=t owns=t/0,t/1
-              + member a said
-              + place of a: epoch 1 after 1, state 1, reads 1, gives back 1
+              + member a metadata
+              + current assignment of a: epoch 1, previous 1, state 1, assigned 1, revoking 1
               a joins: a is in generation 1 range leader - []
             > sync g a 1
-              a syncs: does "t/0"
+              a syncs: assigned "t/0"
             > join g a range id=a wants=t owns=t/0
-              + member a said
-              + place of a: epoch 2 after 1, state 0, reads 1, gives back 0
+              + member a metadata
+              + current assignment of a: epoch 2, previous 1, state 0, assigned 1, revoking 0
               a joins: a is in generation 2 range leader - []
             > sync g a 2
-              a syncs: does "t/0"
+              a syncs: assigned "t/0"
             > join g b range id=b wants=t
-              + member b said
-              + place of b: epoch 2 after 1, state 0, reads 2, gives back 0
+              + member b metadata
+              + current assignment of b: epoch 2, previous 1, state 0, assigned 2, revoking 0
               b joins: b is in generation 2 range leader - []
             > sync g b 2
-              b syncs: does "t/2,3"
+              b syncs: assigned "t/2,3"
             > beat g c 2
-              c is in epoch 2, reads [t/1]
-              + place of c: epoch 2 after 2, state 0, reads 1, gives back 0
+              c is in epoch 2, assigned [t/1]
+              + current assignment of c: epoch 2, previous 2, state 0, assigned 1, revoking 0
             > members g
               Stable 2/2 uniform (a 2: [t/0]; b 2: [t/2,3]; c 2: [t/1])
             > commit g a 2 t/0=5
@@ -104,40 +104,40 @@ fn classic_group_upgrades_member_by_member_and_downgrades() {
               + offset of g t/0 is 5
             > leave g a
               ok
-              + place of a is gone
+              + current assignment of a deleted
               + target of a: None
-              + member a is gone
+              + member a deleted
               + group g epoch 3
             > beat g c 2
-              c is in epoch 2, again in 500 ms
+              c is in epoch 2, next heartbeat in 500 ms
             > beat g c 3
-              FencedMemberEpoch: The consumer group member has a greater member epoch (3) than the one known by the group coordinator (2). The member must abandon all its partitions and rejoin.
+              FencedMemberEpoch: Member epoch 3 is greater than the current member epoch 2. Release all partitions and rejoin with epoch 0.
             > leave g b
               ok
-              + place of b is gone
+              + current assignment of b deleted
               + target of b: None
-              + member b is gone
+              + member b deleted
               + group g epoch 4
             > beat g c 3
-              FencedMemberEpoch: The consumer group member has a greater member epoch (3) than the one known by the group coordinator (2). The member must abandon all its partitions and rejoin.
+              FencedMemberEpoch: Member epoch 3 is greater than the current member epoch 2. Release all partitions and rejoin with epoch 0.
             > members g
               Assigning 2/4 uniform (c 2: [t/1])
             > join g d range v=4 wants=t
               d joins: MemberIdRequired, id "d"
             > join g d range v=4 id=d wants=t
-              + member d said
+              + member d metadata
               + group g epoch 5
-              + place of d: epoch 2 after 0, state 0, reads 0, gives back 0
+              + current assignment of d: epoch 2, previous 0, state 0, assigned 0, revoking 0
               d joins: d is in generation 2 range leader - []
             > quit g c -1
               c is in epoch -1
-              + place of c is gone
+              + current assignment of c deleted
               + target of c: None
-              + member c is gone
-              + place of d is gone
-              + target of epoch None
-              + member d is gone
-              + group g is gone
+              + member c deleted
+              + current assignment of d deleted
+              + target assignment epoch None
+              + member d deleted
+              + group g deleted
               + group g generation 5 range leader d [d=]
             > heartbeat g d 5
               RebalanceInProgress
@@ -145,7 +145,7 @@ fn classic_group_upgrades_member_by_member_and_downgrades() {
               d joins: d is in generation 6 range leader d [d t]
             > sync g d 6 d=t/0,1,2,3
               + group g generation 6 range leader d [d=t/0,1,2,3]
-              d syncs: does "t/0,1,2,3"
+              d syncs: assigned "t/0,1,2,3"
         "#]],
     );
 }
@@ -171,19 +171,19 @@ fn rejected_upgrade_reports_the_reason() {
             > advance 3000
               a joins: a is in generation 1 range leader a [a a:range]
             > beat g b 0 topics=t
-              GroupIdNotFound: Cannot upgrade classic group g to consumer group because the group does not use the consumer embedded protocol.
+              GroupIdNotFound: Classic group g cannot switch to the consumer protocol: its members are not consumers.
             > join h a range
             > advance 3000
               a joins: a is in generation 1 range leader a [a a:range]
             > beat h b 0 topics=t
-              GroupIdNotFound: Cannot upgrade classic group h to consumer group because a group member's subscription is cut short.
+              GroupIdNotFound: Classic group h cannot switch to the consumer protocol: a group member's subscription is truncated.
             > beat i a 0 topics=t
-              a is in epoch 2, reads [t/0]
-              + member a said
+              a is in epoch 2, assigned [t/0]
+              + member a metadata
               + group i epoch 2
               + target of a: Some(1)
-              + target of epoch Some(2)
-              + place of a: epoch 2 after 0, state 0, reads 1, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of a: epoch 2, previous 0, state 0, assigned 1, revoking 0
             > join i b range type=connect
               b joins: InconsistentGroupProtocol, id ""
             > join i b range
@@ -210,33 +210,33 @@ fn classic_member_stays_while_its_target_is_unreleased() {
         expect![[r#"
             > topics t=2
             > beat g c 0 topics=t
-              c is in epoch 2, reads [t/0,1]
-              + member c said
+              c is in epoch 2, assigned [t/0,1]
+              + member c metadata
               + group g epoch 2
               + target of c: Some(2)
-              + target of epoch Some(2)
-              + place of c: epoch 2 after 0, state 0, reads 2, gives back 0
+              + target assignment epoch Some(2)
+              + current assignment of c: epoch 2, previous 0, state 0, assigned 2, revoking 0
             > advance 1000
             > join g a range wants=t rebalance=5000
-              + member a said
+              + member a metadata
               + group g epoch 3
               + target of a: Some(1)
               + target of c: Some(1)
-              + target of epoch Some(3)
-              + place of a: epoch 3 after 0, state 2, reads 0, gives back 0
+              + target assignment epoch Some(3)
+              + current assignment of a: epoch 3, previous 0, state 2, assigned 0, revoking 0
               a joins: a is in generation 3 range leader - []
             > sync g a 3
-              a syncs: does ""
+              a syncs: assigned ""
             > beat g c 2
-              c is in epoch 2, reads [t/0]
-              + place of c: epoch 2 after 2, state 1, reads 1, gives back 1
+              c is in epoch 2, assigned [t/0]
+              + current assignment of c: epoch 2, previous 2, state 1, assigned 1, revoking 1
             > beat g c 2 owns=t/1
               c is in epoch 2
             > heartbeat g a 3
               ok
             > advance 5000
             > members g
-              Reconciling 3/3 uniform (a 3: [] of [t/1]; c 2: [t/0,1] of [t/0])
+              Reconciling 3/3 uniform (a 3: [] target [t/1]; c 2: [t/0,1] target [t/0])
         "#]],
     );
 }

@@ -23,9 +23,9 @@ fn non_member_can_commit_to_an_empty_group() {
               IllegalGeneration
             > delete g
               ok
-              + offset of g t/0 is gone
-              + offset of g t/1 is gone
-              + group g is gone
+              + offset of g t/0 deleted
+              + offset of g t/1 deleted
+              + group g deleted
         "#]],
     );
 }
@@ -51,7 +51,7 @@ fn members_commit_in_their_generation_only() {
               RebalanceInProgress
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > commit g a 1 t/0=1
               ok
               + offset of g t/0 is 1
@@ -100,7 +100,7 @@ fn a_commit_keeps_its_member_alive() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > advance 9999
             > commit g a 1 t/0=1
               ok
@@ -132,7 +132,7 @@ fn offsets_expire_after_their_group_is_empty() {
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > commit g a 1 t/0=1
               ok
               + offset of g t/0 is 1
@@ -143,8 +143,8 @@ fn offsets_expire_after_their_group_is_empty() {
             > expire
             > advance 1
             > expire
-              + offset of g t/0 is gone
-              + group g is gone
+              + offset of g t/0 deleted
+              + group g deleted
         "#]],
     );
 }
@@ -171,11 +171,11 @@ fn standalone_offsets_expire_individually() {
               + offset of g t/1 is 1
             > advance 999990
             > expire
-              + offset of g t/0 is gone
+              + offset of g t/0 deleted
             > advance 10
             > expire
-              + offset of g t/1 is gone
-              + group g is gone
+              + offset of g t/1 deleted
+              + group g deleted
         "#]],
     );
 }
@@ -198,8 +198,8 @@ fn client_retention_time_is_honored() {
             > expire
             > advance 1
             > expire
-              + offset of g t/0 is gone
-              + group g is gone
+              + offset of g t/0 deleted
+              + group g deleted
         "#]],
     );
 }
@@ -223,13 +223,13 @@ fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
               + offset of g t/1 is 2
             > forget g t/0=0 t/7=0
               ok ok
-              + offset of g t/0 is gone
+              + offset of g t/0 deleted
             > join g a range
             > advance 3000
               a joins: a is in generation 1 range leader a [a a:range]
             > sync g a 1 a=all
               + group g generation 1 range leader a [a=all]
-              a syncs: does "all"
+              a syncs: assigned "all"
             > forget g t/1=0
               GroupSubscribedToTopic
             > forget other t/1=0

@@ -80,7 +80,7 @@ fn duplicate_completes_when_its_original_is_committed() {
             append 1 0 0 5: entry 2, offsets 0..=4
             append 1 0 5 5: entry 3, offsets 5..=9
             append 1 0 0 5: after 2, offsets 0..=4
-            append 1 0 12 1: refused: producer 1 in epoch 0 sent sequence 12 for offset 10, expected 10 after 9
+            append 1 0 12 1: rejected: producer 1 in epoch 0 sent sequence 12 for offset 10, expected 10 after 9
             apply: 0 <= 10 <= 10 <= 10
             append 1 0 0 5: done, offsets 0..=4
             append 1 0 10 1: entry 4, offsets 10..=10
@@ -107,7 +107,7 @@ fn deposed_leader_discards_proposals_and_their_sequences() {
             append 2 0 0 1: entry 4, offsets 10..=10
             follow: 0 <= 5 <= 5 <= 5
             lead 2: 0 <= 5 <= 5 <= 5
-            append 1 0 10 1: refused: producer 1 in epoch 0 sent sequence 10 for offset 5, expected 5 after 4
+            append 1 0 10 1: rejected: producer 1 in epoch 0 sent sequence 10 for offset 5, expected 5 after 4
             append 1 0 5 2: entry 4, offsets 5..=6
             append 2 0 0 1: entry 5, offsets 7..=7
         "#]],
@@ -194,10 +194,10 @@ fn the_log_start_moves_up_to_the_high_watermark_only() {
          delete 3",
         expect![[r#"
             plain 10: entry 2, offsets 0..=9
-            delete 1: refused: offset 1 is outside the log, 0..=0
+            delete 1: rejected: offset 1 is outside the log range 0..=0
             apply: 0 <= 10 <= 10 <= 10
             plain 5: entry 3, offsets 10..=14
-            delete 11: refused: offset 11 is outside the log, 0..=10
+            delete 11: rejected: offset 11 is outside the log range 0..=10
             delete 8: entry 4, log start 8
             delete 8: after 4, log start 8
             delete 4: after 4, log start 8

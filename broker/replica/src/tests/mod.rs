@@ -404,7 +404,7 @@ fn one_failed_directory_leaves_the_other_online() {
         .expect("it stays offline");
     let text = error.to_string();
     assert!(
-        text.contains("00000000000000000001.log") && text.contains("damaged at"),
+        text.contains("00000000000000000001.log") && text.contains("is corrupt at"),
         "{text}"
     );
 }

@@ -96,45 +96,45 @@ async fn both_sides_verify_certificates_and_explain_failures() {
         Some(&good),
         Some(&good),
         expect![[r#"
-        dialer: is content
-        acceptor: is content
-    "#]],
+            dialer: ok
+            acceptor: ok
+        "#]],
     )
     .await;
 
     let foreign = tls(&mill, other.sign("127.0.0.1", CertificateFlaw::None));
     check(Some(&foreign), Some(&good), expect![[r#"
-        dialer: it refuses this broker's certificate, whose authority is not in its ssl.truststore: add it there, or have it signed by one that is
-        acceptor: its certificate is not signed by an authority of ssl.truststore here: add that authority here, or have it signed by one that is
+        dialer: the peer rejected this broker's certificate, whose CA is not in the peer's ssl.truststore: add the CA there, or reissue the certificate from a trusted CA
+        acceptor: the peer's certificate is not signed by a CA in this broker's ssl.truststore: add its CA there, or reissue it from a trusted CA
     "#]]).await;
     check(Some(&good), Some(&foreign), expect![[r#"
-        dialer: its certificate is not signed by an authority of ssl.truststore here: add that authority here, or have it signed by one that is
-        acceptor: it refuses this broker's certificate, whose authority is not in its ssl.truststore: add it there, or have it signed by one that is
+        dialer: the peer's certificate is not signed by a CA in this broker's ssl.truststore: add its CA there, or reissue it from a trusted CA
+        acceptor: the peer rejected this broker's certificate, whose CA is not in the peer's ssl.truststore: add the CA there, or reissue the certificate from a trusted CA
     "#]]).await;
 
     let expired = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::Expired));
     check(Some(&expired), Some(&good), expect![[r#"
-        dialer: it refuses this broker's certificate, which has expired there, or is not valid yet: renew it here, or look at the clocks
-        acceptor: its certificate has expired, at 2020-02-02T00:00:00Z: renew it there
+        dialer: the peer rejected this broker's certificate, which it considers expired or not yet valid: renew it, or check the clocks
+        acceptor: the peer's certificate expired at 2020-02-02T00:00:00Z: renew it
     "#]]).await;
     check(Some(&good), Some(&expired), expect![[r#"
-        dialer: its certificate has expired, at 2020-02-02T00:00:00Z: renew it there
-        acceptor: it refuses this broker's certificate, which has expired there, or is not valid yet: renew it here, or look at the clocks
+        dialer: the peer's certificate expired at 2020-02-02T00:00:00Z: renew it
+        acceptor: the peer rejected this broker's certificate, which it considers expired or not yet valid: renew it, or check the clocks
     "#]]).await;
 
     let elsewhere = tls(&mill, mill.sign("elsewhere.example", CertificateFlaw::None));
     check(Some(&good), Some(&elsewhere), expect![[r#"
-        dialer: its certificate is for DnsName("elsewhere.example"), and it is found at 127.0.0.1: have one made with that in subjectAltName there
-        acceptor: it refuses this broker's certificate, which is not for the host at which this one is found: have one made with that in subjectAltName here
+        dialer: the peer's certificate is for DnsName("elsewhere.example"), but it is reached at 127.0.0.1: reissue it with that host in subjectAltName
+        acceptor: the peer rejected this broker's certificate, which does not match the host at which this broker is reached: reissue it with that host in subjectAltName
     "#]]).await;
 
     check(None, Some(&good), expect![[r#"
-        dialer: it speaks TLS, and this broker does not: give this one certificates, too, as docs/cluster.md says
-        acceptor: it does not speak TLS, and this broker does: give that one certificates, too, or set millrace.peer.allow.plaintext here while the cluster goes over
+        dialer: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)
+        acceptor: the peer does not use TLS, but this broker does: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS
     "#]]).await;
     check(Some(&good), None, expect![[r#"
-        dialer: it hung up on TLS, and most likely does not speak it: give that one certificates, too, or set millrace.peer.allow.plaintext here while the cluster goes over
-        acceptor: it speaks TLS, and this broker does not: give this one certificates, too, as docs/cluster.md says
+        dialer: the peer closed the connection during the TLS handshake and probably does not use TLS: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS
+        acceptor: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)
     "#]]).await;
 }
 

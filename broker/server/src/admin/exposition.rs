@@ -107,14 +107,14 @@ mod tests {
         ];
         let page = write(families).expect("encoding should succeed");
         expect![[r##"
-            # HELP millrace_ready 1 while clients are served, 0 while the broker starts or stops (as /readyz says it).
+            # HELP millrace_ready 1 while the broker serves clients, and 0 during startup and shutdown (the same as /readyz).
             # TYPE millrace_ready gauge
             millrace_ready 1
-            # HELP millrace_requests Requests that were served, with an answer or without.
+            # HELP millrace_requests Requests handled, including those that have no response.
             # TYPE millrace_requests counter
             millrace_requests_total{api="a \"b\"\n"} 7
             millrace_requests_total{api="c"} 0
-            # HELP millrace_log_sync_duration_seconds Syncs of the shared log: each makes one group of appends durable.
+            # HELP millrace_log_sync_duration_seconds Duration of shared log syncs. Each sync makes one group of appends durable.
             # TYPE millrace_log_sync_duration_seconds histogram
             millrace_log_sync_duration_seconds_sum{directory="d"} 60.002
             millrace_log_sync_duration_seconds_count{directory="d"} 2

@@ -263,61 +263,51 @@ async fn invalid_feature_updates_are_rejected() {
             "group.version",
             2,
             UPGRADE,
-            "version 2 for feature group.version. Local controller 1 only supports versions 0-1",
+            "group.version cannot be set to level 2. The levels supported by controller 1 are 0-1.",
         ),
         (
             1,
             "group.version",
             0,
             UPGRADE,
-            "Can't downgrade the version of this feature without setting the upgrade type to \
-             either safe or unsafe downgrade.",
+            "Lowering the level requires a safe or unsafe downgrade as the upgrade type.",
         ),
         (
             0,
             "group.version",
             0,
             UPGRADE,
-            "Can't downgrade the version of this feature without setting the upgrade type to \
-             either safe or unsafe downgrade.",
+            "Lowering the level requires a safe or unsafe downgrade as the upgrade type.",
         ),
         (
             2,
             "transaction.version",
             2,
             UPGRADE,
-            "Local controller 1 does not support this feature.",
+            "This feature is unknown to controller 1.",
         ),
         (
             2,
             "metadata.version",
             25,
             SAFE_DOWNGRADE,
-            "Local controller 1 only supports versions 30",
+            "The levels supported by controller 1 are 30.",
         ),
-        (
-            2,
-            "group.version",
-            1,
-            9,
-            "The controller does not support the given upgrade type.",
-        ),
+        (2, "group.version", 1, 9, "The upgrade type is unknown."),
         (
             2,
             "group.version",
             -1,
             SAFE_DOWNGRADE,
-            "A feature version cannot be less than 0.",
+            "Feature levels must not be negative.",
         ),
     ];
     for (version, feature, level, kind, expected) in cases {
         let (code, message) =
             update_feature(&mut client, version, feature, level, kind, false).await;
         assert_eq!(code, ErrorCode::InvalidUpdateVersion);
-        assert!(message.starts_with(
-            "The update failed for all features since the following \
-             feature had an error: Invalid update version "
-        ));
+        let prefix = format!("No features were updated, because {feature} cannot be set to level ");
+        assert!(message.starts_with(&prefix), "{message}");
         assert!(message.ends_with(expected), "{message}");
     }
 }
@@ -434,8 +424,7 @@ async fn reassignment_requires_registered_brokers_and_can_be_canceled() {
     let mut client = broker.connect().await;
     client.create_topic("t", 1, &[]).await;
     register_dead_broker(&broker).await;
-    let unknown_broker =
-        "The manual partition assignment includes broker 99, but no such broker is registered.";
+    let unknown_broker = "invalid replica assignment: broker 99 is not registered";
     let cases: [(&str, i32, Option<&[i32]>, ErrorCode, Option<&str>); 8] = [
         ("t", 0, Some(&[1]), ErrorCode::None, None),
         (
@@ -452,7 +441,7 @@ async fn reassignment_requires_registered_brokers_and_can_be_canceled() {
             0,
             Some(&[]),
             ErrorCode::InvalidReplicaAssignment,
-            Some("The manual partition assignment includes an empty replica list."),
+            Some("invalid replica assignment: a partition has an empty list of replicas"),
         ),
         ("t", 0, None, ErrorCode::None, None),
         ("t", 0, None, ErrorCode::NoReassignmentInProgress, None),
@@ -461,14 +450,14 @@ async fn reassignment_requires_registered_brokers_and_can_be_canceled() {
             7,
             None,
             ErrorCode::UnknownTopicOrPartition,
-            Some("Unable to find partition t:7."),
+            Some("Topic 't' has no partition 7."),
         ),
         (
             "no",
             0,
             Some(&[1]),
             ErrorCode::UnknownTopicOrPartition,
-            Some("Unable to find a topic named no."),
+            Some("Topic 'no' does not exist."),
         ),
     ];
     for version in 0..=1 {
@@ -531,7 +520,7 @@ async fn only_dead_brokers_can_be_unregistered() {
         (error(response.error_code), message.unwrap_or_default())
     };
     assert_eq!(unregister(2).await, (ErrorCode::None, String::new()));
-    let unknown = "Broker ID 2 is not currently registered".to_owned();
+    let unknown = "broker 2 is not registered".to_owned();
     assert_eq!(
         unregister(2).await,
         (ErrorCode::BrokerIdNotRegistered, unknown)

@@ -35,8 +35,8 @@ async fn describe_cluster_serves_only_broker_endpoints() {
     assert_eq!(
         response.error_message.as_deref(),
         Some(
-            "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type \
-             CONTROLLER"
+            "The request asks for controller endpoints, but this is a broker listener; connect \
+             with bootstrap.servers."
         )
     );
     let other = DescribeClusterRequest::default().with_endpoint_type(9);

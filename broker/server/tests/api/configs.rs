@@ -129,37 +129,39 @@ async fn describing_invalid_resources_fails() {
             TOPIC,
             "",
             ErrorCode::InvalidTopicException,
-            "Topic name is invalid: the empty string is not allowed",
+            "Invalid topic name: it must not be empty",
         ),
         (
             BROKER,
             "7",
             ErrorCode::InvalidRequest,
-            "Unexpected broker id, expected 1 or empty string, but received 7",
+            "This is broker 1; request the configs of broker 7 from that broker, or use an empty \
+             name for the cluster defaults.",
         ),
         (
             BROKER,
             "x",
             ErrorCode::InvalidRequest,
-            "Broker id must be an integer, but it is: x",
+            "Broker resource name 'x' is not a numeric broker ID.",
         ),
         (
             LOGGER,
             "",
             ErrorCode::InvalidRequest,
-            "Broker id must not be empty",
+            "The resource name is empty; logger configs must name a broker ID.",
         ),
         (
             GROUP,
             "",
             ErrorCode::InvalidRequest,
-            "Group name must not be empty",
+            "The group name is empty; group configs must name a group.",
         ),
         (
             77,
             "x",
             ErrorCode::InvalidRequest,
-            "Unsupported resource type: UNKNOWN",
+            "The resource type is unknown; use a topic, broker, broker logger, group or client \
+             metrics resource.",
         ),
     ];
     for (resource_type, resource_name, code, message) in cases {
@@ -227,17 +229,17 @@ async fn invalid_alteration_changes_nothing() {
                 &[set("retention.ms", "1"), (DELETE, "retention.ms", None)],
             )],
             ErrorCode::InvalidRequest,
-            "Error due to duplicate config keys",
+            "The request repeats a config key for this resource; list each key only once.",
         ),
         (
             vec![twice.clone(), twice],
             ErrorCode::InvalidRequest,
-            "Each resource must appear at most once.",
+            "The request lists this resource more than once; list it only once.",
         ),
         (
             vec![change(TOPIC, "t", &[(SET, "retention.ms", None)])],
             ErrorCode::InvalidRequest,
-            "Null value not supported for : retention.ms",
+            "These configs need a non-null value: retention.ms",
         ),
         (
             vec![change(
@@ -246,42 +248,42 @@ async fn invalid_alteration_changes_nothing() {
                 &[set("retention.ms", "1"), set("no.such", "1")],
             )],
             ErrorCode::InvalidConfig,
-            "Unknown topic config name: no.such",
+            "Unknown topic config no.such",
         ),
         (
             vec![change(TOPIC, "t", &[(APPEND, "retention.ms", Some("1"))])],
             ErrorCode::InvalidConfig,
-            "Can't APPEND to key retention.ms because its type is not LIST.",
+            "APPEND works only on list settings, and retention.ms is not a list",
         ),
         (
             vec![change(TOPIC, "no", &[set("retention.ms", "1")])],
             ErrorCode::UnknownTopicOrPartition,
-            "The topic 'no' does not exist.",
+            "Cannot alter configs: topic 'no' does not exist.",
         ),
         (
             vec![change(TOPIC, "", &[set("retention.ms", "1")])],
             ErrorCode::InvalidRequest,
-            "Default topic resources are not allowed.",
+            "The topic name is empty; topic configs must name a topic.",
         ),
         (
             vec![change(TOPIC, "t", &[(9, "retention.ms", Some("1"))])],
             ErrorCode::InvalidRequest,
-            "Unknown operations type 9",
+            "Config operation 9 is not valid; use 0 (set), 1 (delete), 2 (append) or 3 (subtract).",
         ),
         (
             vec![change(BROKER, "7", &[set("log.retention.ms", "1000")])],
             ErrorCode::InvalidRequest,
-            "Unexpected broker id, expected 1, but received 7",
+            "This is broker 1; send config changes for broker 7 to that broker.",
         ),
         (
             vec![change(77, "t", &[set("retention.ms", "1")])],
             ErrorCode::InvalidRequest,
-            "Unknown resource type 77",
+            "Resource type 77 is not supported by this API.",
         ),
         (
             vec![change(GROUP, "g", &[set("no.such", "1")])],
             ErrorCode::InvalidConfig,
-            "Unknown group config name: no.such",
+            "Unknown group config no.such",
         ),
     ];
     for (resources, code, message) in cases {
@@ -363,7 +365,7 @@ async fn dynamic_broker_configs_are_inherited_by_topics() {
     assert_eq!(code, ErrorCode::InvalidRequest);
     assert_eq!(
         message.unwrap(),
-        "Cannot update these configs dynamically: [node.id]"
+        "node.id is read-only at runtime; change it in the broker's settings and restart"
     );
     assert!(
         describe_one(&mut client, BROKER, "1", "node.id")

@@ -172,8 +172,11 @@ async fn each_entity_is_altered_atomically() {
     assert_eq!(
         results,
         [
-            rejected("Ignoring duplicate entity ClientQuotaEntity(entries={user=good})"),
-            rejected("Invalid configuration key nothing"),
+            rejected(
+                "Entity {user=good}, or one of its quota keys, appears more than once in the \
+                 request."
+            ),
+            rejected("'nothing' is not a quota key for this entity type."),
             (ErrorCode::None, String::new()),
         ]
     );
@@ -205,34 +208,37 @@ async fn invalid_filters_are_rejected() {
         (
             &[("", EXACT, Some("a"))],
             invalid,
-            "Invalid empty entity type.",
+            "A filter component has an empty entity type; use user, client-id or ip.",
         ),
         (
             &[("group", EXACT, Some("a"))],
             ErrorCode::UnsupportedVersion,
-            "Unsupported entity type group",
+            "Entity type 'group' is not supported; use user, client-id or ip.",
         ),
         (
             &[("user", EXACT, Some("a")), ("user", DEFAULT, None)],
             invalid,
-            "Entity type user cannot appear more than once in the filter.",
+            "The filter repeats entity type 'user'; list each type only once.",
         ),
         (
             &[("user", EXACT, None)],
             invalid,
-            "Request specified MATCH_TYPE_EXACT, but set match string to null.",
+            "MATCH_TYPE_EXACT needs a non-null match string.",
         ),
         (
             &[("user", SPECIFIED, Some("a"))],
             invalid,
-            "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.",
+            "The match string must be null for MATCH_TYPE_SPECIFIED.",
         ),
-        (&[("user", 3, None)], invalid, "Unknown match type 3"),
+        (
+            &[("user", 3, None)],
+            invalid,
+            "Match type 3 is not valid; use 0 (exact), 1 (default) or 2 (any).",
+        ),
         (
             &[("ip", DEFAULT, None), ("client-id", DEFAULT, None)],
             invalid,
-            "Invalid entity filter component combination. IP filter component should not be used \
-             with user or clientId filter component.",
+            "A filter on ip cannot be combined with a filter on user or client-id.",
         ),
     ];
     for (components, code, message) in cases {

@@ -99,35 +99,36 @@ async fn subscriptions_can_be_altered_and_described() {
             "interval.ms",
             "99",
             ErrorCode::InvalidRequest,
-            "Invalid value 99 for interval.ms, interval must be between 100 and 3600000 (1 hour)",
+            "Invalid value 99 for interval.ms: expected 100 to 3600000 milliseconds",
         ),
         (
             "s",
             "interval.ms",
             "x",
             ErrorCode::InvalidConfig,
-            "Invalid value x for configuration interval.ms: Not a number of type INT",
+            "Invalid value x for interval.ms: expected a number of type INT",
         ),
         (
             "s",
             "match",
             "client_id=(",
             ErrorCode::InvalidConfig,
-            "Illegal client matching pattern: client_id=(",
+            "Invalid match entry client_id=(: expected a known selector, '=' and a regular \
+             expression",
         ),
         (
             "s",
             "no.such",
             "x",
             ErrorCode::InvalidRequest,
-            "Unknown client metrics configuration: no.such",
+            "Unknown client metrics setting no.such; use interval.ms, match or metrics",
         ),
         (
             "",
             "interval.ms",
             "1000",
             ErrorCode::InvalidRequest,
-            "Subscription name can't be empty",
+            "The subscription name is empty; client metrics configs must name a subscription.",
         ),
     ];
     for (resource_name, name, value, code, message) in cases {

@@ -97,79 +97,78 @@ async fn invalid_topics_are_rejected() {
         (
             new_topic("there_is", 1, 1, &[]),
             ErrorCode::InvalidTopicException,
-            "Topic 'there_is' collides with existing topic: there.is",
+            "topic name 'there_is' collides with the existing topic 'there.is', because metric \
+             names do not distinguish '.' from '_'",
         ),
         (
             new_topic("a b", 1, 1, &[]),
             ErrorCode::InvalidTopicException,
-            "Topic name is invalid: 'a b' contains one or more characters other than ASCII \
-             alphanumerics, '.', '_' and '-'",
+            "Invalid topic name 'a b': use only ASCII letters, digits, '.', '_' and '-'",
         ),
         (
             new_topic("t", 0, 1, &[]),
             ErrorCode::InvalidPartitions,
-            "Number of partitions was set to an invalid non-positive value.",
+            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
         ),
         (
             new_topic("t", -2, 1, &[]),
             ErrorCode::InvalidPartitions,
-            "Number of partitions was set to an invalid non-positive value.",
+            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
         ),
         (
             new_topic("t", 1, 0, &[]),
             ErrorCode::InvalidReplicationFactor,
-            "Replication factor must be larger than 0, or -1 to use the default value.",
+            "Invalid replication factor: use 1 or more, or -1 for the broker's default.",
         ),
         (
             new_topic("t", 1, 3, &[]),
             ErrorCode::InvalidReplicationFactor,
-            "Unable to replicate the partition 3 time(s): The target replication factor of 3 \
-             cannot be reached because only 1 broker(s) are registered.",
+            "replication factor 3 exceeds the number of registered brokers (1)",
         ),
         (
             new_topic("t", 1, 1, &[("no.such", "1")]),
             ErrorCode::InvalidConfig,
-            "Unknown topic config name: no.such",
+            "Unknown topic config no.such",
         ),
         (
             new_topic("t", 1, 1, &[("retention.ms", "soon")]),
             ErrorCode::InvalidConfig,
-            "Invalid value soon for configuration retention.ms: Not a number of type LONG",
+            "Invalid value soon for retention.ms: expected a number of type LONG",
         ),
         (
             new_topic("t", 1, 1, &[]).with_configs(vec![null]),
             ErrorCode::InvalidConfig,
-            "Null value not supported for topic configs: retention.ms",
+            "These topic configs need a non-null value: retention.ms",
         ),
         (
             topic_with_assignment("t", &[(0, &[7])]),
             ErrorCode::InvalidReplicaAssignment,
-            "The manual partition assignment includes broker 7, but no such broker is registered.",
+            "invalid replica assignment: broker 7 is not registered",
         ),
         (
             topic_with_assignment("t", &[(1, &[1])]),
             ErrorCode::InvalidReplicaAssignment,
-            "partitions should be a consecutive 0-based integer sequence",
+            "The replica assignment must number its partitions from 0 without gaps.",
         ),
         (
             topic_with_assignment("t", &[(0, &[])]),
             ErrorCode::InvalidReplicaAssignment,
-            "The manual partition assignment includes an empty replica list.",
+            "invalid replica assignment: a partition has an empty list of replicas",
         ),
         (
             topic_with_assignment("t", &[(0, &[1])]).with_num_partitions(1),
             ErrorCode::InvalidRequest,
-            "A manual partition assignment was specified, but numPartitions was not set to -1.",
+            "The partition count must be -1 when replicas are assigned manually.",
         ),
         (
             new_topic("__cluster_metadata", 1, 1, &[]),
             ErrorCode::InvalidRequest,
-            "Creation of internal topic __cluster_metadata is prohibited.",
+            "The name __cluster_metadata is reserved for the metadata log; choose another name.",
         ),
         (
             new_topic("t", 10_001, 1, &[]),
             ErrorCode::PolicyViolation,
-            "Excessively large number of partitions per request.",
+            "The request creates too many partitions; split it into smaller requests.",
         ),
     ];
     for (new, code, message) in cases {
@@ -199,7 +198,7 @@ async fn duplicate_name_is_rejected_once_and_other_topics_are_created() {
     assert_eq!(error(twice.error_code), ErrorCode::InvalidRequest);
     assert_eq!(
         twice.error_message.as_deref(),
-        Some("Duplicate topic name.")
+        Some("The request lists this topic more than once; list it only once.")
     );
 }
 
@@ -270,29 +269,29 @@ async fn ambiguous_deletion_deletes_nothing() {
     let cases = [
         (
             vec![topic_to_delete(Some("t"), id)],
-            "You may not specify both topic name and topic id.",
+            "The entry has both a topic name and a topic ID; set only one.",
         ),
         (
             vec![topic_to_delete(None, Uuid::nil())],
-            "Neither topic name nor id were specified.",
+            "The entry has no topic name and no topic ID; set one of them.",
         ),
         (
             vec![
                 topic_to_delete(Some("t"), Uuid::nil()),
                 topic_to_delete(Some("t"), Uuid::nil()),
             ],
-            "Duplicate topic name.",
+            "The request lists this topic name more than once; list it only once.",
         ),
         (
             vec![topic_to_delete(None, id), topic_to_delete(None, id)],
-            "Duplicate topic id.",
+            "The request lists this topic ID more than once; list it only once.",
         ),
         (
             vec![
                 topic_to_delete(None, id),
                 topic_to_delete(Some("t"), Uuid::nil()),
             ],
-            "The provided topic name maps to an ID that was already supplied.",
+            "The request lists this topic both by name and by ID; list it only once.",
         ),
     ];
     for (topics, message) in cases {
@@ -362,25 +361,25 @@ async fn invalid_create_partitions_is_rejected() {
         (
             add_partitions("t", 2),
             ErrorCode::InvalidPartitions,
-            Some("Topic already has 2 partition(s)."),
+            Some("the partition count is already 2: the new count must be higher"),
         ),
         (
             add_partitions("t", -1),
             ErrorCode::InvalidPartitions,
-            Some("The topic t currently has 2 partition(s); -1 would not be an increase."),
+            Some(
+                "Topic 't' currently has 2 partition(s); the new count must be higher, and -1 \
+                 would not be an increase.",
+            ),
         ),
         (
             add_partitions("t", 4).with_assignments(Some(vec![assignment(&[1])])),
             ErrorCode::InvalidReplicaAssignment,
-            Some(
-                "Attempted to add 2 additional partition(s), but only 1 assignment(s) were \
-                 specified.",
-            ),
+            Some("expected a replica assignment for each of the 2 new partition(s), but got 1"),
         ),
         (
             add_partitions("t", 3).with_assignments(Some(vec![assignment(&[1, 1])])),
             ErrorCode::InvalidReplicaAssignment,
-            Some("The manual partition assignment includes the broker 1 more than once."),
+            Some("invalid replica assignment: broker 1 is listed more than once for a partition"),
         ),
         (
             add_partitions("no", 3),
@@ -390,7 +389,7 @@ async fn invalid_create_partitions_is_rejected() {
         (
             add_partitions("t", 20_000),
             ErrorCode::PolicyViolation,
-            Some("Excessively large number of additional partitions per request."),
+            Some("The request adds too many partitions; split it into smaller requests."),
         ),
     ];
     for (requested, code, message) in cases {

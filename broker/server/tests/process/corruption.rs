@@ -157,7 +157,7 @@ fn check_stays_offline(corrupt: &Path, healthy: &Path, online: u64, expected: &[
         2,
         "expected one log line per open: {reported:?}"
     );
-    assert!(reported[0].contains("directory stays offline"));
+    assert!(reported[0].contains("cannot open log directory; it stays offline"));
 }
 
 /// Creates two log directories, each with one partition of 20 records.

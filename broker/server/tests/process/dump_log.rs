@@ -422,7 +422,7 @@ async fn corruption_is_reported_and_later_records_are_dumped() {
     assert_eq!(payloads, ["first", "third"], "{stdout}");
     let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
     let position: usize = stderr
-        .split_once("damaged at position ")
+        .split_once("corrupt at position ")
         .and_then(|(_, rest)| rest.split(':').next()?.parse().ok())
         .unwrap_or_else(|| panic!("no position in {stderr}"));
     assert!(
@@ -450,7 +450,7 @@ async fn corruption_is_reported_and_later_records_are_dumped() {
     );
     let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
     assert!(
-        stderr.contains("is damaged at position 0: the segment's header is invalid"),
+        stderr.contains("is corrupt at position 0: the segment's header is invalid"),
         "{stderr}"
     );
 }
@@ -529,13 +529,13 @@ fn unrecognized_files_are_rejected_by_name() {
     let directory = dump(&root, &[]);
     let stderr = String::from_utf8(directory.stderr).expect("stderr is UTF-8");
     assert!(
-        stderr.contains("has the folders log and families"),
+        stderr.contains("must contain the subdirectories log and families"),
         "{stderr}"
     );
     let offsets = dump(&root, &["--offsets-decoder"]);
     let stderr = String::from_utf8(offsets.stderr).expect("stderr is UTF-8");
     assert!(
-        stderr.contains("this release keeps no __consumer_offsets"),
+        stderr.contains("this release cannot decode __consumer_offsets"),
         "{stderr}"
     );
 }

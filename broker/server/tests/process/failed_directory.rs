@@ -195,7 +195,7 @@ fn broker_survives_directory_failure_unless_it_holds_metadata() {
 
     broker.forbid_writes();
     assert_eq!(client.produce("t"), ErrorCode::KafkaStorageError);
-    let failure_message = "log shard failed";
+    let failure_message = "log directory failed";
     wait_until("the directory failure to be logged", || {
         !broker.lines_with(failure_message).is_empty()
     });
@@ -205,7 +205,7 @@ fn broker_survives_directory_failure_unless_it_holds_metadata() {
 
     client.send(7, &new_topic("u"));
     assert_eq!(broker.wait_for_exit().code(), Some(1));
-    let find_errors = || broker.lines_with("the directory of the metadata");
+    let find_errors = || broker.lines_with("metadata directory");
     wait_until("the final log lines", || !find_errors().is_empty());
     let errors = find_errors();
     assert_eq!(errors.len(), 1, "{errors:?}");

@@ -275,7 +275,8 @@ async fn corrupt_replica_is_abandoned_and_rebuilt() {
                 .broker
                 .replicas
                 .cluster()
-                .isr().rebuilt_replicas()
+                .isr()
+                .rebuilt_replicas()
                 >= 1
         );
     }

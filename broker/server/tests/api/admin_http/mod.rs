@@ -339,7 +339,7 @@ async fn single_broker_reports_restart_impact() {
     assert_eq!(status, 400);
     assert_eq!(
         message,
-        "\"\" is no broker's id: ask for /restart-impact?brokers=1,2\n"
+        "\"\" is not a broker ID; use /restart-impact?brokers=1,2\n"
     );
     server.stop().await;
 }
@@ -350,14 +350,22 @@ async fn log_level_can_be_read_and_changed() {
     let control = server.admin.control_address;
     assert_eq!(get(control, "/log-level").await, (200, "info\n".to_owned()));
     tracing::debug!("debug line before the change");
-    assert_eq!(put(control, "/log-level", "info,admin=debug").await.0, 200);
+    assert_eq!(
+        put(control, "/log-level", "info,api::admin_http=debug")
+            .await
+            .0,
+        200
+    );
     tracing::debug!("debug line while enabled");
     let (status, filter) = get(control, "/log-level").await;
-    assert!(status == 200 && filter.contains("admin=debug"), "{filter}");
+    assert!(
+        status == 200 && filter.contains("api::admin_http=debug"),
+        "{filter}"
+    );
     let (status, message) = put(control, "/log-level", "inof").await;
     assert_eq!(status, 400);
     assert!(
-        message.starts_with("\"inof\" is no level; there are error, warn"),
+        message.starts_with("\"inof\" is not a log level; use error, warn"),
         "{message}"
     );
     assert_eq!(put(control, "/log-level", "").await.0, 400);
@@ -372,7 +380,7 @@ async fn log_level_can_be_read_and_changed() {
     assert_eq!(client.set_level(net, Some("TRACE")).await, 0);
     let both = get(control, "/log-level").await.1;
     assert!(
-        both.contains("millrace_api::net=trace") && both.contains("admin=debug"),
+        both.contains("millrace_api::net=trace") && both.contains("api::admin_http=debug"),
         "{both}"
     );
     assert_eq!(client.set_level(net, None).await, 0);

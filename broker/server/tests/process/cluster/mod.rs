@@ -413,10 +413,11 @@ fn brokers_with_different_cluster_ids_do_not_form_cluster() {
         .map(|n| ServerProcess::spawn(harness.dirs[n].path(), &harness.settings[n]))
         .collect();
     let deadline = Instant::now() + TIMEOUT;
-    while !brokers
-        .iter()
-        .all(|broker| broker.log().contains("is one of cluster"))
-    {
+    while !brokers.iter().all(|broker| {
+        broker
+            .log()
+            .contains("cluster ID mismatch: the listening broker")
+    }) {
         assert!(
             Instant::now() < deadline,
             "the cluster ID mismatch was not logged: {}",

@@ -138,7 +138,7 @@ async fn rolling_restart_causes_no_outage() {
         assert!(status.success(), "broker {n} shuts down cleanly: {status}");
         let log = std::fs::read_to_string(harness.dirs[n].path().join("server.log"));
         let log = log.expect("read log file");
-        assert!(!log.contains("ends while it still leads"), "{log}");
+        assert!(!log.contains("controlled shutdown timed out"), "{log}");
         brokers[n] = Some(tokio::task::block_in_place(|| harness.start(n)));
     }
     stop.store(true, Ordering::Relaxed);

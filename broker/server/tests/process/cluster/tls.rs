@@ -42,8 +42,12 @@ async fn broker_with_untrusted_certificate_joins_after_it_is_replaced() {
         (0..BROKERS).map(|n| ServerProcess::spawn(harness.dirs[n].path(), &harness.settings[n]));
     let brokers: Vec<ServerProcess> = brokers.collect();
     tokio::task::block_in_place(|| {
-        wait_until_logged(&brokers, 0, "not signed by an authority of ssl.truststore");
-        wait_until_logged(&brokers, 2, "refuses this broker's certificate");
+        wait_until_logged(
+            &brokers,
+            0,
+            "not signed by a CA in this broker's ssl.truststore",
+        );
+        wait_until_logged(&brokers, 2, "rejected this broker's certificate");
         // The broker checks its keystore for changes every few seconds.
         let keystore = trusted.sign("127.0.0.1", CertificateFlaw::None);
         trusted.settings(harness.dirs[2].path(), &keystore);

@@ -35,8 +35,9 @@ fn peak_memory_bytes(server: &ServerProcess) -> u64 {
 
 /// Counts warnings in the log, except for disk stalls, which other processes can cause.
 fn count_warnings(log: &str) -> u64 {
-    let is_warning =
-        |line: &&str| line.contains("\"level\":\"WARN\"") && !line.contains("a disk takes nothing");
+    let is_warning = |line: &&str| {
+        line.contains("\"level\":\"WARN\"") && !line.contains("log directory stalled or full")
+    };
     log.lines().filter(is_warning).count() as u64
 }
 

@@ -45,8 +45,9 @@ async fn brokers_form_cluster_from_bootstrap_addresses() {
     running[3] = Some(tokio::task::block_in_place(|| nodes.start(3)));
     let fourth = running[3].as_ref().expect("the broker is running");
     for expected in [
-        "no broker is found at an address of controller.quorum.bootstrap.servers",
-        "is that a listener of controller.listener.names, and not one for clients?",
+        "no broker found at an address in controller.quorum.bootstrap.servers",
+        "check that the address is a listener in controller.listener.names and not a client \
+         listener",
     ] {
         wait_until(expected, async || fourth.log().contains(expected)).await;
     }
@@ -262,9 +263,10 @@ async fn stale_disk_is_rejected_and_fresh_disk_is_accepted() {
     nodes.copy(2, "copy", "data");
     let stale = nodes.spawn(2);
     wait_until("the broker to log why it stops", async || {
-        stale
-            .log()
-            .contains("has failed: its directories are an old copy")
+        // Either another broker's notice or the leader's heartbeat reveals the stale disk.
+        let log = stale.log();
+        log.contains("has failed: its log directories are an old copy")
+            || log.contains("has failed: the log directories are stale")
     })
     .await;
     assert!(!stale.log().contains("\"message\":\"serving\""));

@@ -50,7 +50,7 @@ async fn topics_configs_and_quotas_are_restored_after_total_loss() {
     running.iter_mut().for_each(|broker| drop(broker.take()));
     let already_exists = expect_failure(&tool(0, &["restore", file]));
     assert!(
-        already_exists.contains("it is not replaced"),
+        already_exists.contains("already has metadata, which is never overwritten"),
         "{already_exists}"
     );
     for n in 0..3 {
@@ -121,11 +121,14 @@ async fn partitions_in_surviving_directories_are_reused() {
     brokers.format(0);
     let outdated = expect_failure(&tool(&["restore", file]));
     assert!(
-        outdated.contains("partitions that the backup does not know"),
+        outdated.contains("partitions that were created after the backup"),
         "{outdated}"
     );
     let conflicting = expect_failure(&tool(&["restore", file, "--without-records"]));
-    assert!(conflicting.contains("they are used again"), "{conflicting}");
+    assert!(
+        conflicting.contains("omit --without-records to keep using them"),
+        "{conflicting}"
+    );
     expect_success(&tool(&["restore", &format!("{file}.later")]));
 
     let _started = tokio::task::block_in_place(|| brokers.start(0));

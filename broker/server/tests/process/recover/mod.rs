@@ -62,7 +62,7 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
         tokio::task::block_in_place(|| brokers.tool(SURVIVOR, &["recover"], extra_args, stdin))
     };
     let rejected = expect_failure(&recover(&["--lost", "0,2", "--yes"], ""));
-    assert!(rejected.contains("a broker runs on"), "{rejected}");
+    assert!(rejected.contains("a broker is running on"), "{rejected}");
     drop(running[SURVIVOR].take());
     let alone = brokers.spawn(SURVIVOR);
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -78,10 +78,10 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     println!("{output}");
     for expected in [
         "metadata: voters broker",
-        "the majority is gone",
+        "the majority is lost",
         "topic kept: 3 partitions have lost their majority: kept-0, kept-1, kept-2",
-        "900 records are here and stay",
-        "4 replicas decide alone",
+        "keeps its 900 records",
+        "4 replicas become sole voters",
         "Nothing was changed",
     ] {
         assert!(output.contains(expected), "{expected}: {output}");
@@ -92,7 +92,7 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     // majority.
     for args in [&["--lost", "0"][..], &[]] {
         let output = expect_success(&recover(args, ""));
-        assert!(output.contains("Nothing is to be done"), "{output}");
+        assert!(output.contains("Nothing to do on this broker"), "{output}");
     }
     assert_eq!(
         recovery_report(&brokers, SURVIVOR),
@@ -112,12 +112,17 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     let early = brokers.spawn(SURVIVOR);
     tokio::task::block_in_place(|| {
         wait_for("the broker to log why it cannot start", || {
-            early.log().contains("is not done")
+            early
+                .log()
+                .contains("a recovery was started but not finished")
         });
     });
     drop(early);
     let done = expect_success(&recover(&["--yes"], ""));
-    assert!(done.contains("finished as it was begun"), "{done}");
+    assert!(
+        done.contains("will be completed with its original plan"),
+        "{done}"
+    );
 
     let survivor = tokio::task::block_in_place(|| brokers.start(SURVIVOR));
     let log = survivor.log();
@@ -142,7 +147,10 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
                 broker.log().contains("\nmillrace: ")
             });
             let log = broker.log();
-            assert!(log.contains("this broker was given up"), "{log}");
+            assert!(
+                log.contains("this broker was fenced while it was down"),
+                "{log}"
+            );
         }
     });
     drop(returned);
@@ -201,7 +209,7 @@ async fn two_survivors_of_five_agree_on_recovery() {
     };
     let missing_report = expect_failure(&recover(0, &["--yes"]));
     assert!(
-        missing_report.contains("what brokers 1 hold"),
+        missing_report.contains("reports from brokers 1 are needed"),
         "{missing_report}"
     );
     let reports: Vec<String> = (0..2)
@@ -216,7 +224,7 @@ async fn two_survivors_of_five_agree_on_recovery() {
         let output = expect_success(&recover(n, &["--reports", &reports, "--yes"]));
         println!("{output}");
         assert!(
-            output.contains("GONE: no replica is left of 1 partitions: kept-2"),
+            output.contains("GONE: 1 partitions have no surviving replica: kept-2"),
             "{output}"
         );
         assert!(
@@ -226,7 +234,10 @@ async fn two_survivors_of_five_agree_on_recovery() {
     }
     // The reports are stale now, because the recovery changed the directories.
     let stale = expect_failure(&recover(0, &["--reports", &reports, "--yes"]));
-    assert!(stale.contains("it has run since"), "{stale}");
+    assert!(
+        stale.contains("this broker has run since it was written"),
+        "{stale}"
+    );
 
     let _running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1]));
     let client = brokers.client_for(&[0, 1]);
