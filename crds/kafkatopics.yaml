@@ -40,215 +40,221 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A topic of a KafkaCluster. One that exists is adopted with all its records, never made anew.
+        description: KafkaTopic is a topic in a KafkaCluster. An existing topic is adopted with all its records and is never recreated.
         properties:
           spec:
-            description: A topic of a KafkaCluster. One that exists is adopted with all its records, never made anew.
+            description: |-
+              Desired state of the topic. An existing topic is adopted with all its records and is never
+              recreated.
             properties:
               clusterRef:
-                description: The KafkaCluster that the topic belongs to. It never changes.
+                description: The KafkaCluster that the topic belongs to. Cannot be updated.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the KafkaCluster.
                     maxLength: 63
                     type: string
                     x-kubernetes-validations:
-                    - message: must be the name of a KafkaCluster alone; its namespace, if it is another one, is written in clusterRef.namespace
+                    - message: must be the name of a KafkaCluster without a namespace; set the namespace in clusterRef.namespace
                       reason: FieldValueInvalid
                       rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                   namespace:
-                    description: Its namespace, where it is another one. That cluster's `allowedNamespaces` must have the one of this object.
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must list this object's namespace in its `allowedNamespaces`.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: a topic stays in its cluster; make another KafkaTopic for another one
+                - message: a topic cannot move to another cluster; create another KafkaTopic instead
                   reason: FieldValueForbidden
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   maxLength: 1000
                   x-kubernetes-int-or-string: true
-                description: The topic's settings by Kafka's names, such as `retention.ms`. What is not here is the cluster's default, also when somebody set it by hand.
+                description: |-
+                  Topic settings, keyed by their Kafka names, such as `retention.ms`. Settings that are not
+                  listed are reset to the cluster's defaults, even if they were set manually.
                 maxProperties: 200
                 type: object
                 x-kubernetes-validations:
-                - message: no setting of topics has such a name; docs/reference/settings.md has them all
-                  messageExpression: '''%s: no setting of topics has such a name; docs/reference/settings.md has them all''.format([self.filter(n, !(n in [''cleanup.policy'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''delete.retention.ms'',''errors.deadletterqueue.group.enable'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.replication.throttled.replicas'',''index.interval.bytes'',''internal.segment.bytes'',''leader.replication.throttled.replicas'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.delete.retention.ms'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleanup.policy'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.decompressed.message.bytes'',''max.message.bytes'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''preallocate'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.log.copy.disable'',''remote.log.delete.on.disable'',''remote.storage.enable'',''retention.bytes'',''retention.ms'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''unclean.leader.election.enable'']))])'
+                - message: is not a known setting for topics; see docs/reference/settings.md for the full list
+                  messageExpression: '''%s: is not a known setting for topics; see docs/reference/settings.md for the full list''.format([self.filter(n, !(n in [''cleanup.policy'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''delete.retention.ms'',''errors.deadletterqueue.group.enable'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.replication.throttled.replicas'',''index.interval.bytes'',''internal.segment.bytes'',''leader.replication.throttled.replicas'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.delete.retention.ms'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleanup.policy'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.decompressed.message.bytes'',''max.message.bytes'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''preallocate'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.log.copy.disable'',''remote.log.delete.on.disable'',''remote.storage.enable'',''retention.bytes'',''retention.ms'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''unclean.leader.election.enable'']))])'
                   reason: FieldValueForbidden
                   rule: self.all(n, n in ['cleanup.policy','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','delete.retention.ms','errors.deadletterqueue.group.enable','file.delete.delay.ms','flush.messages','flush.ms','follower.replication.throttled.replicas','index.interval.bytes','internal.segment.bytes','leader.replication.throttled.replicas','local.retention.bytes','local.retention.ms','log.cleaner.delete.retention.ms','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleanup.policy','log.flush.interval.messages','log.flush.interval.ms','log.flush.scheduler.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.local.retention.bytes','log.local.retention.ms','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.decompressed.message.bytes','max.message.bytes','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','preallocate','remote.copy.lag.bytes','remote.copy.lag.ms','remote.log.copy.disable','remote.log.delete.on.disable','remote.storage.enable','retention.bytes','retention.ms','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','unclean.leader.election.enable'])
-                - message: is a setting of brokers; for this topic write delete.retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write delete.retention.ms''.format([[''log.cleaner.delete.retention.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use delete.retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use delete.retention.ms for a topic''.format([[''log.cleaner.delete.retention.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.delete.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write max.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write max.compaction.lag.ms''.format([[''log.cleaner.max.compaction.lag.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use max.compaction.lag.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use max.compaction.lag.ms for a topic''.format([[''log.cleaner.max.compaction.lag.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.max.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write min.cleanable.dirty.ratio
-                  messageExpression: '''%s: is a setting of brokers; for this topic write min.cleanable.dirty.ratio''.format([[''log.cleaner.min.cleanable.ratio''].filter(n, n in self)])'
+                - message: is a broker-level setting; use min.cleanable.dirty.ratio for a topic
+                  messageExpression: '''%s: is a broker-level setting; use min.cleanable.dirty.ratio for a topic''.format([[''log.cleaner.min.cleanable.ratio''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.min.cleanable.ratio''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write min.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write min.compaction.lag.ms''.format([[''log.cleaner.min.compaction.lag.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use min.compaction.lag.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use min.compaction.lag.ms for a topic''.format([[''log.cleaner.min.compaction.lag.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.min.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write cleanup.policy
-                  messageExpression: '''%s: is a setting of brokers; for this topic write cleanup.policy''.format([[''log.cleanup.policy''].filter(n, n in self)])'
+                - message: is a broker-level setting; use cleanup.policy for a topic
+                  messageExpression: '''%s: is a broker-level setting; use cleanup.policy for a topic''.format([[''log.cleanup.policy''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleanup.policy''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.messages
-                  messageExpression: '''%s: is a setting of brokers; for this topic write flush.messages''.format([[''log.flush.interval.messages''].filter(n, n in self)])'
+                - message: is a broker-level setting; use flush.messages for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.messages for a topic''.format([[''log.flush.interval.messages''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.interval.messages''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write flush.ms''.format([[''log.flush.interval.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use flush.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.ms for a topic''.format([[''log.flush.interval.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.interval.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write flush.ms''.format([[''log.flush.scheduler.interval.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use flush.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.ms for a topic''.format([[''log.flush.scheduler.interval.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.scheduler.interval.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write index.interval.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write index.interval.bytes''.format([[''log.index.interval.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use index.interval.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use index.interval.bytes for a topic''.format([[''log.index.interval.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.index.interval.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.index.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.index.bytes''.format([[''log.index.size.max.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.index.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.index.bytes for a topic''.format([[''log.index.size.max.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.index.size.max.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write local.retention.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write local.retention.bytes''.format([[''log.local.retention.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use local.retention.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use local.retention.bytes for a topic''.format([[''log.local.retention.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.local.retention.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write local.retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write local.retention.ms''.format([[''log.local.retention.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use local.retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use local.retention.ms for a topic''.format([[''log.local.retention.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.local.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.after.max.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write message.timestamp.after.max.ms''.format([[''log.message.timestamp.after.max.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use message.timestamp.after.max.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.after.max.ms for a topic''.format([[''log.message.timestamp.after.max.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.after.max.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.before.max.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write message.timestamp.before.max.ms''.format([[''log.message.timestamp.before.max.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use message.timestamp.before.max.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.before.max.ms for a topic''.format([[''log.message.timestamp.before.max.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.before.max.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.type
-                  messageExpression: '''%s: is a setting of brokers; for this topic write message.timestamp.type''.format([[''log.message.timestamp.type''].filter(n, n in self)])'
+                - message: is a broker-level setting; use message.timestamp.type for a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.type for a topic''.format([[''log.message.timestamp.type''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.type''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write preallocate
-                  messageExpression: '''%s: is a setting of brokers; for this topic write preallocate''.format([[''log.preallocate''].filter(n, n in self)])'
+                - message: is a broker-level setting; use preallocate for a topic
+                  messageExpression: '''%s: is a broker-level setting; use preallocate for a topic''.format([[''log.preallocate''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.preallocate''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write remote.copy.lag.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write remote.copy.lag.bytes''.format([[''log.remote.copy.lag.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use remote.copy.lag.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use remote.copy.lag.bytes for a topic''.format([[''log.remote.copy.lag.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.remote.copy.lag.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write remote.copy.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write remote.copy.lag.ms''.format([[''log.remote.copy.lag.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use remote.copy.lag.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use remote.copy.lag.ms for a topic''.format([[''log.remote.copy.lag.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.remote.copy.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write retention.bytes''.format([[''log.retention.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use retention.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.bytes for a topic''.format([[''log.retention.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.retention.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write retention.ms''.format([[''log.retention.hours''].filter(n, n in self)])'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms for a topic''.format([[''log.retention.hours''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.retention.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write retention.ms''.format([[''log.retention.minutes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms for a topic''.format([[''log.retention.minutes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.retention.minutes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write retention.ms''.format([[''log.retention.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms for a topic''.format([[''log.retention.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.ms''.format([[''log.roll.hours''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.ms for a topic''.format([[''log.roll.hours''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.jitter.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.jitter.ms''.format([[''log.roll.jitter.hours''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.jitter.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.jitter.ms for a topic''.format([[''log.roll.jitter.hours''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.jitter.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.jitter.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.jitter.ms''.format([[''log.roll.jitter.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.jitter.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.jitter.ms for a topic''.format([[''log.roll.jitter.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.jitter.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.ms''.format([[''log.roll.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.ms for a topic''.format([[''log.roll.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write segment.bytes''.format([[''log.segment.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.bytes for a topic''.format([[''log.segment.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.segment.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write file.delete.delay.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic write file.delete.delay.ms''.format([[''log.segment.delete.delay.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use file.delete.delay.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use file.delete.delay.ms for a topic''.format([[''log.segment.delete.delay.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.segment.delete.delay.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write max.message.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic write max.message.bytes''.format([[''message.max.bytes''].filter(n, n in self)])'
+                - message: is a broker-level setting; use max.message.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use max.message.bytes for a topic''.format([[''message.max.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''message.max.bytes''].exists(n, n in self)'
-                - message: Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.
-                  messageExpression: '''%s: Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.''.format([[''remote.storage.enable''].filter(n, n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''remote.storage.enable''].exists(n, n in self)'
-                - message: a record's size is bounded by max.message.bytes and by what decompression may grow to; leave this out
-                  messageExpression: '''%s: a record\''s size is bounded by max.message.bytes and by what decompression may grow to; leave this out''.format([[''max.decompressed.message.bytes''].filter(n, n in self)])'
+                - message: record size is limited by max.message.bytes and the built-in decompression limit; remove this setting
+                  messageExpression: '''%s: record size is limited by max.message.bytes and the built-in decompression limit; remove this setting''.format([[''max.decompressed.message.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''max.decompressed.message.bytes''].exists(n, n in self)'
-                - message: must be a whole number of at least -1
-                  messageExpression: '''%s: must be a whole number of at least -1''.format([[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))])'
+                - message: tiered storage is not supported, so remote.storage.enable must be false
+                  messageExpression: '''%s: tiered storage is not supported, so remote.storage.enable must be false''.format([[''remote.storage.enable''].filter(n, n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''remote.storage.enable''].exists(n, n in self)'
+                - message: must be an integer of at least -1
+                  messageExpression: '''%s: must be an integer of at least -1''.format([[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from -131072 to 22
-                  messageExpression: '''%s: must be a whole number from -131072 to 22''.format([[''compression.zstd.level''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -131072 && int(self[n]) <= 22))])'
+                - message: must be an integer from -131072 to 22
+                  messageExpression: '''%s: must be an integer from -131072 to 22''.format([[''compression.zstd.level''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -131072 && int(self[n]) <= 22))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.zstd.level''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -131072 && int(self[n]) <= 22))'
-                - message: must be a whole number of at least -2
-                  messageExpression: '''%s: must be a whole number of at least -2''.format([[''local.retention.bytes'',''local.retention.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))])'
+                - message: must be an integer of at least -2
+                  messageExpression: '''%s: must be an integer of at least -2''.format([[''local.retention.bytes'',''local.retention.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''local.retention.bytes'',''local.retention.ms''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''internal.segment.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))])'
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''internal.segment.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''internal.segment.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''retention.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))])'
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''retention.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''retention.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 2147483647))])'
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))])'
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 1 to 17
-                  messageExpression: '''%s: must be a whole number from 1 to 17''.format([[''compression.lz4.level''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 17))])'
+                - message: must be an integer from 1 to 17
+                  messageExpression: '''%s: must be an integer from 1 to 17''.format([[''compression.lz4.level''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 17))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.lz4.level''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 17))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''min.insync.replicas''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 2147483647))])'
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''min.insync.replicas''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''min.insync.replicas''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))])'
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number of at least 1048576
-                  messageExpression: '''%s: must be a whole number of at least 1048576''.format([[''segment.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))])'
+                - message: must be an integer of at least 1048576
+                  messageExpression: '''%s: must be an integer of at least 1048576''.format([[''segment.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''segment.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 4
-                  messageExpression: '''%s: must be a whole number of at least 4''.format([[''segment.index.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 4 && int(self[n]) <= 2147483647))])'
+                - message: must be an integer of at least 4
+                  messageExpression: '''%s: must be an integer of at least 4''.format([[''segment.index.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 4 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''segment.index.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 4 && int(self[n]) <= 2147483647))'
                 - message: must be a number from 0 to 1, in quotes
@@ -275,43 +281,51 @@ spec:
                   messageExpression: '''%s: must be one of uncompressed, zstd, lz4, snappy, gzip, producer''.format([[''compression.type''].filter(n, n in self && !(self[n] in [''uncompressed'',''zstd'',''lz4'',''snappy'',''gzip'',''producer'']))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.type''].all(n, !(n in self) || (self[n] in [''uncompressed'',''zstd'',''lz4'',''snappy'',''gzip'',''producer'']))'
-                - message: must be a whole number from 1 to 9, or -1
-                  messageExpression: '''%s: must be a whole number from 1 to 9, or -1''.format([[''compression.gzip.level''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9)))])'
+                - message: must be an integer from 1 to 9, or -1
+                  messageExpression: '''%s: must be an integer from 1 to 9, or -1''.format([[''compression.gzip.level''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9)))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.gzip.level''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1 && int(self[n]) <= 9)))'
               deletionPolicy:
                 default: Retain
-                description: What becomes of the topic and its records when this object is deleted.
+                description: |-
+                  Whether the topic and its records are retained or deleted when this object is deleted.
+                  Defaults to `Retain`.
                 enum:
                 - Retain
                 - Delete
                 type: string
               partitions:
-                description: How many partitions the topic has. They can become more, never fewer. Without it the cluster's `num.partitions`, or what is there.
+                description: |-
+                  Number of partitions. Can be increased but not decreased. If unset, a new topic uses the
+                  cluster's `num.partitions` and an existing topic is left unchanged.
                 format: int32
                 maximum: 100000.0
                 minimum: 1.0
                 type: integer
                 x-kubernetes-validations:
-                - message: 'a topic cannot have fewer partitions: their records would be lost; write as many as before, or more'
+                - message: partitions cannot be removed, because their records would be lost; keep or increase the number
                   reason: FieldValueForbidden
                   rule: self >= oldSelf
               replicas:
-                description: On how many brokers each record is. Without it the cluster's `default.replication.factor`, or what is there.
+                description: |-
+                  Replication factor. If unset, a new topic uses the cluster's `default.replication.factor`
+                  and an existing topic is left unchanged.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0
                 type: integer
               topicName:
-                description: 'The topic''s name in Kafka, where it is not that of this object: with capitals or underscores, say. It never changes.'
+                description: |-
+                  Name of the topic in Kafka. Defaults to `metadata.name`. Set it for names that Kubernetes
+                  does not allow, such as those with uppercase letters or underscores. Cannot be updated.
                 maxLength: 249
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: must be letters, digits, dots, dashes and underscores
+                - message: must consist of letters, digits, dots, dashes and underscores
                   reason: FieldValueInvalid
                   rule: self.matches('^[a-zA-Z0-9._-]+$') && !(self in ['.', '..'])
-                - message: is Kafka's own, and its brokers look after it
+                - message: is an internal topic that the brokers manage; use another name
                   reason: FieldValueForbidden
                   rule: '!(self in [''__cluster_metadata'', ''__consumer_offsets'', ''__share_group_state'', ''__transaction_state''])'
             required:
@@ -319,7 +333,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .config
-              message: min.insync.replicas must be at most spec.replicas, or the topic takes no records
+              message: min.insync.replicas must be at most spec.replicas, or the topic will reject writes
               reason: FieldValueInvalid
               rule: '!has(self.replicas) || !has(self.config) || !(''min.insync.replicas'' in self.config) || !(self.config[''min.insync.replicas''] != string(self.config[''min.insync.replicas'']) || self.config[''min.insync.replicas''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) || int(self.config[''min.insync.replicas'']) <= self.replicas'
             - fieldPath: .config
@@ -327,10 +341,12 @@ spec:
               reason: FieldValueInvalid
               rule: '!has(self.config) || !(''min.compaction.lag.ms'' in self.config) || !(''max.compaction.lag.ms'' in self.config) || !(self.config[''min.compaction.lag.ms''] != string(self.config[''min.compaction.lag.ms'']) || self.config[''min.compaction.lag.ms''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) || !(self.config[''max.compaction.lag.ms''] != string(self.config[''max.compaction.lag.ms'']) || self.config[''max.compaction.lag.ms''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) || int(self.config[''min.compaction.lag.ms'']) <= int(self.config[''max.compaction.lag.ms''])'
           status:
-            description: What the operator saw last.
+            description: Most recently observed status of the topic.
             properties:
               conditions:
-                description: '`Ready`, and while they are true `Reconciling` and `Stalled`.'
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -363,22 +379,24 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: The generation of the object that this is about.
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 type: integer
               partitions:
-                description: How many partitions there are.
+                description: Current number of partitions.
                 format: int32
                 type: integer
               replicas:
-                description: On how many brokers each record is, of the partition where these are fewest.
+                description: Current replication factor. If partitions differ, this is the lowest.
                 format: int32
                 type: integer
               topicId:
-                description: The id that Kafka gave the topic. Another one means that it was deleted and made anew behind the operator's back.
+                description: |-
+                  ID that Kafka assigned to the topic. A different ID means that the topic was deleted and
+                  recreated outside the operator.
                 type: string
               topicName:
-                description: The topic's name in Kafka.
+                description: Name of the topic in Kafka.
                 type: string
             type: object
         required:
@@ -386,11 +404,11 @@ spec:
         title: KafkaTopic
         type: object
         x-kubernetes-validations:
-        - message: 'a topic''s name has at most 249 characters: write a shorter metadata.name, or spec.topicName'
+        - message: a topic name must be at most 249 characters; shorten metadata.name or set spec.topicName
           reason: FieldValueInvalid
           rule: has(self.spec.topicName) || self.metadata.name.size() <= 249
         - fieldPath: .spec.topicName
-          message: a topic keeps its name; make another KafkaTopic for another topic
+          message: a topic cannot be renamed; create another KafkaTopic instead
           reason: FieldValueForbidden
           rule: '(has(self.spec.topicName) ? self.spec.topicName : self.metadata.name) == (has(oldSelf.spec.topicName) ? oldSelf.spec.topicName : oldSelf.metadata.name)'
     served: true

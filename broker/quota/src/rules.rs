@@ -110,9 +110,9 @@ mod tests {
         );
         assert_rejected(
             &[("ip", None), ("user", None)],
-            expect![
+            expect![[
                 "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
-            ],
+            ]],
         );
         assert_rejected(
             &[("ip", Some("1.2.3"))],

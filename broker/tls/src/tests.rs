@@ -31,15 +31,15 @@ fn an_encrypted_key_needs_its_password() {
     assert!(Certificates::load(of(Some("grist"))).is_ok());
     assert_rejected(
         of(None),
-        expect![
+        expect![[
             "ssl.keystore.certificate.chain: its key is encrypted; write the password in ssl.key.password"
-        ],
+        ]],
     );
     assert_rejected(
         of(Some("chaff")),
-        expect![
+        expect![[
             "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: PKCS#5 decryption failed"
-        ],
+        ]],
     );
 }
 
@@ -62,9 +62,9 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     };
     check(
         format!("{key}{begin}{certificate}"),
-        expect![
+        expect![[
             "ssl.keystore.certificate.chain: its key does not belong to its first certificate, which must be this broker's own"
-        ],
+        ]],
     );
     check(
         key.to_owned(),
@@ -72,15 +72,15 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     );
     check(
         format!("{begin}{certificate}"),
-        expect![
+        expect![[
             "ssl.keystore.certificate.chain: it has no private key; write it there beside the certificate, as `cat tls.key tls.crt` does"
-        ],
+        ]],
     );
     check(
         format!("{one}{other}"),
-        expect![
+        expect![[
             "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first certificate"
-        ],
+        ]],
     );
     assert_rejected(
         settings(one.clone(), "nobody".to_owned()),

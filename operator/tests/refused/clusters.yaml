@@ -93,7 +93,7 @@
 # says: ["retention.ms"]: is a topic-level setting; use log.retention.ms to set the default for all topics
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {retention.ms: 1000}}}
 ---
-# says: ["authorizer.class.name"]: permissions are not checked yet
+# says: ["authorizer.class.name"]: authorization is not supported yet
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {authorizer.class.name: kafka.security.authorizer.AclAuthorizer}}}
 ---
 # says: ["num.partitions"]: must be an integer of at least 1

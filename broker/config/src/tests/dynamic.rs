@@ -55,25 +55,25 @@ fn invalid_dynamic_changes_are_rejected() {
         DynamicLevel::Broker,
         "log.roll.hours",
         set("3"),
-        expect![
+        expect![[
             "log.roll.hours is read-only at runtime; change it in the broker's settings and restart"
-        ],
+        ]],
     );
     check(
         DynamicLevel::Broker,
         "num.partitions",
         set("3"),
-        expect![
+        expect![[
             "num.partitions is read-only at runtime; change it in the broker's settings and restart"
-        ],
+        ]],
     );
     check(
         DynamicLevel::Cluster,
         "ssl.keystore.location",
         set("x"),
-        expect![
+        expect![[
             "Cannot update these configs at default cluster level, broker id must be specified: [ssl.keystore.location]"
-        ],
+        ]],
     );
     check(
         DynamicLevel::Broker,
@@ -91,9 +91,9 @@ fn invalid_dynamic_changes_are_rejected() {
         DynamicLevel::Cluster,
         "log.retention.ms",
         set("0"),
-        expect![
+        expect![[
             "Invalid value 0 for configuration log.retention.ms: Value must be -1, for ever, or at least 1"
-        ],
+        ]],
     );
     check(
         DynamicLevel::Cluster,
@@ -111,9 +111,9 @@ fn invalid_dynamic_changes_are_rejected() {
         DynamicLevel::Broker,
         "sasl.jaas.config",
         set("secret"),
-        expect![
+        expect![[
             "sasl.jaas.config is not served: TLS and SASL are not served to clients yet; listen with PLAINTEXT inside a trusted network and leave it out"
-        ],
+        ]],
     );
     check(
         DynamicLevel::Broker,
@@ -181,14 +181,14 @@ fn dynamic_value_must_be_within_static_bounds() {
     check("2000", expect!["ok"]);
     check(
         "499",
-        expect![
+        expect![[
             "group.consumer.assignment.interval.ms must be greater than or equal to group.consumer.min.assignment.interval.ms"
-        ],
+        ]],
     );
     check(
         "2001",
-        expect![
+        expect![[
             "group.consumer.assignment.interval.ms must be less than or equal to group.consumer.max.assignment.interval.ms"
-        ],
+        ]],
     );
 }

@@ -34,15 +34,15 @@ fn invalid_names_are_rejected() {
     );
     check(
         "a b",
-        expect![
+        expect![[
             "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ],
+        ]],
     );
     check(
         "ä",
-        expect![
+        expect![[
             "Topic name is invalid: 'ä' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ],
+        ]],
     );
     let long = "a".repeat(250);
     let error = topic_name::check(&long).expect_err("it is too long");

@@ -432,7 +432,8 @@ async fn port_in_use_fails_startup_and_is_named() {
             Err(error) => error.to_string(),
         };
         assert!(
-            message.starts_with(&setting) && message.contains("choose another port"),
+            message.starts_with(&format!("cannot bind {setting}"))
+                && message.contains("choose another port"),
             "{message}"
         );
         let entry_count = std::fs::read_dir(directory.path())
