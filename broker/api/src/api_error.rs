@@ -8,6 +8,9 @@ use millrace_raft::RaftError;
 use millrace_replica::{AppendError, ReadError};
 use millrace_wire::ErrorCode;
 
+/// Longer messages are cut. Messages quote the request, whose strings can be very long.
+const MAX_MESSAGE_BYTES: usize = 2048;
+
 /// An error returned to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
@@ -18,10 +21,14 @@ pub struct ApiError {
 
 impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
-        ApiError {
-            code,
-            message: message.into(),
+        let mut message = message.into();
+        if message.len() > MAX_MESSAGE_BYTES {
+            message = format!(
+                "{}...",
+                &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)]
+            );
         }
+        ApiError { code, message }
     }
 }
 

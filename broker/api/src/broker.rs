@@ -3,13 +3,14 @@
 use super::api_error::ApiError;
 use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
+use super::memory::MemoryPools;
 use super::produce::ValidationPool;
 use super::push_telemetry;
 use super::throttle::Quotas;
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
-use millrace_common::budget::MemoryBudget;
 use millrace_common::log_filter::LogFilter;
 use millrace_common::log_limiter::LogLimiter;
+use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::GroupCoordinators;
@@ -36,8 +37,7 @@ pub struct BrokerParts {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub metrics: Arc<Metrics>,
-    /// Memory budget for records being sent to clients.
-    pub read_budget: MemoryBudget,
+    pub memory: MemoryPools,
     /// Canceled at shutdown, to end waiting requests.
     pub stopping: CancellationToken,
 }
@@ -53,7 +53,7 @@ pub struct Broker {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub metrics: Arc<Metrics>,
-    pub read_budget: MemoryBudget,
+    pub memory: MemoryPools,
     pub quotas: Quotas,
     /// Rate-limits log lines about slow requests.
     pub(super) log_limiter: LogLimiter,
@@ -88,15 +88,18 @@ impl Broker {
             replicas: parts.replicas,
             groups: parts.groups,
             metrics: parts.metrics,
-            read_budget: parts.read_budget,
             stopping: parts.stopping,
             log_limiter: LogLimiter::default(),
-            sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0)),
+            sessions: FetchSessions::new(
+                usize::try_from(slots).unwrap_or(0),
+                parts.memory.plan.share(MemoryHolder::FetchSessions),
+            ),
             producer_ids: ProducerIds::default(),
-            validation: ValidationPool::default(),
+            validation: ValidationPool::new(parts.memory.codecs.clone()),
             telemetry: Telemetry::default(),
             telemetry_permits: tokio::sync::Semaphore::new(push_telemetry::MAX_CONCURRENT_PUSHES),
             config_lock: tokio::sync::Mutex::default(),
+            memory: parts.memory,
         }
     }
 

@@ -40,6 +40,9 @@ pub async fn handle(
             group.authorized_operations = GROUP_OPERATIONS;
         }
         group.group_id = id;
+        if let Err(error) = ctx.count_entry(&group).await {
+            return error.into();
+        }
         response.groups.push(group);
     }
     Reply::Response(response)

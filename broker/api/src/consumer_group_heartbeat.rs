@@ -64,6 +64,21 @@ async fn process(
         return left.await?;
     }
     let input = heartbeat(ctx, request);
+    if input.epoch == JOIN_EPOCH
+        || input.topics.is_some()
+        || input.pattern.is_some()
+        || input.rack_id.is_some()
+    {
+        let present_bytes =
+            coordinator.inspect(|groups| groups.member_bytes(group, &input.member_id));
+        let growth = input.member_bytes(group).saturating_sub(present_bytes);
+        ctx.broker.groups.admit_members(growth).map_err(|code| {
+            GroupRejection::new(
+                code,
+                "The broker's memory for group members is full; raise millrace.memory.bytes.",
+            )
+        })?;
+    }
     let result = coordinator.step(|state_machine, now, effects| {
         state_machine.consumer_heartbeat(now, effects, group, &input)
     });

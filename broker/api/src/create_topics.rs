@@ -26,6 +26,9 @@ use tokio::time::Instant;
 /// The first version that can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const FIRST_STRICT_QUOTA_VERSION: i16 = 6;
 
+/// The memory for the result of one created topic, which lists all of its configs.
+const RESULT_BYTES: usize = 8 << 10;
+
 pub async fn handle(
     ctx: &RequestContext,
     request: CreateTopicsRequest,
@@ -48,6 +51,10 @@ pub async fn handle(
             .map(|topic| error_result(&topic.name, error.clone()))
             .collect();
         return Reply::Response(response);
+    }
+    let results = requested.len().min(MAX_PARTITIONS_PER_REQUEST as usize);
+    if let Err(error) = ctx.reserve_response(results * RESULT_BYTES).await {
+        return error.into();
     }
     let image = ctx.broker.metadata.image();
     let work = requested.iter().map(|topic| async {

@@ -10,10 +10,12 @@ use millrace_config::{
 };
 use millrace_metadata::{ConfigResource, MetadataImage};
 use millrace_wire::ErrorCode;
+use millrace_wire::messages::StrBytes;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
+use millrace_wire::messages::traits::Encodable as _;
 use millrace_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use std::collections::HashSet;
 
@@ -31,12 +33,19 @@ pub async fn handle(
     let mut response = DescribeConfigsResponse::default();
     // Deduplicate resources, so that a small request cannot cause a huge response.
     let mut seen = HashSet::new();
-    response.results = request
-        .resources
-        .into_iter()
-        .filter(|requested| seen.insert((requested.resource_type, requested.resource_name.clone())))
-        .map(|requested| describer.result(requested))
-        .collect();
+    for requested in request.resources {
+        if !seen.insert((requested.resource_type, requested.resource_name.clone())) {
+            continue;
+        }
+        let result = describer.result(requested);
+        // The structs are much larger than their encoding, so count them separately.
+        let encoded_bytes = result.compute_size(ctx.version).unwrap_or(0);
+        let bytes = size_of_val(&*result.configs) + 2 * encoded_bytes;
+        if let Err(error) = ctx.grow_response(bytes, bytes).await {
+            return error.into();
+        }
+        response.results.push(result);
+    }
     Reply::Response(response)
 }
 
@@ -58,7 +67,9 @@ impl ConfigDescriber<'_> {
                     .configuration_keys
                     .filter(|names| !names.is_empty())
                 {
+                    let names: HashSet<StrBytes> = names.into_iter().collect();
                     settings.retain(|setting| names.contains(&setting.name));
+                    settings.shrink_to_fit();
                 }
                 result.configs = settings;
             }
@@ -151,13 +162,15 @@ impl ConfigDescriber<'_> {
 
     fn setting(&self, entry: ConfigEntry) -> DescribeConfigsResourceResult {
         let mut setting = DescribeConfigsResourceResult::default();
-        setting.name = text(entry.name);
+        setting.name = StrBytes::from_static_str(entry.name);
         setting.value = entry.value.map(text);
         setting.read_only = entry.is_read_only;
         setting.config_source = entry.source.id();
         setting.is_sensitive = entry.is_sensitive;
         setting.config_type = entry.kind.id();
-        setting.documentation = self.with_documentation.then(|| text(entry.doc));
+        setting.documentation = self
+            .with_documentation
+            .then(|| StrBytes::from_static_str(entry.doc));
         if self.with_synonyms {
             let synonyms = entry.synonyms.into_iter().map(|synonym| {
                 let mut described = DescribeConfigsSynonym::default();

@@ -32,7 +32,11 @@ pub async fn handle(
         let mut topic_response = TopicResponse::default();
         for index in topic.partition_indexes {
             let active = active_producers(&found, index).await;
-            topic_response.partitions.push(partition(index, active));
+            let entry = partition(index, active);
+            if let Err(error) = ctx.count_entry(&entry).await {
+                return error.into();
+            }
+            topic_response.partitions.push(entry);
         }
         topic_response.name = topic.name;
         response.topics.push(topic_response);

@@ -3,6 +3,7 @@
 use super::groups::{client, code, name, optional_name, require_group_id, string};
 use super::{Reply, RequestContext};
 use millrace_group::classic::JoinParams;
+use millrace_group::effects::Ticket;
 use millrace_group::effects::{DeferredResponse, JoinResult};
 use millrace_group::new_member_id;
 use millrace_wire::ErrorCode;
@@ -21,6 +22,9 @@ const FIRST_VERSION_WITH_NULL_PROTOCOL: i16 = 7;
 /// The first version in which the group leader can be told to skip assignment (KIP-814).
 const FIRST_VERSION_WITH_SKIP_ASSIGNMENT: i16 = 9;
 
+/// Choosing a protocol takes time quadratic in this. Real clients offer a few.
+const MAX_PROTOCOLS: usize = 128;
+
 pub async fn handle(ctx: &RequestContext, request: JoinGroupRequest) -> Reply<JoinGroupResponse> {
     let member_id = name(&request.member_id);
     let joined = match join(ctx, request).await {
@@ -31,38 +35,46 @@ pub async fn handle(ctx: &RequestContext, request: JoinGroupRequest) -> Reply<Jo
 }
 
 async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinResult, ErrorCode> {
-    let group = require_group_id(&request.group_id)?;
-    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let group = require_group_id(&request.group_id)?.to_owned();
+    if request.protocols.len() > MAX_PROTOCOLS {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let coordinator = ctx.broker.groups.coordinator_for(&group).await?;
     let client = client(ctx);
     let instance_id = optional_name(request.group_instance_id.as_ref());
     let new_member_id = new_member_id(&client.id, instance_id.as_deref());
     let started = std::time::Instant::now();
+    let protocols = request.protocols.iter();
+    let join = JoinParams {
+        ticket: Ticket(0),
+        member_id: name(&request.member_id),
+        new_member_id,
+        instance_id,
+        client,
+        protocol_type: name(&request.protocol_type),
+        // The metadata is long-lived, so copy it instead of keeping the whole request frame
+        // alive.
+        protocols: protocols
+            .map(|protocol| {
+                let metadata = bytes::Bytes::copy_from_slice(&protocol.metadata);
+                (name(&protocol.name), metadata)
+            })
+            .collect(),
+        session_timeout_ms: request.session_timeout_ms,
+        rebalance_timeout_ms: match ctx.version {
+            FIRST_VERSION_WITH_REBALANCE_TIMEOUT.. => request.rebalance_timeout_ms,
+            _ => request.session_timeout_ms,
+        },
+        supports_member_id_required: ctx.version >= FIRST_VERSION_REQUIRING_MEMBER_ID,
+        can_skip_assignment: ctx.version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
+    };
+    ctx.release_request(request);
+    let present_bytes = coordinator.inspect(|groups| groups.member_bytes(&group, &join.member_id));
+    ctx.broker
+        .groups
+        .admit_members(join.member_bytes(&group).saturating_sub(present_bytes))?;
     let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
-        let protocols = request.protocols.iter();
-        let join = JoinParams {
-            ticket,
-            member_id: name(&request.member_id),
-            new_member_id,
-            instance_id,
-            client,
-            protocol_type: name(&request.protocol_type),
-            // The metadata is long-lived, so copy it instead of keeping the whole request frame
-            // alive.
-            protocols: protocols
-                .map(|protocol| {
-                    let metadata = bytes::Bytes::copy_from_slice(&protocol.metadata);
-                    (name(&protocol.name), metadata)
-                })
-                .collect(),
-            session_timeout_ms: request.session_timeout_ms,
-            rebalance_timeout_ms: match ctx.version {
-                FIRST_VERSION_WITH_REBALANCE_TIMEOUT.. => request.rebalance_timeout_ms,
-                _ => request.session_timeout_ms,
-            },
-            supports_member_id_required: ctx.version >= FIRST_VERSION_REQUIRING_MEMBER_ID,
-            can_skip_assignment: ctx.version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
-        };
-        state_machine.join(now, effects, group, join);
+        state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
     });
     let reply = reply.await;
     ctx.record_wait(started.elapsed());

@@ -47,6 +47,7 @@ mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod loggers;
+mod memory;
 mod metadata;
 pub mod net;
 mod observe;
@@ -68,20 +69,22 @@ mod voters;
 
 pub use broker::{Broker, BrokerParts};
 pub use fetch::ReadAhead;
+pub use memory::{MemoryPools, request_cost};
 pub use throttle::{Mute, watch_quotas as follow_quotas};
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
+use memory::RequestMemory;
 use millrace_common::budget::Reservation;
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages;
 use millrace_wire::{
-    ApiKey, ErrorCode, FrameParts, decode_request, encode_response, encode_response_zero_copy,
+    ApiKey, CheckedRequest, ErrorCode, FrameParts, encode_response, encode_response_zero_copy,
 };
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use throttle::RequestThrottle;
 use tokio::time::Instant;
@@ -110,7 +113,7 @@ pub struct RequestContext {
     pub version: i16,
     pub client_id: Option<messages::StrBytes>,
     received_at: Instant,
-    reservations: Mutex<Vec<Reservation>>,
+    memory: Mutex<RequestMemory>,
     waited_us: Arc<AtomicU64>,
     started: StartedFlag,
     /// Size of the request body in bytes.
@@ -141,14 +144,6 @@ impl RequestContext {
             Ok(ms) => Duration::from_millis(ms),
         };
         self.received_at + timeout
-    }
-
-    /// Keeps a memory reservation until the response has been sent.
-    fn hold(&self, reservation: Reservation) {
-        self.reservations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(reservation);
     }
 
     /// Records time spent in a wait that the client requested, such as a long poll. This time does
@@ -191,34 +186,29 @@ macro_rules! apis {
         pub const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
 
         /// Decodes the request body and calls the API's handler.
-        fn dispatch(ctx: RequestContext, api: ApiKey, correlation_id: i32, mut body: Bytes) -> ResponseFuture {
-            let version = ctx.version;
+        fn dispatch(ctx: RequestContext, api: ApiKey, correlation_id: i32, body: Bytes) -> ResponseFuture {
             match api {
-                $(ApiKey::$api => match decode_request::<messages::$request>(&mut body, version) {
-                    Ok(request) => {
-                        // Drop the other reference to the frame, so that its records can be
-                        // modified in place.
-                        drop(body);
-                        Box::pin(async move {
-                            $(ctx.broker.$barrier().await;)?
-                            match $module::handle(&ctx, request).await {
-                                Reply::Response(mut response) => {
-                                    throttle::finish(&ctx, &mut response);
-                                    observe::count_errors(&ctx, api, &response);
-                                    let reservations = std::mem::take(&mut *ctx.reservations.lock().unwrap_or_else(PoisonError::into_inner));
-                                    let payloads = std::iter::empty()$(.chain($module::$payloads(&mut response)))?.collect();
-                                    encode(api, version, correlation_id, &response, payloads, reservations)
-                                }
-                                Reply::NoResponse => {
-                                    throttle::mute(&ctx);
-                                    RequestOutcome::NoResponse
-                                }
-                                Reply::Close(reason) => RequestOutcome::Close(reason),
-                            }
-                        })
-                    }
-                    Err(error) => close(error.to_string()),
-                },)*
+                $(ApiKey::$api => Box::pin(async move {
+                    let request = match admit_and_decode::<messages::$request>(&ctx, api, body).await {
+                        Ok(request) => request,
+                        Err(reason) => return RequestOutcome::Close(reason),
+                    };
+                    $(ctx.broker.$barrier().await;)?
+                    let frame = match $module::handle(&ctx, request).await {
+                        Reply::Response(mut response) => {
+                            throttle::finish(&ctx, &mut response);
+                            observe::count_errors(&ctx, api, &response);
+                            let payloads = std::iter::empty()$(.chain($module::$payloads(&mut response)))?.collect();
+                            encode(api, ctx.version, correlation_id, &response, payloads)
+                        }
+                        Reply::NoResponse => {
+                            throttle::mute(&ctx);
+                            return RequestOutcome::NoResponse;
+                        }
+                        Reply::Close(reason) => Err(reason),
+                    };
+                    respond(&ctx, frame).await.unwrap_or_else(RequestOutcome::Close)
+                }),)*
                 other => close(format!("{other} is not supported")),
             }
         }
@@ -278,12 +268,13 @@ apis! {
 }
 
 /// Handles one request. For pipelined APIs, `started` is set once the next request on the same
-/// connection may start.
+/// connection may start. `frame_memory` is the reservation for `header` and `body`.
 pub fn serve(
     broker: &Arc<Broker>,
     caller: &Arc<Caller>,
-    header: RequestHeader,
+    mut header: RequestHeader,
     body: Bytes,
+    frame_memory: Option<Reservation>,
     started: StartedFlag,
 ) -> ResponseFuture {
     let api = match ApiKey::try_from(header.api_key) {
@@ -298,12 +289,20 @@ pub fn serve(
             // version they know.
             ApiKey::ApiVersions => {
                 let response = api_versions::unsupported();
-                let outcome = encode(api, 0, correlation_id, &response, Vec::new(), Vec::new());
+                let outcome = match encode(api, 0, correlation_id, &response, Vec::new()) {
+                    Ok(frame) => RequestOutcome::Response {
+                        frame,
+                        reservations: Vec::new(),
+                    },
+                    Err(reason) => RequestOutcome::Close(reason),
+                };
                 Box::pin(std::future::ready(outcome))
             }
             _ => close(format!("{api} version {version} is not supported")),
         };
     }
+    // The client ID outlives the request, so it must not share memory with a large frame.
+    header.client_id = header.client_id.map(|client_id| text(&*client_id));
     let observation = observe::RequestObservation::new(broker, caller, api, &header, body.len());
     let ctx = RequestContext {
         broker: broker.clone(),
@@ -311,7 +310,7 @@ pub fn serve(
         version,
         client_id: header.client_id,
         received_at: Instant::now(),
-        reservations: Mutex::default(),
+        memory: Mutex::new(RequestMemory::new(frame_memory)),
         waited_us: observation.waited_us(),
         started,
         request_bytes: body.len(),
@@ -333,10 +332,32 @@ pub fn can_pipeline(api_key: i16) -> bool {
     api_key == ApiKey::Produce as i16
 }
 
-/// Returns whether a request blocks on other clients' requests. Such a request must not hold
-/// resources that those requests need.
-pub fn waits_for_other_clients(api_key: i16) -> bool {
-    api_key == ApiKey::JoinGroup as i16 || api_key == ApiKey::SyncGroup as i16
+/// Validates a request, reserves the memory for handling it, and decodes it.
+async fn admit_and_decode<R: messages::traits::Request>(
+    ctx: &RequestContext,
+    api: ApiKey,
+    body: Bytes,
+) -> Result<R, String> {
+    let checked = CheckedRequest::<R>::new(body, ctx.version).map_err(|error| error.to_string())?;
+    let shape = *checked.shape();
+    ctx.admit(api, &shape)
+        .await
+        .map_err(|error| error.to_string())?;
+    checked.decode().map_err(|error| error.to_string())
+}
+
+/// Pairs an encoded response with the reservations that cover it.
+async fn respond(
+    ctx: &RequestContext,
+    frame: Result<FrameParts, String>,
+) -> Result<RequestOutcome, String> {
+    let frame = frame?;
+    let reservations = ctx.reservations_for(frame.remaining()).await;
+    let reservations = reservations.map_err(|error| error.to_string())?;
+    Ok(RequestOutcome::Response {
+        frame,
+        reservations,
+    })
 }
 
 fn encode<M: messages::traits::Encodable>(
@@ -345,23 +366,16 @@ fn encode<M: messages::traits::Encodable>(
     correlation_id: i32,
     response: &M,
     payloads: Vec<Bytes>,
-    reservations: Vec<Reservation>,
-) -> RequestOutcome {
+) -> Result<FrameParts, String> {
     let frame = match payloads.is_empty() {
         true => encode_response(api, version, correlation_id, response).map(FrameParts::from),
         false => encode_response_zero_copy(api, version, correlation_id, response, payloads),
     };
-    match frame {
-        Ok(frame) => RequestOutcome::Response {
-            frame,
-            reservations,
-        },
-        Err(error) => {
-            // A broker bug: the handler built a response that this version cannot represent.
-            tracing::error!(%error, "failed to encode response");
-            RequestOutcome::Close(error.to_string())
-        }
-    }
+    frame.map_err(|error| {
+        // A broker bug: the handler built a response that this version cannot represent.
+        tracing::error!(%error, "failed to encode response");
+        error.to_string()
+    })
 }
 
 fn close(reason: String) -> ResponseFuture {
@@ -373,7 +387,9 @@ fn code(error: ErrorCode) -> i16 {
     error.code()
 }
 
-/// Converts a string to the type used in responses.
+/// Converts a string to the type used in responses, cutting it to the protocol's maximum length.
 fn text(text: impl Into<String>) -> messages::StrBytes {
-    messages::StrBytes::from_string(text.into())
+    let mut text = text.into();
+    text.truncate(text.floor_char_boundary(i16::MAX as usize));
+    messages::StrBytes::from_string(text)
 }

@@ -6,14 +6,19 @@ use millrace_group::state_machine::GroupListing;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_groups_response::ListedGroup;
 use millrace_wire::messages::{GroupId, ListGroupsRequest, ListGroupsResponse, StrBytes};
+use std::collections::HashSet;
 
 pub async fn handle(ctx: &RequestContext, request: ListGroupsRequest) -> Reply<ListGroupsResponse> {
     let mut response = ListGroupsResponse::default();
     match list(ctx).await {
         Ok(listed) => {
+            let (states, types) = (
+                filter(&request.states_filter),
+                filter(&request.types_filter),
+            );
             let matching = listed
                 .into_iter()
-                .filter(|group| matches_filters(&request, group));
+                .filter(|group| states(group.state) && types(group.kind));
             response.groups = matching.map(entry).collect();
         }
         Err(error) => response.error_code = code(error),
@@ -33,16 +38,11 @@ async fn list(ctx: &RequestContext) -> Result<Vec<GroupListing>, ErrorCode> {
     Ok(listed)
 }
 
-/// Applies the state and type filters. Matching ignores case, and an empty filter matches
+/// Returns a predicate for a state or type filter. Matching ignores case, and an empty filter matches
 /// everything.
-fn matches_filters(request: &ListGroupsRequest, group: &GroupListing) -> bool {
-    let matches = |filter: &[StrBytes], name: &str| {
-        filter.is_empty()
-            || filter
-                .iter()
-                .any(|filter| filter.eq_ignore_ascii_case(name))
-    };
-    matches(&request.states_filter, group.state) && matches(&request.types_filter, group.kind)
+fn filter(names: &[StrBytes]) -> impl Fn(&str) -> bool {
+    let names: HashSet<String> = names.iter().map(|name| name.to_ascii_lowercase()).collect();
+    move |name| names.is_empty() || names.contains(&name.to_ascii_lowercase())
 }
 
 fn entry(group: GroupListing) -> ListedGroup {

@@ -8,7 +8,7 @@ use millrace_wire::messages::list_partition_reassignments_response::{
 use millrace_wire::messages::{
     BrokerId, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -24,10 +24,16 @@ pub async fn handle(
             .map(|topic| topic_reassignments(topic, |_| true))
             .collect(),
         Some(requested) => {
-            let reassignments = requested.iter().filter_map(|entry| {
-                let topic = image.topic(&entry.name)?;
-                Some(topic_reassignments(topic, |index| {
-                    entry.partition_indexes.contains(&index)
+            let mut indexes: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+            for entry in requested {
+                indexes
+                    .entry(&entry.name)
+                    .or_default()
+                    .extend(&entry.partition_indexes);
+            }
+            let reassignments = indexes.iter().filter_map(|(name, indexes)| {
+                Some(topic_reassignments(image.topic(name)?, |index| {
+                    indexes.contains(&index)
                 }))
             });
             reassignments.collect::<Vec<_>>()

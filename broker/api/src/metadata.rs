@@ -49,6 +49,9 @@ const MAX_PROBED_LEADERS: usize = 16;
 /// unset.
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 12;
 
+/// The memory for one partition in a response, as a struct and encoded.
+const PARTITION_BYTES: usize = 320;
+
 pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<MetadataResponse> {
     let broker = &ctx.broker;
     let topics = match &request.topics {
@@ -67,6 +70,20 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         create_missing(ctx, topics, request.allow_auto_topic_creation).await;
     }
     let image = broker.metadata.image();
+    let partitions: usize = match &topics {
+        None => image
+            .topics
+            .values()
+            .map(|topic| topic.partitions.len())
+            .sum(),
+        Some(topics) => {
+            let found = topics.iter().filter_map(|topic| find_topic(&image, topic));
+            found.map(|topic| topic.partitions.len()).sum()
+        }
+    };
+    if let Err(error) = ctx.reserve_response(partitions * PARTITION_BYTES).await {
+        return error.into();
+    }
     let hosting = broker.replicas.hosted();
     let builder = TopicMetadataBuilder {
         image: &image,
@@ -90,6 +107,16 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     builder.await_elections(&mut response.topics).await;
     ctx.record_wait(started.elapsed());
     Reply::Response(response)
+}
+
+fn find_topic<'a>(
+    image: &'a MetadataImage,
+    topic: &MetadataRequestTopic,
+) -> Option<&'a Arc<Topic>> {
+    match &topic.name {
+        Some(name) if topic.topic_id.is_nil() => image.topic(name),
+        _ => image.topic_by_id(&topic.topic_id),
+    }
 }
 
 fn is_well_formed(topic: &MetadataRequestTopic, version: i16) -> bool {
@@ -212,11 +239,7 @@ impl TopicMetadataBuilder<'_> {
     fn requested_topic(&self, topic: &MetadataRequestTopic) -> MetadataResponseTopic {
         // A client that requests a topic by ID sends an empty or null name.
         let name = topic.name.as_ref().filter(|_| topic.topic_id.is_nil());
-        let found = match name {
-            Some(name) => self.image.topic(name),
-            None => self.image.topic_by_id(&topic.topic_id),
-        };
-        if let Some(found) = found {
+        if let Some(found) = find_topic(self.image, topic) {
             return self.topic(found);
         }
         let error = match name {

@@ -3,24 +3,31 @@
 use super::groups::{code, optional_name, resolve_topic};
 use super::{Reply, RequestContext};
 use millrace_group::classic::MemberIdentity;
+use millrace_group::memory::offset_bytes;
 use millrace_group::state_machine::{CommitParams, CommitPartition};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use millrace_wire::messages::{OffsetCommitRequest, OffsetCommitResponse, StrBytes};
+use std::collections::HashMap;
 
 /// The first version that identifies topics by ID.
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
+
+/// The maximum size of the records of one commit. Each record repeats the group ID.
+const MAX_COMMIT_BYTES: usize = 16 << 20;
 
 pub async fn handle(
     ctx: &RequestContext,
     request: OffsetCommitRequest,
 ) -> Reply<OffsetCommitResponse> {
     let mut response = OffsetCommitResponse::default();
-    // The position in the response of each partition that passed validation.
+    // The position in the response of each partition that passed validation, and its index in
+    // `partitions`. If a partition is repeated, its last offset is committed.
     let mut positions = Vec::new();
     let mut partitions = Vec::new();
+    let mut indexes = HashMap::new();
     let hosting = ctx.broker.replicas.hosted();
     for topic in &request.topics {
         let found = resolve_topic(
@@ -43,8 +50,14 @@ pub async fn handle(
                     if usize::try_from(requested.partition_index)
                         .is_ok_and(|index| index < known.partitions.len()) =>
                 {
-                    positions.push((response.topics.len(), topic_response.partitions.len()));
-                    partitions.push(CommitPartition {
+                    let key = (known.id, requested.partition_index);
+                    let index = *indexes.entry(key).or_insert(partitions.len());
+                    positions.push((
+                        response.topics.len(),
+                        topic_response.partitions.len(),
+                        index,
+                    ));
+                    let partition = CommitPartition {
                         topic: name.clone(),
                         topic_id: known.id,
                         partition: requested.partition_index,
@@ -54,7 +67,11 @@ pub async fn handle(
                             .committed_metadata
                             .as_ref()
                             .map(|text| StrBytes::from_string(text.as_str().to_owned())),
-                    });
+                    };
+                    match partitions.get_mut(index) {
+                        Some(earlier) => *earlier = partition,
+                        None => partitions.push(partition),
+                    }
                 }
                 Ok(_) => entry.error_code = ErrorCode::UnknownTopicOrPartition.code(),
             }
@@ -66,7 +83,7 @@ pub async fn handle(
         true => Ok(Vec::new()),
         false => commit(ctx, &request, partitions).await,
     };
-    for (index, (topic, partition)) in positions.into_iter().enumerate() {
+    for (topic, partition, index) in positions {
         let error = match &results {
             Ok(results) => results.get(index).copied().flatten(),
             Err(error) => Some(*error),
@@ -83,6 +100,20 @@ async fn commit(
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
     let group = request.group_id.as_str();
     let instance_id = optional_name(request.group_instance_id.as_ref());
+    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let record_bytes = |entry: &CommitPartition| {
+        offset_bytes(
+            group,
+            &entry.topic,
+            entry.metadata.as_deref().unwrap_or_default(),
+        )
+    };
+    let bytes: usize = partitions.iter().map(record_bytes).sum();
+    if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
+        return Err(ErrorCode::InvalidCommitOffsetSize);
+    }
+    let growth = coordinator.inspect(|groups| groups.commit_growth(group, &partitions));
+    ctx.broker.groups.admit_offsets(growth)?;
     let commit = CommitParams {
         identity: MemberIdentity {
             member_id: &request.member_id,
@@ -93,7 +124,6 @@ async fn commit(
         retention_ms: request.retention_time_ms,
         partitions,
     };
-    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator
         .step(|state_machine, now, effects| state_machine.commit(now, effects, group, commit))
         .await?

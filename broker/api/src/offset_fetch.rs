@@ -14,6 +14,7 @@ use millrace_wire::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use millrace_wire::messages::{OffsetFetchRequest, OffsetFetchResponse, StrBytes, TopicName, Uuid};
+use std::collections::HashSet;
 
 /// The first version that fetches several groups per request (KIP-709).
 const FIRST_BATCHED_VERSION: i16 = 8;
@@ -32,12 +33,19 @@ pub async fn handle(
     match ctx.version {
         FIRST_BATCHED_VERSION.. => {
             for group in &request.groups {
-                response.groups.push(fetch(ctx, group).await);
+                let result = fetch(ctx, group).await;
+                if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
+                    return error.into();
+                }
+                response.groups.push(result);
             }
         }
         version => {
             let group = to_batched_request(&request, version);
             let result = fetch(ctx, &group).await;
+            if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
+                return error.into();
+            }
             response.topics = result
                 .topics
                 .into_iter()
@@ -49,6 +57,15 @@ pub async fn handle(
         }
     }
     Reply::Response(response)
+}
+
+/// Returns the memory for one group's entry, as structs and encoded.
+fn response_bytes(group: &OffsetFetchResponseGroup) -> usize {
+    let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
+    let bytes = |entry: &OffsetFetchResponsePartitions| {
+        2 * size_of_val(entry) + entry.metadata.as_deref().map_or(0, str::len)
+    };
+    size_of_val(group) + size_of_val(&*group.topics) + partitions.map(bytes).sum::<usize>()
 }
 
 /// Converts a single-group request to the batched form.
@@ -116,9 +133,10 @@ async fn fetch(
     };
     response.topics = match &request.topics {
         Some(topics) => {
+            let mut seen = HashSet::new();
             let topics = topics.iter();
             let mut results: Vec<_> = topics
-                .map(|topic| fetch_topic(&hosting, &committed, topic, by_id))
+                .map(|topic| fetch_topic(&hosting, &committed, topic, by_id, &mut seen))
                 .collect();
             // As in Kafka, unknown topic IDs come last.
             let is_unknown = |result: &OffsetFetchResponseTopics| {
@@ -153,27 +171,50 @@ async fn fetch(
     response
 }
 
-/// Returns a copy of the group's offsets, so that building the response does not block the
-/// coordinator.
+/// Returns a copy of the requested topics' offsets, so that building the response does not block
+/// the coordinator.
 async fn committed(
     ctx: &RequestContext,
     request: &OffsetFetchRequestGroup,
 ) -> Result<OffsetsByTopic, ErrorCode> {
     let group = request.group_id.as_str();
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let hosting = ctx.broker.replicas.hosted();
+    let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let requested: Option<HashSet<Name>> = request.topics.as_ref().map(|topics| {
+        let found = topics.iter().filter_map(|topic| match by_id {
+            true => Some(
+                resolve_topic(&hosting, &topic.name, &topic.topic_id, true)
+                    .ok()?
+                    .0,
+            ),
+            false => Some(Name::from(topic.name.as_str())),
+        });
+        found.collect()
+    });
+    let copy = |topics: &OffsetsByTopic| match &requested {
+        None => topics.clone(),
+        Some(names) => names
+            .iter()
+            .filter_map(|name| Some((name.clone(), topics.get(name)?.clone())))
+            .collect(),
+    };
     let fetched = coordinator.read(|state_machine| {
         let fetched =
             state_machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
-        fetched.map(|topics| topics.cloned().unwrap_or_default())
+        fetched.map(|topics| topics.map(copy).unwrap_or_default())
     });
     fetched.await?
 }
 
-fn fetch_topic(
+/// Returns the offsets of one topic. `seen` holds the partitions that the response already lists,
+/// which are skipped.
+fn fetch_topic<'a>(
     hosting: &HostedTopics,
     committed: &OffsetsByTopic,
-    topic: &OffsetFetchRequestTopics,
+    topic: &'a OffsetFetchRequestTopics,
     by_id: bool,
+    seen: &mut HashSet<(&'a str, Uuid, i32)>,
 ) -> OffsetFetchResponseTopics {
     let mut result = OffsetFetchResponseTopics::default();
     let found: Result<Name, ErrorCode> = match by_id {
@@ -186,11 +227,19 @@ fn fetch_topic(
             Ok(Name::from(topic.name.as_str()))
         }
     };
+    let current_id = found
+        .as_ref()
+        .ok()
+        .and_then(|name| current_topic_id(hosting, name));
+    let partitions = found.as_ref().ok().and_then(|name| committed.get(name));
+    // Legal names are shorter than this. A longer one would be slow to hash for every partition.
+    let name = &topic.name[..topic.name.floor_char_boundary(256)];
     for index in &topic.partition_indexes {
+        if !seen.insert((name, topic.topic_id, *index)) {
+            continue;
+        }
         let entry = match &found {
-            Ok(name) => {
-                let current_id = current_topic_id(hosting, name);
-                let partitions = committed.get(name);
+            Ok(_) => {
                 let offset = partitions.and_then(|partitions| partitions.get(index));
                 entry(
                     *index,

@@ -5,6 +5,7 @@ use super::groups::{code, name, optional_name, require_group_id, string};
 use super::{Reply, RequestContext};
 use bytes::Bytes;
 use millrace_group::classic::SyncParams;
+use millrace_group::effects::Ticket;
 use millrace_group::effects::{DeferredResponse, SyncResult};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{SyncGroupRequest, SyncGroupResponse};
@@ -26,31 +27,33 @@ pub async fn handle(ctx: &RequestContext, request: SyncGroupRequest) -> Reply<Sy
 }
 
 async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncResult, ErrorCode> {
-    let group = require_group_id(&request.group_id)?;
+    let group = require_group_id(&request.group_id)?.to_owned();
     if ctx.version >= FIRST_VERSION_WITH_PROTOCOL_FIELDS
         && (request.protocol_type.is_none() || request.protocol_name.is_none())
     {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
-    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let coordinator = ctx.broker.groups.coordinator_for(&group).await?;
     let started = std::time::Instant::now();
+    let assignments = request.assignments.iter().map(|entry| {
+        (
+            name(&entry.member_id),
+            Bytes::copy_from_slice(&entry.assignment),
+        )
+    });
+    let sync = SyncParams {
+        ticket: Ticket(0),
+        member_id: name(&request.member_id),
+        instance_id: optional_name(request.group_instance_id.as_ref()),
+        generation: request.generation_id,
+        protocol_type: optional_name(request.protocol_type.as_ref()),
+        protocol: optional_name(request.protocol_name.as_ref()),
+        assignments: assignments.collect(),
+    };
+    ctx.release_request(request);
+    ctx.broker.groups.admit_members(sync.assignment_bytes())?;
     let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
-        let assignments = request.assignments.iter().map(|entry| {
-            (
-                name(&entry.member_id),
-                Bytes::copy_from_slice(&entry.assignment),
-            )
-        });
-        let sync = SyncParams {
-            ticket,
-            member_id: name(&request.member_id),
-            instance_id: optional_name(request.group_instance_id.as_ref()),
-            generation: request.generation_id,
-            protocol_type: optional_name(request.protocol_type.as_ref()),
-            protocol: optional_name(request.protocol_name.as_ref()),
-            assignments: assignments.collect(),
-        };
-        state_machine.sync(now, effects, group, sync);
+        state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
     });
     let reply = reply.await;
     ctx.record_wait(started.elapsed());

@@ -140,6 +140,56 @@ impl SizeClass {
     }
 }
 
+/// A byte count with a limit, for memory that a caller must not wait for.
+#[derive(Debug)]
+pub struct MemoryCounter {
+    used_bytes: AtomicUsize,
+    limit_bytes: usize,
+}
+
+/// Bytes added to a [`MemoryCounter`]. They are subtracted on drop.
+#[derive(Debug)]
+pub struct CountedBytes<'a> {
+    counter: &'a MemoryCounter,
+    bytes: usize,
+}
+
+impl MemoryCounter {
+    pub fn new(limit_bytes: usize) -> MemoryCounter {
+        MemoryCounter {
+            used_bytes: AtomicUsize::new(0),
+            limit_bytes,
+        }
+    }
+
+    /// Adds `bytes`, unless the count would exceed the limit.
+    pub fn try_add(&self, bytes: usize) -> Option<CountedBytes<'_>> {
+        let add = |used: usize| {
+            used.checked_add(bytes)
+                .filter(|sum| *sum <= self.limit_bytes)
+        };
+        self.used_bytes
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .ok()?;
+        Some(CountedBytes {
+            counter: self,
+            bytes,
+        })
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for CountedBytes<'_> {
+    fn drop(&mut self) {
+        self.counter
+            .used_bytes
+            .fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
 fn units(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX)
 }

@@ -10,6 +10,7 @@ pub mod ids;
 pub mod injected;
 pub mod log_filter;
 pub mod log_limiter;
+pub mod memory_plan;
 pub mod metrics;
 pub mod ports;
 pub mod varint;

@@ -161,8 +161,7 @@ broker_config! {
     log_budget_bytes: u64 = "millrace.log.budget.bytes";
     log_limit_bytes: u64 = "millrace.log.limit.bytes";
     min_free_bytes: u64 = "millrace.min.free.bytes";
-    cache_bytes: usize = "millrace.cache.bytes";
-    block_cache_bytes: usize = "millrace.block.cache.bytes";
+    memory_bytes: i64 = "millrace.memory.bytes";
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";

@@ -12,7 +12,7 @@ This page is generated from the tables in `settings/src/table/`. To change it, e
 
 A broker reads each setting from, in order of precedence: `--override name=value`, an environment variable, the
 settings file, and the default. `--override-from name=path` reads a value from a file, waiting for the file if needed. The variable for `num.partitions` is `MILLRACE_NUM_PARTITIONS`, and the one for
-`millrace.cache.bytes` is `MILLRACE_CACHE_BYTES`. A name that is not listed here is rejected.
+`millrace.memory.bytes` is `MILLRACE_MEMORY_BYTES`. A name that is not listed here is rejected.
 
 Each setting is **supported**, *ignored* (accepted with a warning, but without effect) or *rejected*. For a rejected setting, any
 value other than the default stops the broker from starting (or fails the topic change), because Millrace does not provide

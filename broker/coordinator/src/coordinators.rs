@@ -5,9 +5,11 @@ use super::coordinator::{Coordinator, CoordinatorParts, SharedTimer};
 use super::log;
 use super::replication;
 use super::settings_cache::SettingsCache;
+use super::state_budget::StateBudget;
 use futures_util::future::join_all;
 use millrace_cluster::reconcile::{HostedTopic, Replicas};
 use millrace_common::ids::Offset;
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
 use millrace_group::catalog::TopicCatalog;
 use millrace_group::effects::Effects;
@@ -49,6 +51,8 @@ pub struct GroupCoordinators {
     commit_timeout: Duration,
     expiry_interval: Duration,
     timer: Arc<SharedTimer>,
+    offset_budget: StateBudget,
+    member_budget: StateBudget,
     slots: Mutex<BTreeMap<i32, CoordinatorSlot>>,
 }
 
@@ -102,6 +106,7 @@ impl GroupCoordinators {
         replicas: Replicas,
         metadata: metadata::MetadataHandle,
         config: Arc<BrokerConfig>,
+        memory: MemoryPlan,
         stop: CancellationToken,
         tasks: &TaskTracker,
     ) -> Arc<GroupCoordinators> {
@@ -110,7 +115,10 @@ impl GroupCoordinators {
             usize::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
         let image = metadata.image();
         let catalog = Arc::new(TopicCatalog::from_image(&image));
+        let budget = |holder| StateBudget::new(holder, memory.share(holder));
         let groups = Arc::new(GroupCoordinators {
+            offset_budget: budget(MemoryHolder::GroupOffsets),
+            member_budget: budget(MemoryHolder::GroupMembers),
             replicas,
             metadata: metadata.clone(),
             catalog: Mutex::new((image, catalog)),
@@ -166,6 +174,43 @@ impl GroupCoordinators {
             }
         }
         Ok(all)
+    }
+
+    /// Returns the estimated memory of all committed offsets on this broker.
+    pub fn offset_bytes(&self) -> usize {
+        self.measure(GroupStateMachine::offset_bytes)
+    }
+
+    /// Returns the estimated memory of all group members on this broker.
+    pub fn membership_bytes(&self) -> usize {
+        self.measure(GroupStateMachine::membership_bytes)
+    }
+
+    fn measure(&self, bytes: fn(&GroupStateMachine) -> usize) -> usize {
+        self.ready()
+            .iter()
+            .map(|coordinator| coordinator.inspect(bytes))
+            .sum()
+    }
+
+    /// Checks that the committed offsets may grow by this much. Must not be called within a step.
+    pub fn admit_offsets(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .offset_budget
+            .admit(growth_bytes, Instant::now(), || self.offset_bytes());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::InvalidCommitOffsetSize)
+    }
+
+    /// Checks that the group members may grow by this much. Must not be called within a step.
+    pub fn admit_members(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .member_budget
+            .admit(growth_bytes, Instant::now(), || self.membership_bytes());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::GroupMaxSizeReached)
     }
 
     fn offsets_topic(&self) -> Option<Arc<HostedTopic>> {

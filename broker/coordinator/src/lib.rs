@@ -12,5 +12,6 @@ mod coordinators;
 mod log;
 mod replication;
 mod settings_cache;
+mod state_budget;
 
 pub use coordinators::{GroupCoordinators, OFFSETS_TOPIC};

@@ -16,6 +16,7 @@ pub mod catalog;
 pub mod classic;
 pub mod consumer;
 pub mod effects;
+pub mod memory;
 pub mod offsets;
 pub mod placement;
 pub mod settings;

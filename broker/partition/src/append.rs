@@ -48,8 +48,9 @@ impl Append {
         }
         Ok(Append {
             // Copy here, while the bytes are in the CPU cache, and not on the raft worker, which
-            // many partitions share.
-            batches: BytesMut::from(batches).freeze(),
+            // many partitions share. The copy also keeps a small batch from pinning its whole request
+            // frame in the tail cache.
+            batches: Bytes::copy_from_slice(&batches),
             effects,
             records: next.0,
             max_timestamp_ms,

@@ -174,6 +174,8 @@ pub struct LogDirStatus {
     pub has_failed: bool,
     /// The number of events queued for the raft workers.
     pub queued_events: usize,
+    pub tail_cache_bytes: usize,
+    pub block_cache_bytes: usize,
 }
 
 /// A queued or running move of a replica to another log directory.

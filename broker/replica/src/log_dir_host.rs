@@ -99,6 +99,8 @@ impl LogDirHost {
             free_bytes: self.log_dir.free_bytes(),
             has_free_space: self.log_dir.has_free_space(),
             has_failed: self.log_thread.has_failed(),
+            tail_cache_bytes: self.log_dir.cached_bytes(),
+            block_cache_bytes: self.column_families.cached_bytes(),
             queued_events: self
                 .workers
                 .iter()

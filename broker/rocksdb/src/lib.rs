@@ -47,6 +47,7 @@ pub struct RocksColumnFamilies {
     main: Database,
     packed: Vec<PackedFamily>,
     records: Options,
+    block_cache: Cache,
     /// One lock per record column family. It keeps an ingest from running concurrently with a range
     /// drop that rewrites a file.
     family_lock: Vec<Mutex<()>>,
@@ -93,6 +94,7 @@ impl RocksColumnFamilies {
             main,
             packed,
             records: settings::records(&cache),
+            block_cache: cache.clone(),
             family_lock: (0..RECORD_FAMILIES).map(|_| Mutex::new(())).collect(),
         })
     }
@@ -101,6 +103,11 @@ impl RocksColumnFamilies {
     /// otherwise does so within 75 minutes of the flush.
     pub fn compact_packed(&self) -> Result<(), Error> {
         self.packed.iter().try_for_each(PackedFamily::compact)
+    }
+
+    /// Returns the memory that the block cache uses.
+    pub fn cached_bytes(&self) -> usize {
+        self.block_cache.get_usage()
     }
 
     /// Returns the size of dropped files whose space has not been reclaimed yet.

@@ -3,13 +3,15 @@
 
 use crate::admin::{self, Admin, AdminPorts};
 use crate::identity::{self, BrokerIdentity};
+use crate::memory;
 use crate::recovery::{self, Recovery, RecoveryStage};
+use millrace_api::MemoryPools;
 use millrace_api::net::{self, BoundListener, ConnectionLimits};
 use millrace_api::{self as api, Broker, BrokerParts};
 use millrace_cluster::reconcile::Replicas;
 use millrace_cluster::{self as cluster, Cluster, InitialController};
-use millrace_common::budget::MemoryBudget;
 use millrace_common::log_filter::LogFilter;
+use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, Listener, SecurityProtocol, TlsSettings};
 use millrace_coordinator::GroupCoordinators;
@@ -24,10 +26,6 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-/// Size of the memory budget for fetched records, and the default size of the one for requests
-/// (`queued.max.request.bytes`).
-const MEMORY_BUDGET_BYTES: usize = 64 << 20;
 
 /// How long shutdown waits for in-flight requests. Long polls are cut short.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
@@ -157,10 +155,13 @@ impl Server {
         replicas
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
+        let plan = memory::plan(&config);
+        let memory = MemoryPools::new(plan, usize::try_from(config.queued_max_request_bytes).ok());
         let groups = GroupCoordinators::start(
             replicas.clone(),
             metadata.clone(),
             config.clone(),
+            plan,
             stop.clone(),
             &tasks,
         );
@@ -173,7 +174,7 @@ impl Server {
             replicas,
             groups,
             metrics,
-            read_budget: MemoryBudget::new(MEMORY_BUDGET_BYTES),
+            memory,
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
@@ -189,6 +190,7 @@ impl Server {
             node_id = broker.id(),
             cluster_id = broker.cluster_id,
             topics = broker.metadata.image().topics.len(),
+            memory_bytes = plan.total_bytes,
             after = ?started.elapsed(),
             "serving"
         );
@@ -320,10 +322,12 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
         .log_dir
         .set_log_bounds(config.log_budget_bytes, config.log_limit_bytes);
     options.log_dir.min_free_bytes = config.min_free_bytes;
-    options.log_dir.cache_bytes = config.cache_bytes;
+    let plan = memory::plan(config);
+    let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
+    options.log_dir.cache_bytes = share_per_directory(MemoryHolder::TailCache);
     options.log_dir.max_run_bytes = config.sealed_run_bytes;
     options.log_dir.packed_below_bytes = config.pack_threshold_bytes;
-    options.column_families.block_cache_bytes = config.block_cache_bytes;
+    options.column_families.block_cache_bytes = share_per_directory(MemoryHolder::BlockCache);
     options.column_families.max_open_files = config.max_open_files;
     // One sealing round may move the whole shared log.
     options.column_families.low_space_bytes =
@@ -333,8 +337,9 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     maintenance.initial_delay = ms(config.log_initial_task_delay_ms);
     maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
     maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
-    maintenance.cleaner_buffer_bytes =
-        usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(usize::MAX);
+    maintenance.cleaner_buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size)
+        .unwrap_or(usize::MAX)
+        .min(share_per_directory(MemoryHolder::Compaction));
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options
@@ -347,9 +352,6 @@ fn limits(config: &BrokerConfig) -> ConnectionLimits {
         ),
         max_request_bytes: config.socket_request_max_bytes,
         backlog: u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024),
-        requests: MemoryBudget::new(
-            usize::try_from(config.queued_max_request_bytes).unwrap_or(MEMORY_BUDGET_BYTES),
-        ),
         open: Default::default(),
         throttle: Default::default(),
     }
@@ -649,14 +651,14 @@ mod tests {
             "listeners=PLAINTEXT://localhost:0",
             &format!("log.dirs={}", folder.path().display()),
             "millrace.max.open.files=77",
-            "millrace.block.cache.bytes=2000000",
+            "millrace.memory.bytes=160000000",
         ];
         let sources = ConfigSources {
             overrides: overrides.map(str::to_owned).into(),
             ..ConfigSources::default()
         };
         let options = engine_options(&BrokerConfig::load(&sources).expect("it is valid").config);
-        assert_eq!(options.column_families.block_cache_bytes, 2_000_000);
+        assert_eq!(options.column_families.block_cache_bytes, 10_000_000);
         drop(Engine::open(&options, &|_| Default::default()).expect("it opens"));
         // RocksDB records its options in a file.
         let files =

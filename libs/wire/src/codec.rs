@@ -4,14 +4,43 @@
 use crate::messages::traits::{Decodable, Encodable, Request};
 use crate::{ApiKey, Error, FrameParts, check, frame, varint};
 use bytes::{BufMut, Bytes, BytesMut};
+use std::marker::PhantomData;
 
 /// Decodes a request body whose header was already consumed by [`frame::decode_request_header`].
 /// The message's strings, bytes and records share the memory of `body`.
 pub fn decode_request<R: Request>(body: &mut Bytes, version: i16) -> Result<R, Error> {
-    let api = api_of::<R>(version)?;
-    let request_bytes = check::request(api, version, body)?;
-    body.truncate(request_bytes);
-    decode(body, api.request_name(), version)
+    CheckedRequest::new(std::mem::take(body), version)?.decode()
+}
+
+/// A request body that has passed the checker but is not decoded yet, so that a server can reserve
+/// memory for it first.
+pub struct CheckedRequest<R> {
+    body: Bytes,
+    version: i16,
+    shape: check::MessageShape,
+    request: PhantomData<R>,
+}
+
+impl<R: Request> CheckedRequest<R> {
+    pub fn new(mut body: Bytes, version: i16) -> Result<CheckedRequest<R>, Error> {
+        let shape = check::request_shape(api_of::<R>(version)?, version, &body)?;
+        body.truncate(shape.length);
+        Ok(CheckedRequest {
+            body,
+            version,
+            shape,
+            request: PhantomData,
+        })
+    }
+
+    pub fn shape(&self) -> &check::MessageShape {
+        &self.shape
+    }
+
+    pub fn decode(mut self) -> Result<R, Error> {
+        let name = api_of::<R>(self.version)?.request_name();
+        decode(&mut self.body, name, self.version)
+    }
 }
 
 /// Decodes a response body whose header was already consumed by [`frame::decode_response_header`].

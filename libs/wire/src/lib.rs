@@ -50,7 +50,8 @@ pub use api_key::ApiKey;
 pub use batch::{Batch, BatchHeader};
 pub use builder::{BatchBuilder, BatchSettings};
 pub use codec::{
-    decode_request, decode_response, encode_request, encode_response, encode_response_zero_copy,
+    CheckedRequest, decode_request, decode_response, encode_request, encode_response,
+    encode_response_zero_copy,
 };
 pub use compression::Compression;
 pub use error::Error;

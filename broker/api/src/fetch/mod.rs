@@ -16,6 +16,7 @@ mod session;
 pub use read_ahead::ReadAhead;
 pub use session::FetchSessions;
 
+use super::memory;
 use super::{Reply, RequestContext, code, topics};
 use bytes::Bytes;
 use futures_util::future::select_all;
@@ -60,6 +61,12 @@ const SOFT_MAX_RESPONSE_BYTES: u64 = 8 << 20;
 /// limits how long a dead client holds its connection slot.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
+/// The maximum wait of a fetch that does not fit in the memory for waiting fetches.
+const MAX_CONTENDED_WAIT: Duration = Duration::from_millis(50);
+
+/// The memory that a fetch needs for each partition, without the topic name and the records.
+const PARTITION_BYTES: usize = 768;
+
 /// Identifies a partition in a request or session: by topic name before
 /// [`FIRST_VERSION_WITH_TOPIC_IDS`], and by topic ID from then on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -91,7 +98,24 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         allow_follower: ctx.version >= FIRST_VERSION_WITH_RACK && is_consumer(&request),
     };
     let selector = RackSelector::for_request(ctx, &request).filter(|_| limits.allow_follower);
-    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
+    let mut wait =
+        Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
+    ctx.release_request(request);
+    let targets = fetch_context.targets().iter();
+    let bytes = targets
+        .map(|target| PARTITION_BYTES + target.key.name.len())
+        .sum();
+    let waiting = ctx.broker.memory.waiting_fetches.try_add(bytes);
+    if waiting.is_none() && bytes > memory::UNRESERVED_BYTES {
+        // Other requests may need this memory, so the client has to poll instead.
+        wait = wait.min(MAX_CONTENDED_WAIT);
+        if let Err(error) = ctx
+            .grow_response(bytes, fetch_context.allocated_bytes())
+            .await
+        {
+            return error.into();
+        }
+    }
     let deadline = Instant::now() + wait;
     let plan = FetchPlan {
         targets: fetch_context.targets(),

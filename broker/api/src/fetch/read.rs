@@ -272,7 +272,7 @@ pub async fn read_all(
     // Reserve memory for all partitions at once. Two requests that each hold some and wait for more
     // would deadlock.
     if readable > 0 {
-        let reads = &ctx.broker.read_budget;
+        let reads = &ctx.broker.memory.fetched_records;
         if !reads.is_available(readable.min(remaining) as usize) {
             // The client must not wait for memory that its own prefetches hold.
             ctx.caller.read_ahead.clear();
@@ -284,7 +284,7 @@ pub async fn read_all(
                 remaining = remaining.min(MEDIUM_CLASS_BYTES as u64);
             }
         }
-        ctx.hold(reads.reserve(readable.min(remaining) as usize).await);
+        ctx.reserve_records(readable.min(remaining) as usize).await;
     }
     let mut progress = ResponseProgress {
         remaining,
@@ -539,7 +539,7 @@ fn prefetch(ctx: &RequestContext, replica: &LocalReplica, range: read_ahead::Rea
         && !ctx.caller.read_ahead.is_full()
         && replica.handle.bytes_between(range.from, limit, threshold) >= threshold
     {
-        let memory = &ctx.broker.read_budget;
+        let memory = &ctx.broker.memory.fetched_records;
         ctx.caller.read_ahead.start(&replica.handle, range, memory);
     }
 }

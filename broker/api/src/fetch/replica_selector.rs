@@ -23,7 +23,7 @@ impl RackSelector {
         let selector = ctx.broker.static_config.replica_selector_class.as_deref();
         let is_enabled = selector == Some(RACK_AWARE_SELECTOR_CLASS) && !request.rack_id.is_empty();
         is_enabled.then(|| RackSelector {
-            rack: request.rack_id.clone(),
+            rack: crate::text(&*request.rack_id),
             image: ctx.broker.metadata.image(),
         })
     }

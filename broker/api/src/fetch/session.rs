@@ -22,8 +22,11 @@ const FINAL_EPOCH: i32 = -1;
 /// A session idle for this long can be evicted by any new session (Kafka's value).
 const IDLE_EVICTION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Maximum partitions across all sessions. Beyond it, fetches are sessionless.
-const MAX_CACHED_PARTITIONS: usize = 500_000;
+/// The memory that a session needs for each partition.
+const CACHED_PARTITION_BYTES: usize = 384;
+
+/// No topic has a longer name. Sessions do not store such names.
+const MAX_TOPIC_NAME_BYTES: usize = 249;
 
 /// A partition to fetch, with its offset and limits.
 #[derive(Clone, Debug)]
@@ -46,12 +49,18 @@ impl FetchContext {
     pub fn targets(&self) -> &[FetchTarget] {
         &self.targets
     }
+
+    pub fn allocated_bytes(&self) -> usize {
+        size_of_val(self.targets())
+    }
 }
 
 /// This broker's fetch session cache.
 #[derive(Debug)]
 pub struct FetchSessions {
     slots: usize,
+    /// The maximum number of partitions in all sessions. Beyond it, fetches are sessionless.
+    max_partitions: usize,
     inner: Mutex<SessionCache>,
 }
 
@@ -87,11 +96,16 @@ struct SentPositions {
 }
 
 impl FetchSessions {
-    pub fn new(slots: usize) -> FetchSessions {
+    pub fn new(slots: usize, memory_bytes: usize) -> FetchSessions {
         FetchSessions {
             slots,
+            max_partitions: memory_bytes / CACHED_PARTITION_BYTES,
             inner: Mutex::default(),
         }
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        self.lock().partitions * CACHED_PARTITION_BYTES
     }
 
     pub fn count(&self) -> usize {
@@ -102,12 +116,16 @@ impl FetchSessions {
     /// applying an incremental request.
     pub fn begin(&self, request: &FetchRequest) -> Result<FetchContext, ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
+        let is_cacheable = request
+            .topics
+            .iter()
+            .all(|topic| topic.topic.len() <= MAX_TOPIC_NAME_BYTES);
         let mut inner = self.lock();
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             inner.remove(id);
             let targets = request_targets(request);
             let session_id = match epoch {
-                INITIAL_EPOCH => self.create(&mut inner, &targets),
+                INITIAL_EPOCH if is_cacheable => self.create(&mut inner, &targets),
                 _ => 0,
             };
             return Ok(FetchContext {
@@ -139,7 +157,7 @@ impl FetchSessions {
             .map(|cached| cached.target.clone())
             .collect();
         inner.partitions = before - old_len + new_len;
-        if inner.partitions > MAX_CACHED_PARTITIONS {
+        if inner.partitions > self.max_partitions || !is_cacheable {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -215,7 +233,10 @@ impl FetchSessions {
     /// Returns whether a session of this size fits, evicting an idle or smaller session if
     /// necessary.
     fn evict_for(&self, inner: &mut SessionCache, partitions: usize) -> bool {
-        if inner.partitions + partitions > MAX_CACHED_PARTITIONS {
+        if inner.partitions + partitions > self.max_partitions {
+            inner.remove_idle();
+        }
+        if inner.partitions + partitions > self.max_partitions {
             return false;
         }
         if inner.sessions.len() < self.slots {
@@ -246,6 +267,16 @@ impl FetchSessions {
 }
 
 impl SessionCache {
+    fn remove_idle(&mut self) {
+        self.sessions
+            .retain(|_, session| session.last_used.elapsed() <= IDLE_EVICTION_TIMEOUT);
+        self.partitions = self
+            .sessions
+            .values()
+            .map(|session| session.cached.len())
+            .sum();
+    }
+
     fn remove(&mut self, id: i32) {
         if let Some(session) = self.sessions.remove(&id) {
             self.partitions -= session.cached.len();
@@ -324,6 +355,8 @@ impl Session {
     }
 }
 
+/// Returns the requested partitions. As in Kafka, a repeated partition keeps its first position and
+/// its last parameters.
 fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
     let topics = request.topics.iter().flat_map(|topic| {
         // Copy the name, or the session would keep the whole request frame alive.
@@ -341,7 +374,16 @@ fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
             }
         })
     });
-    topics.collect()
+    let mut targets: Vec<FetchTarget> = Vec::new();
+    let mut positions = HashMap::new();
+    for target in topics {
+        let position = *positions.entry(target.key.clone()).or_insert(targets.len());
+        match targets.get_mut(position) {
+            Some(earlier) => *earlier = target,
+            None => targets.push(target),
+        }
+    }
+    targets
 }
 
 /// Returns whether the request identifies topics by ID, or `None` if it has no topics.

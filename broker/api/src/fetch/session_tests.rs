@@ -87,7 +87,7 @@ fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
 
 #[test]
 fn session_caches_partitions_and_returns_only_changes() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0), ("b", 0, 0)]);
     assert_ne!(id, 0);
     let context = sessions
@@ -113,7 +113,7 @@ fn session_caches_partitions_and_returns_only_changes() {
 
 #[test]
 fn partition_with_records_moves_to_end() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let context = sessions
         .begin(&request(id, 1, &[]))
@@ -131,7 +131,7 @@ fn partition_with_records_moves_to_end() {
 
 #[test]
 fn partitions_are_added_changed_and_forgotten() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let change = forget(request(id, 1, &[("a", 1, 7), ("c", 3, 0)]), "a", 0);
     let context = sessions.begin(&change).expect("the next epoch");
@@ -145,7 +145,7 @@ fn partitions_are_added_changed_and_forgotten() {
 
 #[test]
 fn unknown_session_and_wrong_epoch_are_rejected() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let error_for = |request| {
         sessions
             .begin(&request)
@@ -167,7 +167,7 @@ fn unknown_session_and_wrong_epoch_are_rejected() {
 
 #[test]
 fn final_epoch_closes_session_and_fetches_sessionless() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0)]);
     let context = sessions
         .begin(&request(id, -1, &[("b", 0, 0)]))
@@ -181,7 +181,7 @@ fn final_epoch_closes_session_and_fetches_sessionless() {
 
 #[test]
 fn full_cache_admits_only_larger_sessions() {
-    let sessions = FetchSessions::new(1);
+    let sessions = FetchSessions::new(1, 1 << 20);
     let first = open(&sessions, &[("a", 0, 0)]);
     assert_eq!(open(&sessions, &[("b", 0, 0)]), 0);
     let larger = open(&sessions, &[("b", 0, 0), ("b", 1, 0)]);
@@ -191,7 +191,7 @@ fn full_cache_admits_only_larger_sessions() {
 
 #[test]
 fn errors_are_always_sent_and_positions_resent_afterwards() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0)]);
     let failed = || {
         let mut part = part("a", 0, 0, "");
@@ -222,7 +222,7 @@ fn epoch_wraps_to_1() {
 
 #[test]
 fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
-    let sessions = FetchSessions::new(10);
+    let sessions = FetchSessions::new(10, 1 << 20);
     let partitions = &[("a", 0, 0), ("a", 1, 0)];
     let context = sessions.begin(&request(0, 0, partitions));
     assert_eq!(sessions.end_throttled(context.expect("a new session")), 0);

@@ -21,6 +21,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, mpsc};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum requests per connection awaiting a response. At this limit, reading pauses.
@@ -40,13 +41,7 @@ struct InFlight {
     future: ResponseFuture,
     /// Set if the request completed before it was queued.
     outcome: Option<RequestOutcome>,
-    guards: RequestGuards,
-}
-
-/// The resources that a request holds until its response is written.
-struct RequestGuards {
-    _pipeline: PipelineGuard,
-    _memory: Option<Reservation>,
+    guard: PipelineGuard,
 }
 
 /// Serves a connection until the client disconnects, an error occurs or `stop` is canceled.
@@ -107,19 +102,30 @@ async fn read_all(
         if !wait_until_unmuted(&broker, &caller, &limits, &stop).await? {
             return Ok(());
         }
-        let arrived = match length > frame::UNRESERVED_BYTES {
-            true => rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize,
-            false => 0,
+        // Do not reserve memory while an earlier request that may wait for a long time, such as a
+        // Fetch, keeps this one from starting.
+        drop(pipeline_lock.read().await);
+        let (pools, arrived) = match length > frame::UNRESERVED_BYTES {
+            true => {
+                let pools = broker
+                    .memory
+                    .for_api(frame::peek_api_key(&mut reader).await?);
+                (
+                    pools,
+                    rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize,
+                )
+            }
+            false => (&broker.memory.data, 0),
         };
         let (mut request, memory) =
-            frame::read_body(&mut reader, length, arrived, &limits.requests).await?;
+            frame::read_body(&mut reader, length, arrived, &pools.frames).await?;
         let header = decode_request_header(&mut request);
         let is_pipelined = header
             .as_ref()
             .is_ok_and(|header| crate::can_pipeline(header.api_key));
-        let waits_for_others = header
-            .as_ref()
-            .is_ok_and(|header| crate::waits_for_other_clients(header.api_key));
+        // A connection has only one request at a time that is not pipelined. If that request is
+        // small, it counts as connection overhead.
+        let memory = (is_pipelined || length > frame::UNRESERVED_BYTES).then_some(memory);
         let pipeline_guard = match is_pipelined {
             true => PipelineGuard::Shared {
                 _guard: pipeline_lock.clone().read_owned().await,
@@ -134,7 +140,7 @@ async fn read_all(
         }
         let started = StartedFlag::default();
         let mut future: ResponseFuture = match header {
-            Ok(header) => crate::serve(&broker, &caller, header, request, started.clone()),
+            Ok(header) => crate::serve(&broker, &caller, header, request, memory, started.clone()),
             Err(error) => Box::pin(std::future::ready(RequestOutcome::Close(error.to_string()))),
         };
         // Poll a pipelined request until it has started before reading the next one, so that
@@ -145,20 +151,10 @@ async fn read_all(
             Poll::Pending => Poll::Ready(None),
         })
         .await;
-        // A request that waits for records or a group may wait for a long time, so release its
-        // memory reservation if it is small: it then uses no more than any idle connection. Group
-        // requests always release it, or waiting members could hold the memory that a missing
-        // member needs to join.
-        let release_memory = outcome.is_none()
-            && !is_pipelined
-            && (waits_for_others || length <= frame::UNRESERVED_BYTES);
         let in_flight = InFlight {
             future,
             outcome,
-            guards: RequestGuards {
-                _pipeline: pipeline_guard,
-                _memory: (!release_memory).then_some(memory),
-            },
+            guard: pipeline_guard,
         };
         if queue.send(in_flight).await.is_err() {
             return Ok(());
@@ -235,11 +231,11 @@ async fn write_all(
                     frame,
                     reservations: reservation,
                 },
-                guards,
+                guard,
             )) => {
                 batch.frames.append(frame);
                 batch.memory.extend(reservation);
-                batch.guards.push(guards);
+                batch.guards.push(guard);
             }
         }
     }
@@ -247,13 +243,13 @@ async fn write_all(
 
 async fn next_outcome(
     queued: &mut mpsc::Receiver<InFlight>,
-) -> Option<(RequestOutcome, RequestGuards)> {
+) -> Option<(RequestOutcome, PipelineGuard)> {
     let in_flight = queued.recv().await?;
     let outcome = match in_flight.outcome {
         Some(outcome) => outcome,
         None => in_flight.future.await,
     };
-    Some((outcome, in_flight.guards))
+    Some((outcome, in_flight.guard))
 }
 
 /// Responses to write together. Their number is bounded by the requests in flight, because no
@@ -262,7 +258,7 @@ async fn next_outcome(
 struct ResponseBatch {
     frames: FrameParts,
     memory: Vec<Reservation>,
-    guards: Vec<RequestGuards>,
+    guards: Vec<PipelineGuard>,
 }
 
 impl ResponseBatch {
@@ -276,6 +272,10 @@ impl ResponseBatch {
         match write(writer, self.frames, write_timeout, is_contended).await {
             Ok(WriteResult::Complete) => Ok(true),
             Err(_) => Ok(false),
+            Ok(WriteResult::TooSlow) => Err(
+                "the client read a response too slowly while other requests waited for its memory"
+                    .to_owned(),
+            ),
             Ok(WriteResult::TimedOut) => Err(format!(
                 "the client did not read a response for {write_timeout:?}"
             )),
@@ -291,6 +291,7 @@ enum WriteResult {
     Complete,
     TimedOut,
     TimedOutContended,
+    TooSlow,
 }
 
 /// Writes `frame`, and stops if the client reads nothing for `write_timeout`. A shorter timeout
@@ -302,7 +303,11 @@ async fn write(
     is_contended: impl Fn() -> bool,
 ) -> io::Result<WriteResult> {
     let mut stalled_for = Duration::ZERO;
+    let deadline = Instant::now() + frame::contended_time_limit(frame.remaining());
     while frame.has_remaining() {
+        if Instant::now() > deadline && is_contended() {
+            return Ok(WriteResult::TooSlow);
+        }
         let step = CONTENDED_WRITE_TIMEOUT.min(write_timeout);
         match tokio::time::timeout(step, writer.write_buf(&mut frame)).await {
             Ok(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
@@ -357,16 +362,13 @@ mod tests {
         let (queue, queued) = mpsc::channel(MAX_IN_FLIGHT);
         for future in [respond("one"), respond("two"), third, respond("last")] {
             let _guard = Arc::new(RwLock::new(())).read_owned().await;
-            let guards = RequestGuards {
-                _pipeline: PipelineGuard::Shared { _guard },
-                _memory: None,
-            };
+            let guard = PipelineGuard::Shared { _guard };
             assert!(
                 queue
                     .try_send(InFlight {
                         future,
                         outcome: None,
-                        guards
+                        guard
                     })
                     .is_ok()
             );

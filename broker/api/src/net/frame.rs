@@ -6,6 +6,7 @@ use millrace_common::budget::{MemoryBudget, Reservation};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::{Instant, timeout};
 
 /// This much of a frame is read before any memory is reserved. Most requests fit in it, and a
@@ -23,7 +24,7 @@ pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The stall timeout while other requests are waiting for memory.
 pub const CONTENDED_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The minimum receive rate while other requests are waiting for memory, after a grace period of
+/// The minimum transfer rate while other requests are waiting for memory, after a grace period of
 /// [`STALL_TIMEOUT`].
 const MIN_CONTENDED_BYTES_PER_SECOND: usize = 256 * 1024;
 
@@ -92,6 +93,23 @@ pub async fn read_length(
     }
 }
 
+/// Returns the API key at the start of the frame body without consuming it, or -1 if only part of
+/// it has arrived.
+pub async fn peek_api_key(socket: &mut OwnedReadHalf) -> Result<i16, ReadFrameError> {
+    let mut key = [0; 2];
+    let peeked = require_progress(timeout(STALL_TIMEOUT, socket.peek(&mut key)).await)?;
+    Ok(if peeked == key.len() {
+        i16::from_be_bytes(key)
+    } else {
+        -1
+    })
+}
+
+/// Returns how long transferring `bytes` may take while other requests are waiting for memory.
+pub fn contended_time_limit(bytes: usize) -> Duration {
+    STALL_TIMEOUT + Duration::from_secs((bytes / MIN_CONTENDED_BYTES_PER_SECOND) as u64)
+}
+
 /// Reads a frame body of `bytes` bytes. Memory is reserved in one step if enough of them have
 /// already `arrived`.
 pub async fn read_body(
@@ -134,8 +152,7 @@ async fn fill(
 ) -> Result<(), ReadFrameError> {
     let mut stalled_for = Duration::ZERO;
     let started = Instant::now();
-    let time_limit =
-        STALL_TIMEOUT + Duration::from_secs((bytes / MIN_CONTENDED_BYTES_PER_SECOND) as u64);
+    let time_limit = contended_time_limit(bytes);
     while frame.len() < bytes {
         if started.elapsed() > time_limit && holding.is_some_and(Reservation::has_waiters) {
             return Err(ReadFrameError::TooSlow);

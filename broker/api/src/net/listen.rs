@@ -3,7 +3,6 @@
 use super::connection;
 use super::throttle::{ConnectionThrottle, DelayedClosePermit};
 use crate::{Broker, Caller};
-use millrace_common::budget::MemoryBudget;
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::metrics::ListenerCounters;
 use millrace_config::BrokerConfig;
@@ -29,8 +28,6 @@ pub struct ConnectionLimits {
     pub max_request_bytes: i32,
     /// `socket.listen.backlog.size`
     pub backlog: u32,
-    /// `queued.max.request.bytes`
-    pub requests: MemoryBudget,
     pub open: OpenConnections,
     pub throttle: ConnectionThrottle,
 }
@@ -294,7 +291,6 @@ mod tests {
             idle: Duration::from_secs(1),
             max_request_bytes: 1,
             backlog: 1,
-            requests: MemoryBudget::new(1),
             open: OpenConnections::default(),
             throttle: ConnectionThrottle::default(),
         })

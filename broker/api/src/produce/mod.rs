@@ -43,6 +43,9 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 /// for longer and refreshes its metadata.
 const NEW_LEADER_WAIT_TIMEOUT: Duration = Duration::from_millis(250);
 
+/// The maximum number of invalid records that one response lists, over all partitions.
+const MAX_RECORD_ERRORS: usize = 1000;
+
 /// The state of one partition's append: rejected, or submitted and awaiting its result.
 enum AppendState {
     Rejected {
@@ -66,6 +69,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     let now_ms = clock::now_ms();
     // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let mut record_errors_left = MAX_RECORD_ERRORS;
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -88,7 +92,11 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 now_ms,
                 timeout,
             };
-            appends.push((index, start_append(ctx, found, data, params).await));
+            let mut state = start_append(ctx, found, data, params).await;
+            if let AppendState::Rejected { rejected, .. } = &mut state {
+                record_errors_left -= rejected.truncate_record_errors(record_errors_left);
+            }
+            appends.push((index, state));
         }
         started.push((name, topic_id, appends));
     }

@@ -34,9 +34,8 @@ const MAX_INLINE_DECOMPRESSED_BYTES: usize = 64 << 10;
 /// Inline validation also requires a decoder that needs at most this much memory.
 const MAX_INLINE_DECODER_BYTES: usize = 512 << 10;
 
-/// Memory budget for all decoders and encoders together. A batch that needs more than this waits
-/// until it can run alone. Zstd's highest level needs 128 MiB to decode.
-const CODEC_MEMORY_BYTES: usize = 64 << 20;
+/// The most memory that is reserved for the output of an encoder other than zstd.
+const MAX_ENCODER_BYTES: usize = 16 << 20;
 
 /// Limits the threads and memory used to validate large batches.
 pub struct ValidationPool {
@@ -44,12 +43,12 @@ pub struct ValidationPool {
     memory: MemoryBudget,
 }
 
-impl Default for ValidationPool {
-    fn default() -> ValidationPool {
+impl ValidationPool {
+    pub fn new(memory: MemoryBudget) -> ValidationPool {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         ValidationPool {
             permits: Arc::new(Semaphore::new(cores)),
-            memory: MemoryBudget::new(CODEC_MEMORY_BYTES),
+            memory,
         }
     }
 }
@@ -196,7 +195,7 @@ fn memory_bytes(batch: &Batch, policy: &BatchPolicy) -> usize {
         Some(codec) => match (codec.compression, found) {
             (Compression::Zstd, Compression::None) => payload.len().saturating_mul(8),
             (Compression::Zstd, _) => payload.len().saturating_mul(64),
-            _ => policy.max_message_bytes.min(CODEC_MEMORY_BYTES / 4),
+            _ => policy.max_message_bytes.min(MAX_ENCODER_BYTES),
         },
     };
     decoder.saturating_add(encoder)

@@ -48,7 +48,12 @@ fn with_payload(batch: &Batch, payload: &[u8], valid_crc: bool) -> Batch {
 }
 
 async fn run(batch: Batch, policy: BatchPolicy) -> Result<Bytes, ProduceRejection> {
-    validate_batch(&ValidationPool::default(), batch, policy).await
+    validate_batch(
+        &ValidationPool::new(MemoryBudget::new(32 << 20)),
+        batch,
+        policy,
+    )
+    .await
 }
 
 async fn code(batch: Batch, policy: BatchPolicy) -> ErrorCode {

@@ -69,6 +69,15 @@ impl ProduceRejection {
         ProduceRejection::with_log_start(ErrorCode::InvalidRecord, error.to_string())
     }
 
+    /// Keeps at most `max` of the listed invalid records, and returns how many are kept.
+    pub fn truncate_record_errors(&mut self, max: usize) -> usize {
+        self.records.as_mut().map_or(0, |records| {
+            records.reported.truncate(max);
+            records.reported.shrink_to_fit();
+            records.reported.len()
+        })
+    }
+
     pub fn into_response(self, index: i32, log_start: Option<i64>) -> PartitionProduceResponse {
         let mut response = PartitionProduceResponse::default();
         response.index = index;

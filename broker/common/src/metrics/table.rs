@@ -90,17 +90,10 @@ metrics! {
         "Throttle time imposed on clients, by quota: produce, fetch, request (time) or \
          controller_mutation."
         ; "kafka.server:type=Produce, Fetch, Request and ControllerMutation,name=throttle-time",
-    REQUEST_MEMORY: Gauge "millrace_request_memory_bytes" []
-        "Memory held by requests, out of millrace_request_memory_limit_bytes.",
-    REQUEST_MEMORY_LIMIT: Gauge "millrace_request_memory_limit_bytes" []
-        "Memory limit for requests (queued.max.request.bytes). At the limit, the broker stops \
-         reading requests.",
-    READ_MEMORY: Gauge "millrace_read_memory_bytes" []
-        "Memory held by fetched records that are being sent to clients, out of \
-         millrace_read_memory_limit_bytes.",
-    READ_MEMORY_LIMIT: Gauge "millrace_read_memory_limit_bytes" []
-        "Memory limit for fetched records that are being sent to clients. At the limit, fetches \
-         wait.",
+    MEMORY_USED: Gauge "millrace_memory_used_bytes" ["holder"]
+        "Memory in use, by holder: request frames, responses, caches, group state and others.",
+    MEMORY_LIMIT: Gauge "millrace_memory_limit_bytes" ["holder"]
+        "Each holder's share of millrace.memory.bytes.",
     FETCH_SESSIONS: Gauge "millrace_fetch_sessions" []
         "Incremental fetch sessions."
         ; "kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions",

@@ -22,7 +22,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
     let environment = [
         ("MILLRACE_NUM_PARTITIONS", "3"),
         ("MILLRACE_DEFAULT_REPLICATION_FACTOR", "3"),
-        ("MILLRACE_CACHE_BYTES", "1"),
+        ("MILLRACE_MEMORY_BYTES", "100000000"),
         ("PATH", "/bin"),
     ];
     let overrides = ["num.partitions=4", "num.partitions = 5"];
@@ -32,7 +32,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
     assert_eq!(config.num_partitions, 5);
     assert_eq!(config.default_replication_factor, 3);
     assert_eq!(config.max_connections, 2);
-    assert_eq!(config.cache_bytes, 1);
+    assert_eq!(config.memory_bytes, 100_000_000);
     assert!(config.delete_topic_enable);
 }
 

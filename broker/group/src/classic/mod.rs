@@ -8,6 +8,7 @@
 mod join;
 mod leave;
 mod member;
+mod memory;
 mod migration;
 mod offsets;
 mod rebalance;

@@ -19,6 +19,7 @@ mod group;
 mod heartbeat;
 mod leave;
 mod member;
+mod memory;
 mod migration;
 pub mod pattern;
 mod reconcile;

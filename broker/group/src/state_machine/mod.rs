@@ -8,6 +8,7 @@ mod admin;
 mod commit;
 mod consumer;
 mod expiry;
+mod memory;
 mod replay;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};

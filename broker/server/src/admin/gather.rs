@@ -6,6 +6,7 @@ use millrace_api::net::ConnectionLimits;
 use millrace_api::{Broker, SERVED};
 use millrace_cluster::LocalQuorumStatus;
 use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
+use millrace_common::memory_plan::{MemoryHolder, MemoryUsage};
 use millrace_common::metrics::table::{self, Metric};
 use millrace_common::metrics::{HistogramSnapshot, ListenerCounters, TopicTraffic};
 use millrace_partition::Role;
@@ -73,7 +74,7 @@ pub fn all(admin: &Admin, quorum: Option<&LocalQuorumStatus>) -> Vec<MetricFamil
     {
         requests(&mut families, admin);
         connections(&mut families, admin, limits);
-        memory(&mut families, &broker, limits);
+        memory(&mut families, &broker);
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker);
@@ -148,24 +149,30 @@ fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &Connect
     ]);
 }
 
-fn memory(families: &mut Vec<MetricFamily>, broker: &Broker, limits: &ConnectionLimits) {
+fn memory(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let directories = broker.replicas.engine().directories();
+    let tail_cache = directories.iter().map(|dir| dir.tail_cache_bytes).sum();
+    let block_cache = directories.iter().map(|dir| dir.block_cache_bytes).sum();
+    let others = [
+        (MemoryHolder::FetchSessions, broker.sessions.used_bytes()),
+        (MemoryHolder::GroupOffsets, broker.groups.offset_bytes()),
+        (MemoryHolder::GroupMembers, broker.groups.membership_bytes()),
+        (MemoryHolder::TailCache, tail_cache),
+        (MemoryHolder::BlockCache, block_cache),
+    ];
+    let mut usage = broker.memory.usage();
+    usage.extend(others.map(|(holder, bytes)| broker.memory.plan.usage(holder, bytes)));
+    let by_holder = |bytes: fn(&MemoryUsage) -> usize| {
+        usage.iter().map(move |usage| {
+            (
+                vec![usage.holder.label().to_owned()],
+                MetricValue::Integer(bytes(usage) as u64),
+            )
+        })
+    };
     families.extend([
-        MetricFamily::single(
-            &table::REQUEST_MEMORY,
-            limits.requests.reserved_bytes() as u64,
-        ),
-        MetricFamily::single(
-            &table::REQUEST_MEMORY_LIMIT,
-            limits.requests.limit_bytes() as u64,
-        ),
-        MetricFamily::single(
-            &table::READ_MEMORY,
-            broker.read_budget.reserved_bytes() as u64,
-        ),
-        MetricFamily::single(
-            &table::READ_MEMORY_LIMIT,
-            broker.read_budget.limit_bytes() as u64,
-        ),
+        MetricFamily::new(&table::MEMORY_USED, by_holder(|usage| usage.used_bytes)),
+        MetricFamily::new(&table::MEMORY_LIMIT, by_holder(|usage| usage.limit_bytes)),
         MetricFamily::single(&table::FETCH_SESSIONS, broker.sessions.count() as u64),
     ]);
 }

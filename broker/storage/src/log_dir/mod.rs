@@ -397,6 +397,11 @@ impl LogDir {
         (self.options.log.segment_bytes as usize).saturating_sub(ENTRY_OVERHEAD_BYTES)
     }
 
+    /// Returns the memory that the tail cache uses.
+    pub fn cached_bytes(&self) -> usize {
+        self.cache.used_bytes()
+    }
+
     pub fn options(&self) -> &LogDirOptions {
         &self.options
     }

@@ -100,7 +100,8 @@ settings! {
     "log.cleaner.backoff.ms", Long, "15000", AtLeast(0), Medium, ClusterWide, Supported,
         "How long compaction pauses when there is nothing to compact.";
     "log.cleaner.dedupe.buffer.size", Long, "134217728", Any, Medium, ClusterWide, Supported,
-        "The memory available for the key map in one round of compaction.";
+        "The memory available for the key map in one round of compaction. At most a sixteenth of \
+         millrace.memory.bytes is used.";
     "log.cleaner.io.buffer.size", Int, "524288", AtLeast(0), Medium, ClusterWide, Ignored(CLEANER),
         "The buffer size for compaction's reads and writes.";
     "log.cleaner.io.buffer.load.factor", Double, "0.9", Any, Medium, ClusterWide, Ignored(CLEANER),

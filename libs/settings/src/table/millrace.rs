@@ -2,7 +2,7 @@
 
 use super::settings;
 use crate::setting::Support::Supported;
-use crate::setting::Validator::{Any, AtLeast, Between};
+use crate::setting::Validator::{Any, AtLeast, Between, BetweenOr};
 
 settings! {
     "millrace.log.budget.bytes", Long, "1073741824", AtLeast(134_217_728), High, ReadOnly, Supported,
@@ -14,10 +14,10 @@ settings! {
          Set it higher than millrace.log.budget.bytes.";
     "millrace.min.free.bytes", Long, "536870912", AtLeast(0), High, ReadOnly, Supported,
         "New records are rejected while their disk has less free space than this.";
-    "millrace.cache.bytes", Long, "33554432", AtLeast(0), Medium, ReadOnly, Supported,
-        "The size of each log directory's in-memory cache of recent records.";
-    "millrace.block.cache.bytes", Long, "33554432", AtLeast(1_048_576), Medium, ReadOnly, Supported,
-        "The size of each log directory's RocksDB block cache.";
+    "millrace.memory.bytes", Long, "-1", BetweenOr(67_108_864, 1_099_511_627_776, -1), High, ReadOnly, Supported,
+        "The memory for all of the broker's caches, requests, responses and consumer group state. \
+         With -1, it is half of the container's memory limit, between 64 MiB and 2 GiB, or 512 MiB \
+         if there is no limit.";
     "millrace.max.open.files", Int, "1000", AtLeast(64), Low, ReadOnly, Supported,
         "How many RocksDB files each log directory keeps open.";
     "millrace.sealed.run.bytes", Long, "33554432", AtLeast(1_048_576), Low, ReadOnly, Supported,

@@ -42,8 +42,8 @@ settings! {
     "socket.request.max.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
         "The size limit for a request. A larger request closes its connection.";
     "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Supported,
-        "The limit on the total size of in-flight requests across all connections. With -1, the \
-         broker uses its built-in limit.";
+        "The limit on the total size of in-flight Produce and Fetch requests. With -1, it is an \
+         eighth of millrace.memory.bytes.";
     "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Ignored("in-flight requests are \
          limited by size; see queued.max.request.bytes"),
         "How many requests may wait for a handler thread.";

@@ -19,7 +19,7 @@
 //! **Architecture invariant:** every message is checked here before it is decoded (see `codec`).
 
 mod cursor;
-mod schema;
+pub mod schema;
 
 pub(crate) use cursor::Cursor;
 
@@ -99,10 +99,38 @@ const NEXT_UNKNOWN_TAG_BYTES: usize = 96;
 /// memory.
 const HANDLE_BYTES: usize = size_of::<Option<bytes::Bytes>>();
 
+/// Measurements of a valid message, from which a server can estimate the cost of handling it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MessageShape {
+    /// The encoded length, without trailing bytes.
+    pub length: usize,
+    /// The memory for the decoded structs.
+    pub decoded_bytes: usize,
+    /// The number of elements in all arrays.
+    pub elements: usize,
+    /// The total length of all strings.
+    pub string_bytes: usize,
+    /// The total length of all bytes and records fields.
+    pub binary_bytes: usize,
+    /// The bytes needed to give every array element a copy of the strings that precede it in the
+    /// enclosing structs, such as the group ID and topic name for each partition.
+    pub inherited_bytes: usize,
+}
+
+/// Returns the schema of an API's request.
+pub fn request_schema(api: ApiKey) -> &'static Message {
+    &schema::REQUESTS[api as usize]
+}
+
+/// Validates a request like [`request`], and measures it.
+pub fn request_shape(api: ApiKey, version: i16, body: &[u8]) -> Result<MessageShape, Error> {
+    message(request_schema(api), api, version, body, false)
+}
+
 /// Validates a request and returns its length. Trailing bytes are ignored, as in Kafka:
 /// librdkafka's Metadata request for all topics (version 9 and later) has three extra bytes.
 pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Error> {
-    message(&schema::REQUESTS[api as usize], api, version, body, false)
+    request_shape(api, version, body).map(|shape| shape.length)
 }
 
 /// Validates that `body` is exactly one response of this API and version.
@@ -129,7 +157,7 @@ fn message(
     version: i16,
     body: &[u8],
     reject_trailing: bool,
-) -> Result<usize, Error> {
+) -> Result<MessageShape, Error> {
     if !api.versions().contains(&version) {
         return Err(Error::UnsupportedVersion { api, version });
     }
@@ -164,7 +192,7 @@ fn check_body(
     version: i16,
     body: &[u8],
     reject_trailing: bool,
-) -> Result<usize, Error> {
+) -> Result<MessageShape, Error> {
     check_body_collecting(message, version, body, reject_trailing, None)
 }
 
@@ -174,7 +202,7 @@ fn check_body_collecting(
     body: &[u8],
     reject_trailing: bool,
     bytes_field_positions: Option<&mut Vec<usize>>,
-) -> Result<usize, Error> {
+) -> Result<MessageShape, Error> {
     let limit = decoded_limit_bytes(body.len());
     let mut checker = Checker {
         cursor: Cursor::new(body),
@@ -184,12 +212,18 @@ fn check_body_collecting(
         budget: limit,
         field: "the body",
         bytes_field_positions,
+        shape: MessageShape::default(),
+        scope_bytes: 0,
     };
     let result = checker
         .fields(message.fields)
         .and_then(|()| match checker.cursor.remaining() {
             bytes if bytes > 0 && reject_trailing => Err(FieldError::Trailing(bytes)),
-            _ => Ok(checker.cursor.position()),
+            _ => Ok(MessageShape {
+                length: checker.cursor.position(),
+                decoded_bytes: limit - checker.budget,
+                ..checker.shape
+            }),
         });
     result.map_err(|problem| Error::Malformed {
         message: message.name,
@@ -212,6 +246,9 @@ struct Checker<'a> {
     field: &'static str,
     /// If set, collects the position of every bytes or records field.
     bytes_field_positions: Option<&'a mut Vec<usize>>,
+    shape: MessageShape,
+    /// The total length of the string fields read so far in the enclosing structs.
+    scope_bytes: usize,
 }
 
 /// The width in bytes of a non-compact length prefix.
@@ -223,6 +260,7 @@ enum LengthWidth {
 
 impl Checker<'_> {
     fn fields(&mut self, fields: &'static [Field]) -> Result<(), FieldError> {
+        let outer_scope_bytes = self.scope_bytes;
         for field in fields {
             if field.tag.is_none() && field.is_in(self.version) {
                 self.field(field)?;
@@ -231,6 +269,7 @@ impl Checker<'_> {
         if self.is_flexible {
             self.tagged_fields(fields)?;
         }
+        self.scope_bytes = outer_scope_bytes;
         Ok(())
     }
 
@@ -238,10 +277,14 @@ impl Checker<'_> {
         self.field = field.name;
         let is_nullable = field.is_nullable_in(self.version);
         if field.is_array {
-            self.array(field.kind, is_nullable)
-        } else {
-            self.value(field.kind, is_nullable)
+            return self.array(field.kind, is_nullable);
         }
+        let before = self.shape.string_bytes;
+        self.value(field.kind, is_nullable)?;
+        if let Kind::String = field.kind {
+            self.scope_bytes += self.shape.string_bytes - before;
+        }
+        Ok(())
     }
 
     fn value(&mut self, kind: Kind, is_nullable: bool) -> Result<(), FieldError> {
@@ -250,17 +293,18 @@ impl Checker<'_> {
             Kind::String => {
                 let bytes = self.bytes(LengthWidth::Two, is_nullable)?;
                 // A compact length can encode longer strings than Kafka allows.
-                check_limit(bytes.len(), MAX_STRING_BYTES)?;
-                match std::str::from_utf8(bytes) {
-                    Ok(_) => Ok(()),
-                    Err(_) => Err(FieldError::NotUtf8),
-                }
+                let length = check_limit(bytes.len(), MAX_STRING_BYTES)?;
+                std::str::from_utf8(bytes).map_err(|_| FieldError::NotUtf8)?;
+                self.shape.string_bytes += length;
+                Ok(())
             }
             Kind::Bytes => {
                 if let Some(positions) = &mut self.bytes_field_positions {
                     positions.push(self.cursor.position());
                 }
-                self.bytes(LengthWidth::Four, is_nullable).map(drop)
+                let length = self.bytes(LengthWidth::Four, is_nullable)?.len();
+                self.shape.binary_bytes += length;
+                Ok(())
             }
             Kind::Structure(structure) if is_nullable => match self.cursor.u8()? as i8 {
                 1 => self.structure(structure),
@@ -300,6 +344,8 @@ impl Checker<'_> {
         }
         check_limit(count, MAX_ARRAY_LENGTH)?;
         self.charge(count.saturating_mul(decoded_bytes))?;
+        self.shape.elements += count;
+        self.shape.inherited_bytes += count * self.scope_bytes;
         if let Kind::Fixed(_) = kind {
             return self.cursor.take(needed).map(drop);
         }

@@ -76,10 +76,8 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_connections_delayed counter [listener]
         millrace_connections_muted gauge []
         millrace_throttle_duration_seconds histogram [quota]
-        millrace_request_memory_bytes gauge []
-        millrace_request_memory_limit_bytes gauge []
-        millrace_read_memory_bytes gauge []
-        millrace_read_memory_limit_bytes gauge []
+        millrace_memory_used_bytes gauge [holder]
+        millrace_memory_limit_bytes gauge [holder]
         millrace_fetch_sessions gauge []
         millrace_topics gauge []
         millrace_partitions gauge [state]
@@ -293,7 +291,11 @@ async fn readiness_fails_before_clients_are_disconnected() {
         .expect("write partial request");
     wait_until("the request to reserve memory", async || {
         let page = get(address, "/metrics").await.1;
-        series(&page, "millrace_request_memory_bytes").is_some_and(|bytes| bytes > 0.0)
+        series(
+            &page,
+            "millrace_memory_used_bytes{holder=\"control_frames\"}",
+        )
+        .is_some_and(|bytes| bytes > 0.0)
     })
     .await;
     let stop = tokio::spawn(server.stop());

@@ -1,9 +1,13 @@
 //! Sends malicious input to a real broker process. The broker must respond or close the connection,
 //! log the problem once, keep serving other clients, and keep its memory bounded.
 
+mod amplification;
 mod client;
+mod extreme;
 mod flood;
+mod generator;
 mod input;
+mod raw;
 use crate::support::server;
 
 use client::Client;
@@ -23,14 +27,23 @@ const MAX_LOG_LINES_PER_SECOND: u64 = 12;
 
 /// Returns the peak resident memory of the process.
 fn peak_memory_bytes(server: &ServerProcess) -> u64 {
+    status_bytes(server, "VmHWM:")
+}
+
+/// Returns the peak resident memory without the pages of the executable.
+fn peak_anonymous_bytes(server: &ServerProcess) -> u64 {
+    peak_memory_bytes(server) - status_bytes(server, "RssFile:")
+}
+
+fn status_bytes(server: &ServerProcess, field: &str) -> u64 {
     let status = format!("/proc/{}/status", server.id());
     let status = std::fs::read_to_string(status).expect("read process status");
     let line = status
         .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))
-        .expect("status contains VmHWM");
+        .find_map(|line| line.strip_prefix(field))
+        .expect("the status has the field");
     let kib = line.trim().trim_end_matches(" kB").parse::<u64>();
-    kib.expect("VmHWM is a number") * 1024
+    kib.expect("the field is a number") * 1024
 }
 
 /// Counts warnings in the log, except for disk stalls, which other processes can cause.

@@ -1,0 +1,295 @@
+//! Memory accounting for requests and responses. See docs/design/memory.md.
+//!
+//! A request reserves memory in this order, each step from a different pool:
+//!
+//! 1. its frame, while it is read from the socket;
+//! 2. its [`request_cost`], before it is decoded;
+//! 3. its response, if the size depends on the broker's state instead of on the request;
+//! 4. the records of a Fetch response.
+//!
+//! Produce and Fetch have their own pools for the first two steps, so that other requests cannot
+//! delay them.
+//!
+//! **Invariant:** a request waits for a pool only while it holds nothing from that pool or from a
+//! later one, so waiting cannot deadlock.
+
+use super::{Reply, RequestContext};
+use millrace_common::budget::{MemoryBudget, MemoryCounter, Reservation};
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
+use millrace_wire::ApiKey;
+use millrace_wire::check::MessageShape;
+use millrace_wire::messages::traits::Encodable;
+use std::sync::{MutexGuard, PoisonError};
+
+/// Requests and responses up to this size reserve nothing. They count as connection overhead, so
+/// heartbeats and other small requests never wait for memory.
+pub(crate) const UNRESERVED_BYTES: usize = 16 << 10;
+
+/// The memory of a response struct plus its encoding, as a multiple of the encoded size.
+const RESPONSE_EXPANSION: usize = 4;
+
+/// The pools from which one class of requests reserves memory.
+#[derive(Debug)]
+pub struct RequestPools {
+    pub frames: MemoryBudget,
+    requests: MemoryBudget,
+}
+
+/// All pools for requests and responses on this broker.
+#[derive(Debug)]
+pub struct MemoryPools {
+    pub plan: MemoryPlan,
+    pub(crate) data: RequestPools,
+    control: RequestPools,
+    pub(crate) waiting_fetches: MemoryCounter,
+    pub(crate) fetched_records: MemoryBudget,
+    responses: MemoryBudget,
+    /// Partly built responses that are waiting for a larger reservation.
+    waiting_responses: MemoryCounter,
+    pub(crate) codecs: MemoryBudget,
+}
+
+impl MemoryPools {
+    /// `data_frame_bytes` overrides the plan's share for Produce and Fetch frames.
+    pub fn new(plan: MemoryPlan, data_frame_bytes: Option<usize>) -> MemoryPools {
+        let budget = |holder| MemoryBudget::new(plan.share(holder));
+        MemoryPools {
+            plan,
+            data: RequestPools {
+                frames: data_frame_bytes
+                    .map_or_else(|| budget(MemoryHolder::DataFrames), MemoryBudget::new),
+                requests: budget(MemoryHolder::DataRequests),
+            },
+            control: RequestPools {
+                frames: budget(MemoryHolder::ControlFrames),
+                requests: budget(MemoryHolder::ControlRequests),
+            },
+            waiting_fetches: MemoryCounter::new(plan.share(MemoryHolder::WaitingFetches)),
+            fetched_records: budget(MemoryHolder::FetchedRecords),
+            responses: budget(MemoryHolder::Responses),
+            waiting_responses: MemoryCounter::new(plan.share(MemoryHolder::Responses)),
+            codecs: budget(MemoryHolder::Codecs),
+        }
+    }
+
+    pub(crate) fn for_api(&self, api_key: i16) -> &RequestPools {
+        match ApiKey::try_from(api_key) {
+            Ok(ApiKey::Produce | ApiKey::Fetch) => &self.data,
+            _ => &self.control,
+        }
+    }
+
+    pub fn usage(&self) -> Vec<MemoryUsage> {
+        let budgets = [
+            (MemoryHolder::DataFrames, &self.data.frames),
+            (MemoryHolder::DataRequests, &self.data.requests),
+            (MemoryHolder::ControlFrames, &self.control.frames),
+            (MemoryHolder::ControlRequests, &self.control.requests),
+            (MemoryHolder::FetchedRecords, &self.fetched_records),
+            (MemoryHolder::Responses, &self.responses),
+            (MemoryHolder::Codecs, &self.codecs),
+        ];
+        let budgets = budgets.map(|(holder, budget)| MemoryUsage {
+            holder,
+            used_bytes: budget.reserved_bytes(),
+            limit_bytes: budget.limit_bytes(),
+        });
+        let waiting = self.plan.usage(
+            MemoryHolder::WaitingFetches,
+            self.waiting_fetches.used_bytes(),
+        );
+        budgets.into_iter().chain([waiting]).collect()
+    }
+}
+
+/// Estimates the memory for decoding and handling a request, and for a response with one entry per
+/// element of the request.
+pub fn request_cost(api: ApiKey, shape: &MessageShape) -> usize {
+    let element_bytes = match api {
+        // These handlers keep one future per element.
+        ApiKey::AlterPartitionReassignments
+        | ApiKey::CreatePartitions
+        | ApiKey::CreateTopics
+        | ApiKey::DeleteRecords
+        | ApiKey::DeleteTopics
+        | ApiKey::ElectLeaders => 1536,
+        ApiKey::Produce | ApiKey::Fetch => 1024,
+        // This handler skips repeated partitions and reserves memory for its response itself.
+        ApiKey::OffsetFetch => 128,
+        _ => 512,
+    };
+    let copied_bytes = match api {
+        // The records stay in the frame.
+        ApiKey::Produce => shape.string_bytes + shape.inherited_bytes,
+        // These handlers do not copy a name for each element, or reserve memory for doing so.
+        ApiKey::OffsetCommit | ApiKey::OffsetFetch => shape.string_bytes,
+        _ => shape.string_bytes + shape.binary_bytes + shape.inherited_bytes,
+    };
+    shape.decoded_bytes + shape.elements * element_bytes + copied_bytes
+}
+
+/// The reason why a request cannot get memory. Most responses cannot carry this error, so the
+/// connection is closed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MemoryError {
+    #[error(
+        "handling this {api} request would take about {bytes} bytes, but the limit is {limit}; send smaller requests or raise millrace.memory.bytes"
+    )]
+    RequestTooLarge {
+        api: ApiKey,
+        bytes: usize,
+        limit: usize,
+    },
+    #[error(
+        "the response would take more than {limit} bytes; request less at a time or raise millrace.memory.bytes"
+    )]
+    ResponseTooLarge { limit: usize },
+    #[error("too many large responses are waiting for memory")]
+    Overloaded,
+}
+
+impl<R> From<MemoryError> for Reply<R> {
+    fn from(error: MemoryError) -> Reply<R> {
+        Reply::Close(error.to_string())
+    }
+}
+
+/// The reservations of one request.
+#[derive(Debug, Default)]
+pub(crate) struct RequestMemory {
+    frame: Option<Reservation>,
+    request: SizedReservation,
+    records: SizedReservation,
+    response: SizedReservation,
+    /// The part of the response's reservation that the handler has used.
+    response_bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct SizedReservation {
+    reservation: Option<Reservation>,
+    bytes: usize,
+}
+
+impl SizedReservation {
+    fn new(reservation: Reservation, bytes: usize) -> SizedReservation {
+        SizedReservation {
+            reservation: Some(reservation),
+            bytes,
+        }
+    }
+}
+
+impl RequestMemory {
+    pub fn new(frame: Option<Reservation>) -> RequestMemory {
+        RequestMemory {
+            frame,
+            ..RequestMemory::default()
+        }
+    }
+}
+
+impl RequestContext {
+    fn memory(&self) -> MutexGuard<'_, RequestMemory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reserves the request's cost, waiting if necessary.
+    pub(crate) async fn admit(&self, api: ApiKey, shape: &MessageShape) -> Result<(), MemoryError> {
+        let pools = &self.broker.memory;
+        let (bytes, limit) = (request_cost(api, shape), pools.plan.max_request_bytes());
+        if bytes > limit {
+            return Err(MemoryError::RequestTooLarge { api, bytes, limit });
+        }
+        if bytes > UNRESERVED_BYTES {
+            let reservation = pools.for_api(api as i16).requests.reserve(bytes).await;
+            self.memory().request = SizedReservation::new(reservation, bytes);
+        }
+        Ok(())
+    }
+
+    /// Drops the request and releases its memory. A handler must call this before it waits for
+    /// other clients, and must have copied what it still needs out of the frame.
+    pub(crate) fn release_request<R>(&self, request: R) {
+        drop(request);
+        let mut memory = self.memory();
+        memory.frame = None;
+        memory.request = SizedReservation::default();
+    }
+
+    /// Reserves memory for the records of a Fetch response.
+    pub(crate) async fn reserve_records(&self, bytes: usize) {
+        let reservation = self.broker.memory.fetched_records.reserve(bytes).await;
+        self.memory().records = SizedReservation::new(reservation, bytes);
+    }
+
+    /// Reserves memory that the handler is about to allocate, in addition to earlier calls.
+    pub(crate) async fn reserve_response(&self, bytes: usize) -> Result<(), MemoryError> {
+        self.grow_response(bytes, 0).await
+    }
+
+    /// Accounts for an entry that the handler has built and is about to add to its response.
+    pub(crate) async fn count_entry(&self, entry: &impl Encodable) -> Result<(), MemoryError> {
+        let bytes = RESPONSE_EXPANSION * entry.compute_size(self.version).unwrap_or(0);
+        self.grow_response(bytes, bytes).await
+    }
+
+    /// Adds `bytes` to the response's memory, of which `allocated_bytes` are already in use.
+    pub(crate) async fn grow_response(
+        &self,
+        bytes: usize,
+        allocated_bytes: usize,
+    ) -> Result<(), MemoryError> {
+        let pools = &self.broker.memory;
+        let limit = pools.plan.max_response_bytes();
+        let before = {
+            let mut memory = self.memory();
+            let before = memory.response_bytes;
+            memory.response_bytes += bytes;
+            if memory.response_bytes > limit {
+                return Err(MemoryError::ResponseTooLarge { limit });
+            }
+            if memory.response_bytes <= memory.response.bytes.max(UNRESERVED_BYTES) {
+                return Ok(());
+            }
+            memory.response = SizedReservation::default();
+            before
+        };
+        // Doubling keeps the number of waits small for a response that grows entry by entry.
+        let wanted = (before + bytes).max(2 * before);
+        let _waiting = match pools.responses.is_available(wanted) {
+            true => None,
+            false => Some(
+                pools
+                    .waiting_responses
+                    .try_add(before + allocated_bytes)
+                    .ok_or(MemoryError::Overloaded)?,
+            ),
+        };
+        let reservation = pools.responses.reserve(wanted).await;
+        self.memory().response = SizedReservation::new(reservation, wanted);
+        Ok(())
+    }
+
+    /// Returns the reservations to hold until the encoded response has been sent. If they are
+    /// smaller than the response, they are first replaced by one that covers it. This bounds the
+    /// responses of handlers that reserve nothing themselves.
+    pub(crate) async fn reservations_for(
+        &self,
+        frame_bytes: usize,
+    ) -> Result<Vec<Reservation>, MemoryError> {
+        let take = || std::mem::take(&mut *self.memory());
+        let mut memory = take();
+        let reserved = memory.request.bytes + memory.records.bytes + memory.response.bytes;
+        if frame_bytes > reserved + UNRESERVED_BYTES {
+            drop(memory);
+            self.grow_response(frame_bytes, frame_bytes).await?;
+            memory = take();
+        }
+        let held = [memory.request, memory.records, memory.response];
+        Ok(held
+            .into_iter()
+            .filter_map(|held| held.reservation)
+            .collect())
+    }
+}

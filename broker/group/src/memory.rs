@@ -1,0 +1,89 @@
+//! Estimates of the memory that group state takes, so that the coordinator can bound it.
+//!
+//! Every offset and member is also charged for its group's ID, because each of its records repeats
+//! that ID. This bounds the records that one step can produce, such as a deleted group's
+//! tombstones.
+
+use crate::Name;
+use crate::classic::{ClientInfo, JoinParams, SyncParams};
+use crate::consumer::HeartbeatParams;
+use bytes::Bytes;
+
+/// The fixed costs of structs, map entries and timers.
+const GROUP_BYTES: usize = 1024;
+const MEMBER_BYTES: usize = 2048;
+const OFFSET_BYTES: usize = 160;
+pub(crate) const NAME_BYTES: usize = 64;
+/// The cost of one partition in a target assignment, a current assignment and the owner map.
+pub(crate) const ASSIGNED_PARTITION_BYTES: usize = 96;
+/// An assignment of this size is included in `MEMBER_BYTES`, so that ordinary groups can finish a
+/// rebalance when the limit is reached.
+const INCLUDED_ASSIGNMENT_BYTES: usize = 1024;
+
+/// The number of records that a member of a consumer group has.
+const RECORDS_PER_MEMBER: usize = 3;
+
+pub(crate) fn group_bytes(group: &str) -> usize {
+    GROUP_BYTES + group.len()
+}
+
+pub fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
+    OFFSET_BYTES + group.len() + topic.len() + metadata.len()
+}
+
+/// Returns the cost of a member, without its subscription and assignment.
+pub(crate) fn member_bytes(
+    group: &str,
+    id: &str,
+    instance_id: &Option<Name>,
+    client: &ClientInfo,
+) -> usize {
+    let instance_bytes = instance_id.as_deref().map_or(0, str::len);
+    MEMBER_BYTES + RECORDS_PER_MEMBER * (group.len() + id.len()) + instance_bytes + client.id.len()
+}
+
+pub(crate) fn names_bytes<'a>(names: impl IntoIterator<Item = &'a Name>) -> usize {
+    names.into_iter().map(|name| NAME_BYTES + name.len()).sum()
+}
+
+pub(crate) fn protocols_bytes(protocols: &[(Name, Bytes)]) -> usize {
+    let bytes = |(name, metadata): &(Name, Bytes)| NAME_BYTES + name.len() + metadata.len();
+    protocols.iter().map(bytes).sum()
+}
+
+pub(crate) fn assignment_bytes(assignment: &[u8]) -> usize {
+    assignment.len().saturating_sub(INCLUDED_ASSIGNMENT_BYTES)
+}
+
+impl JoinParams {
+    /// Returns the cost of the member that this request describes.
+    pub fn member_bytes(&self, group: &str) -> usize {
+        let id = match self.member_id.is_empty() {
+            true => &self.new_member_id,
+            false => &self.member_id,
+        };
+        member_bytes(group, id, &self.instance_id, &self.client) + protocols_bytes(&self.protocols)
+    }
+}
+
+impl HeartbeatParams {
+    /// Returns the cost of the member, as far as this request describes it.
+    pub fn member_bytes(&self, group: &str) -> usize {
+        let names = self
+            .topics
+            .iter()
+            .flatten()
+            .chain(&self.rack_id)
+            .chain(&self.pattern);
+        member_bytes(group, &self.member_id, &self.instance_id, &self.client) + names_bytes(names)
+    }
+}
+
+impl SyncParams {
+    pub fn assignment_bytes(&self) -> usize {
+        let assignments = self.assignments.iter();
+        assignments
+            .map(|(_, assignment)| assignment_bytes(assignment))
+            .sum()
+    }
+}

@@ -1,0 +1,284 @@
+//! Generates well-formed but extreme requests from the protocol's schema table, so that a newly
+//! served API is covered without any change here.
+
+use super::raw::TARGET;
+use bytes::BufMut as _;
+use millrace_common::varint;
+use millrace_wire::check::schema::{Field, Kind};
+use millrace_wire::check::{request_schema, request_shape};
+use millrace_wire::{ApiKey, BatchBuilder, BatchSettings};
+use uuid::Uuid;
+
+const LONG_STRING_BYTES: usize = 32_000;
+
+/// The default of `socket.request.max.bytes`, less room for the header.
+const MAX_BODY_BYTES: usize = (100 << 20) - 1024;
+
+/// What makes a request extreme. The arrays that a case does not name have one element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extreme {
+    /// One array repeats an element that refers to existing state.
+    Repeated,
+    /// As `Repeated`, and the request's own strings, such as the group ID, are very long.
+    RepeatedUnderLongNames,
+    /// One array has many different elements.
+    Distinct,
+    /// As `Distinct`, and all strings are very long.
+    DistinctLongNames,
+    /// All strings are very long, and bytes fields are large.
+    LargeFields,
+    /// Unused bytes follow the request.
+    Padded,
+}
+
+#[derive(Clone, Copy)]
+pub struct Case {
+    pub api: ApiKey,
+    pub version: i16,
+    pub extreme: Extreme,
+    /// The array to enlarge.
+    pub array: Option<&'static Field>,
+}
+
+impl std::fmt::Display for Case {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let array = self.array.map_or("", |array| array.name);
+        write!(
+            f,
+            "{} v{} {:?} {array}",
+            self.api, self.version, self.extreme
+        )
+    }
+}
+
+pub fn cases(api: ApiKey, version: i16) -> Vec<Case> {
+    use Extreme::*;
+    let mut arrays = Vec::new();
+    find_arrays(request_schema(api).fields, version, &mut arrays);
+    let case = |extreme, array| Case {
+        api,
+        version,
+        extreme,
+        array,
+    };
+    let mut cases = vec![case(LargeFields, None), case(Padded, None)];
+    for array in arrays {
+        let extremes = [
+            Repeated,
+            RepeatedUnderLongNames,
+            Distinct,
+            DistinctLongNames,
+        ];
+        cases.extend(extremes.map(|extreme| case(extreme, Some(array))));
+    }
+    cases
+}
+
+fn present(fields: &'static [Field], version: i16) -> impl Iterator<Item = &'static Field> {
+    fields
+        .iter()
+        .filter(move |field| field.tag.is_none() && field.is_in(version))
+}
+
+fn find_arrays(fields: &'static [Field], version: i16, arrays: &mut Vec<&'static Field>) {
+    for field in present(fields, version) {
+        if field.is_array {
+            arrays.push(field);
+        }
+        if let Kind::Structure(structure) = field.kind {
+            find_arrays(structure.fields, version, arrays);
+        }
+    }
+}
+
+impl Case {
+    /// Returns the body of about the largest well-formed request whose cost is within `max_cost`.
+    pub fn body(&self, max_cost: usize, topic_id: Uuid) -> Vec<u8> {
+        let cost = |body: &[u8]| {
+            let shape = request_shape(self.api, self.version, body).ok()?;
+            Some(millrace_api::request_cost(self.api, &shape))
+        };
+        let measure = |size| {
+            let body = self.encode(size, topic_id);
+            (
+                cost(&body).unwrap_or_else(|| panic!("{self} is malformed")),
+                body.len(),
+            )
+        };
+        // The cost and the length are linear in the size.
+        let ((cost_1, length_1), (cost_2, length_2)) = (measure(1), measure(2));
+        let by_cost = max_cost.saturating_sub(cost_1) / (cost_2 - cost_1).max(1);
+        let by_length = (MAX_BODY_BYTES - length_1) / (length_2 - length_1).max(1);
+        let mut size = (by_cost.min(by_length) * 63 / 64).max(1);
+        loop {
+            let body = self.encode(size, topic_id);
+            // The checker has its own limits on array lengths and on the decoded size.
+            if cost(&body).is_some() {
+                return body;
+            }
+            size = size * 2 / 3;
+        }
+    }
+
+    fn encode(&self, size: usize, topic_id: Uuid) -> Vec<u8> {
+        let mut encoder = Encoder {
+            case: *self,
+            size,
+            topic_id,
+            is_flexible: self.api.is_flexible(self.version),
+            out: Vec::new(),
+        };
+        encoder.fields(request_schema(self.api).fields, 0, None);
+        if self.extreme == Extreme::Padded {
+            encoder.out.put_bytes(0, size);
+        }
+        encoder.out
+    }
+}
+
+struct Encoder {
+    case: Case,
+    /// The number of elements in the enlarged array, or of bytes in a large field or the padding.
+    size: usize,
+    topic_id: Uuid,
+    is_flexible: bool,
+    out: Vec<u8>,
+}
+
+impl Encoder {
+    /// `index` is the position in the enlarged array, if its elements must differ.
+    fn fields(&mut self, fields: &'static [Field], depth: usize, index: Option<usize>) {
+        for field in present(fields, self.case.version) {
+            if !field.is_array {
+                self.value(field, depth, index);
+                continue;
+            }
+            let is_enlarged = self
+                .case
+                .array
+                .is_some_and(|array| std::ptr::eq(array, field));
+            let is_distinct = matches!(
+                self.case.extreme,
+                Extreme::Distinct | Extreme::DistinctLongNames
+            );
+            // A joining consumer must not own partitions.
+            let is_empty = (self.case.api, field.name)
+                == (ApiKey::ConsumerGroupHeartbeat, "TopicPartitions")
+                && self
+                    .case
+                    .array
+                    .is_none_or(|array| !array.name.ends_with("Partitions"));
+            let count = if is_enlarged {
+                self.size
+            } else {
+                usize::from(!is_empty)
+            };
+            self.length(Some(count), 4);
+            for position in 0..count {
+                self.value(
+                    field,
+                    depth + 1,
+                    (is_enlarged && is_distinct).then_some(position).or(index),
+                );
+            }
+        }
+        if self.is_flexible {
+            self.out.put_u8(0);
+        }
+    }
+
+    fn value(&mut self, field: &'static Field, depth: usize, index: Option<usize>) {
+        let is_nullable = !field.is_array && field.is_nullable_in(self.case.version);
+        match field.kind {
+            Kind::Fixed(16) if self.case.api == ApiKey::Metadata => self.out.put_u128(0),
+            Kind::Fixed(16) => self
+                .out
+                .put_u128(index.map_or(self.topic_id.as_u128(), |index| index as u128)),
+            Kind::Fixed(bytes) => self.out.put_int(number(field.name, bytes, index), bytes),
+            Kind::String => {
+                let text = self.string(field.name, is_nullable, depth, index);
+                self.length(text.as_ref().map(String::len), 2);
+                self.out.put_slice(text.unwrap_or_default().as_bytes());
+            }
+            Kind::Bytes => {
+                let bytes = match self.case.extreme {
+                    Extreme::LargeFields => vec![0; self.size],
+                    _ => batch(),
+                };
+                self.length(Some(bytes.len()), 4);
+                self.out.put_slice(&bytes);
+            }
+            Kind::Structure(structure) => {
+                if is_nullable {
+                    self.out.put_u8(1);
+                }
+                self.fields(structure.fields, depth, index);
+            }
+        }
+    }
+
+    fn string(
+        &self,
+        name: &str,
+        is_nullable: bool,
+        depth: usize,
+        index: Option<usize>,
+    ) -> Option<String> {
+        let is_long = match self.case.extreme {
+            Extreme::DistinctLongNames | Extreme::LargeFields => true,
+            Extreme::RepeatedUnderLongNames => depth == 0,
+            Extreme::Repeated | Extreme::Distinct | Extreme::Padded => false,
+        };
+        let mut text = match (name, index) {
+            // These would make the broker reject the request before it does any work.
+            ("MemberId", None) if self.case.api != ApiKey::ConsumerGroupHeartbeat => {
+                return Some(String::new());
+            }
+            ("GroupInstanceId" | "ServerAssignor" | "TransactionalId", None) if is_nullable => {
+                return None;
+            }
+            ("EntityType", _) => return Some("client-id".to_owned()),
+            (_, Some(index)) => format!("{index:07}"),
+            (_, None) => TARGET.to_owned(),
+        };
+        if is_long {
+            text.push_str(&"x".repeat(LONG_STRING_BYTES - text.len()));
+        }
+        Some(text)
+    }
+
+    fn length(&mut self, length: Option<usize>, bytes: usize) {
+        match self.is_flexible {
+            true => varint::put(&mut self.out, length.map_or(0, |length| length as u64 + 1)),
+            false => self
+                .out
+                .put_int(length.map_or(-1, |length| length as i64), bytes),
+        }
+    }
+}
+
+/// Returns a value that gets the request past validation, where the field's name suggests one.
+fn number(name: &str, bytes: usize, index: Option<usize>) -> i64 {
+    const TOPIC_RESOURCE: i64 = 2;
+    const GROUP_RESOURCE: i64 = 32;
+    match name {
+        "Acks" | "IncludeDocumentation" | "IncludeSynonyms" => 1,
+        "ResourceType" => index.map_or(TOPIC_RESOURCE, |_| GROUP_RESOURCE),
+        "GenerationIdOrMemberEpoch"
+        | "ReplicaId"
+        | "CurrentLeaderEpoch"
+        | "LastFetchedEpoch"
+        | "RetentionTimeMs" => -1,
+        "SessionTimeoutMs" => 6_000,
+        "MaxBytes" | "PartitionMaxBytes" => i32::MAX.into(),
+        _ if name.ends_with("Ms") => 1_000,
+        _ if bytes >= 4 => index.unwrap_or(0) as i64,
+        _ => 0,
+    }
+}
+
+fn batch() -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchSettings::default());
+    builder.push(millrace_common::clock::now_ms(), None, Some(b"v"));
+    builder.build().expect("a valid batch").into()
+}
