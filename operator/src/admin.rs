@@ -6,12 +6,13 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use millrace_http::HttpServer;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::Mutex;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -19,6 +20,8 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 pub struct AdminServer {
     pub metrics: Arc<Metrics>,
     is_ready: Arc<AtomicBool>,
+    /// Allows one scrape at a time.
+    scraping: Arc<Mutex<()>>,
 }
 
 impl AdminServer {
@@ -28,15 +31,11 @@ impl AdminServer {
         self.is_ready.store(true, Ordering::Release);
     }
 
-    /// Serves requests until `stop` is canceled.
-    pub async fn serve(self, address: SocketAddr, stop: CancellationToken) -> io::Result<()> {
+    /// Serves requests until the result is dropped.
+    pub async fn serve(self, address: SocketAddr) -> io::Result<HttpServer> {
         let listener = TcpListener::bind(address).await?;
         tracing::info!(address = %listener.local_addr()?, "listening for probes and scrapes");
-        let served = axum::serve(listener, self.router());
-        tokio::select! {
-            served = served.into_future() => served,
-            () = stop.cancelled() => Ok(()),
-        }
+        HttpServer::spawn("probes", listener, self.router())
     }
 
     fn router(self) -> Router {
@@ -63,9 +62,15 @@ async fn readyz(State(admin): State<AdminServer>) -> (StatusCode, &'static str) 
 }
 
 async fn metrics(State(admin): State<AdminServer>) -> Response {
-    match admin.metrics.render() {
-        Ok(page) => ([(header::CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
-        Err(_) => {
+    let guard = admin.scraping.clone().lock_owned().await;
+    // Render on a blocking thread, so that scrapes do not delay probes.
+    let page = tokio::task::spawn_blocking(move || {
+        let _guard = guard;
+        admin.metrics.render()
+    });
+    match page.await {
+        Ok(Ok(page)) => ([(header::CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
+        Ok(Err(_)) | Err(_) => {
             let message = "cannot encode metrics\n";
             (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
         }

@@ -58,15 +58,10 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
         tracing::info!("shutting down");
         stop_on_signal.cancel();
     });
-    let server = admin.clone().serve(settings.admin_listener, stop.clone());
-    tokio::select! {
-        result = lead(&settings, &admin, &stop) => result,
-        // The server fails only if it cannot listen. On `stop` it returns `Ok` slightly before the
-        // controllers finish, which must not end this select.
-        Err(error) = server => {
-            Err(error).with_context(|| format!("listen on {}", settings.admin_listener))
-        }
-    }
+    let address = settings.admin_listener;
+    let server = admin.clone().serve(address).await;
+    let _server = server.with_context(|| format!("listen on {address}"))?;
+    lead(&settings, &admin, &stop).await
 }
 
 async fn lead(

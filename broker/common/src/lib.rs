@@ -8,6 +8,7 @@ pub mod clock;
 pub mod entry;
 pub mod ids;
 pub mod injected;
+pub mod liveness;
 pub mod log_filter;
 pub mod log_limiter;
 pub mod metrics;

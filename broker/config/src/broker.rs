@@ -168,6 +168,7 @@ broker_config! {
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
     raft_workers: usize = "millrace.raft.workers";
     raft_tick_ms: u64 = "millrace.raft.tick.ms";
+    liveness_timeout_ms: u64 = "millrace.liveness.timeout.ms";
     peer_keepalive_ms: u64 = "millrace.peer.keepalive.ms";
     peer_allow_plaintext: bool = "millrace.peer.allow.plaintext";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";

@@ -13,6 +13,7 @@ pub use super::queue::QueueFull;
 use super::queue::{EventQueue, QueueReader, Urgency};
 use super::reply::{RaftError, Reply};
 use super::worker::{Delivery, Worker};
+use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
 
 /// Maximum number of events handled before raft's readies are processed. A higher value would make
@@ -180,6 +181,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
 /// A worker running on its own thread. Dropping the runtime stops the worker.
 pub struct WorkerThread<L: LogStore, S: StateMachine, T: Transport> {
     handle: WorkerHandle<L, S, T>,
+    timer: StepTimer,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -205,20 +207,29 @@ where
             events: queue.clone(),
         };
         let (worker_handle, reader, tick) = (handle.clone(), QueueReader(queue), settings.tick);
+        let timer = StepTimer::new(&settings.name);
+        let thread_timer = timer.clone();
         let thread = std::thread::Builder::new()
             .name(settings.name.clone())
             .spawn(move || {
                 let reader = reader;
-                run(make(worker_handle), &reader, tick, unknown);
+                run(make(worker_handle), &reader, tick, &thread_timer, unknown);
             })?;
         Ok(WorkerThread {
             handle,
+            timer,
             thread: Some(thread),
         })
     }
 
     pub fn handle(&self) -> WorkerHandle<L, S, T> {
         self.handle.clone()
+    }
+
+    /// Returns the timer of the worker's steps. A step handles one batch of events, and does not
+    /// wait for log writes.
+    pub fn timer(&self) -> StepTimer {
+        self.timer.clone()
     }
 
     /// Stops the worker after its current work and joins the thread. Pending replies fail with
@@ -243,6 +254,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
     mut worker: Worker<L, S, T>,
     reader: &QueueReader<Event<L, S, T>>,
     tick: Duration,
+    timer: &StepTimer,
     mut unknown: impl FnMut(GroupId, Message),
 ) {
     let mut next_tick = Instant::now() + tick;
@@ -256,6 +268,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
             (false, false) => (1, until_tick),
         };
         reader.take(&mut events, MAX_EVENTS_PER_RUN, min_batch, timeout);
+        let _step = timer.start();
         while let Some(event) = events.pop_front() {
             match event {
                 Event::Stop => return,

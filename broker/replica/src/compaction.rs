@@ -241,7 +241,8 @@ fn plan(
     let old_enough = |run: &&SealedRun| {
         run.next_offset <= params.last_stable
             && (config.min_compaction_lag_ms == 0
-                || params.now_ms - run.max_timestamp_ms >= config.min_compaction_lag_ms)
+                || params.now_ms.saturating_sub(run.max_timestamp_ms)
+                    >= config.min_compaction_lag_ms)
     };
     let round: Vec<SealedRun> = runs.iter().take_while(old_enough).copied().collect();
     let dirty: Vec<&SealedRun> = round

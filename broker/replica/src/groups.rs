@@ -4,6 +4,7 @@
 use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
 use super::{Engine, Error, LOCK};
+use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftStatus, Reply, Worker};
@@ -184,6 +185,12 @@ impl Engine {
         let (path, failure) = (path.to_owned(), host.failure());
         let reason = failure.wait().await;
         Error::MetadataFailed { path, reason }
+    }
+
+    /// Returns the step timers of all raft workers, for the liveness probe.
+    pub fn worker_timers(&self) -> Vec<StepTimer> {
+        let log_dirs = self.log_dirs.iter();
+        log_dirs.flat_map(|dir| dir.host.worker_timers()).collect()
     }
 
     /// Returns true if all directories have enough free space to accept records.

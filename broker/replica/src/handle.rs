@@ -192,7 +192,11 @@ impl PartitionHandle {
             }));
         }
         let log_dir = &self.shared.location().log_dir;
-        if !log_dir.has_free_space() {
+        let has_space = match origin {
+            AppendOrigin::Coordinator { .. } => log_dir.has_space_for_essential_records(),
+            _ => log_dir.has_free_space(),
+        };
+        if !has_space {
             self.view().record_retriable_rejection();
             let min_free_bytes = log_dir.options().min_free_bytes;
             return callback(Err(AppendError::DiskFull { min_free_bytes }));

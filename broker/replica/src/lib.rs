@@ -20,6 +20,7 @@ mod corruption;
 mod deletion;
 mod failure;
 mod fencing;
+mod full_disk;
 mod groups;
 mod handle;
 mod log_dir_host;
@@ -168,6 +169,8 @@ pub struct LogDirStatus {
     /// Bytes of deleted records whose disk space has not been released yet.
     pub trash_bytes: u64,
     pub free_bytes: Option<u64>,
+    /// The current size of the space reserve.
+    pub reserve_bytes: u64,
     /// Whether there is enough free space to accept new records.
     pub has_free_space: bool,
     /// A write has failed, and the directory accepts no further writes.

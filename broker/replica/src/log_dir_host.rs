@@ -3,12 +3,14 @@
 use super::catch_up::ImportQueue;
 use super::corruption::CorruptReplicas;
 use super::failure::MetadataFailure;
+use super::full_disk;
 use super::handle::PartitionHandle;
 use super::metadata_host::MetadataHost;
 use super::network::WorkerTransport;
 use super::shared::{ReplicaLocation, SharedPartition};
 use super::{EngineOptions, Error, LOCK, LogDirStatus, ReplicaSpec};
 use bytes::Bytes;
+use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
 use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};
@@ -18,6 +20,7 @@ use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage as storage;
 use millrace_storage::disk::OsDisk;
 use millrace_storage::log_dir::LogDir;
+use millrace_storage::reserve::SpaceReserve;
 use millrace_storage::writer::{LogThread, Submitter};
 use raft::eraftpb::ConfState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +46,7 @@ pub(super) struct LogDirHost {
     pub metadata: Option<MetadataHost>,
     pub log_thread: LogThread,
     pub log_dir: Arc<LogDir>,
-    column_families: Arc<RocksColumnFamilies>,
+    pub column_families: Arc<RocksColumnFamilies>,
     partitions: RwLock<BTreeMap<GroupId, Arc<SharedPartition>>>,
     max_entry_bytes: usize,
     role_changes: Arc<RoleChanges>,
@@ -97,6 +100,7 @@ impl LogDirHost {
             column_family_bytes: self.log_dir.column_family_bytes().ok(),
             trash_bytes: self.column_families.trash_bytes(),
             free_bytes: self.log_dir.free_bytes(),
+            reserve_bytes: self.log_dir.reserve_bytes(),
             has_free_space: self.log_dir.has_free_space(),
             has_failed: self.log_thread.has_failed(),
             queued_events: self
@@ -105,6 +109,12 @@ impl LogDirHost {
                 .map(|worker| worker.handle().queued())
                 .sum(),
         }
+    }
+
+    /// Returns the step timers of all raft workers of this directory.
+    pub fn worker_timers(&self) -> impl Iterator<Item = StepTimer> {
+        let metadata = self.metadata.as_ref().map(MetadataHost::timer);
+        self.workers.iter().map(WorkerThread::timer).chain(metadata)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -129,7 +139,11 @@ impl LogDirHost {
             error,
         };
         std::fs::create_dir_all(path).map_err(io)?;
-        let disk = OsDisk::open(path.join("log")).map_err(io)?;
+        let open_disk = || OsDisk::open(path.join("log")).map_err(io);
+        let reserve_bytes = full_disk::reserve_bytes(&options.log_dir);
+        let reserve = SpaceReserve::open(Arc::new(open_disk()?), reserve_bytes).map_err(io)?;
+        reserve.ensure_free(full_disk::OPEN_BYTES);
+        let disk = open_disk()?;
         #[cfg(feature = "fault-injection")]
         let disk = storage::disk::VolatileCacheDisk(disk);
         let column_families = Arc::new(RocksColumnFamilies::open_with(
@@ -143,7 +157,7 @@ impl LogDirHost {
             random_salt(),
         )
         .map_err(storage_error)?;
-        let log_dir = Arc::new(log_dir);
+        let log_dir = Arc::new(log_dir.with_reserve(reserve));
         // Any failed write in this directory counts as a metadata failure, because the next
         // metadata write would fail too.
         let failure = MetadataFailure::default();
@@ -173,6 +187,16 @@ impl LogDirHost {
             };
             workers.push(WorkerThread::spawn(&runtime, new_worker, |_, _| ()).map_err(io)?);
         }
+        let mark_failed = log_thread.failure_reporter();
+        let handles: Vec<RaftHandle> = workers.iter().map(WorkerThread::handle).collect();
+        column_families.on_failure(move |error| {
+            mark_failed(&error.clone().into());
+            // Take the replicas offline now. An idle worker would otherwise keep its leaderships
+            // until its next write.
+            for handle in &handles {
+                handle.persisted(0, Err(error));
+            }
+        });
         let metadata = match options.metadata_directory.as_deref() == Some(path) {
             true => Some(MetadataHost::open(
                 &name,

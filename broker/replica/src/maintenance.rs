@@ -7,6 +7,7 @@
 
 use super::LOCK;
 use super::catch_up::process_imports;
+use super::full_disk::reclaim_space;
 use super::log_dir_host::{LogDirHost, random_salt};
 use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
@@ -28,6 +29,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// The delay before sealing is retried after a failure. It limits a full disk to one log line per
 /// second.
 const SEAL_RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How often RocksDB is checked for a failed background flush or compaction.
+const BACKGROUND_ERROR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A sealing slice starts no new round after it has sealed 1/N of the log budget.
 const SEAL_SLICES_PER_BUDGET: u64 = 4;
@@ -158,7 +162,7 @@ fn run(
     let start = Instant::now();
     let mut failed_at: Option<Instant> = None;
     let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
-    let mut spares_released_at = start;
+    let (mut checked_at, mut reclaimed_at) = (start, start);
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
     let mut wait = POLL_INTERVAL;
     loop {
@@ -188,6 +192,12 @@ fn run(
             Ok(MaintenanceRequest::Import) | Err(RecvTimeoutError::Timeout) => {}
         }
         process_imports(host);
+        if host.log_thread.has_failed() {
+            continue;
+        }
+        if due(&mut checked_at, BACKGROUND_ERROR_CHECK_INTERVAL) {
+            host.column_families.check_background_errors();
+        }
         if failed_at.is_none_or(|at| at.elapsed() >= SEAL_RETRY_BACKOFF) {
             match seal_slice(host, urgent) {
                 Ok(SealSlice::Done) => {}
@@ -195,11 +205,9 @@ fn run(
                 Err(NoProgress) => failed_at = Some(Instant::now()),
             }
         }
-        if !host.log_dir.has_free_space() && due(&mut spares_released_at, SEAL_RETRY_BACKOFF) {
-            // Free the spare segments that the log keeps for reuse.
-            if let Err(error) = release_segments(host) {
-                host.report_fault("cannot release spare log segments", &error);
-            }
+        if !host.log_dir.has_free_space() && reclaimed_at.elapsed() >= SEAL_RETRY_BACKOFF {
+            reclaim_space(host, urgent);
+            reclaimed_at = Instant::now();
         }
         if due(&mut retention_at, retention_wait) {
             // Keep the short initial interval until partitions have started, which may take longer
@@ -237,7 +245,7 @@ pub(super) fn now_ms() -> i64 {
 }
 
 /// Sealing failed (already logged) or freed nothing. It is retried after a backoff.
-struct NoProgress;
+pub(super) struct NoProgress;
 
 /// The reason a sealing slice ended.
 enum SealSlice {
@@ -289,13 +297,13 @@ fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
 }
 
 /// The result of a sealing round. Both counts are zero if nothing could be sealed.
-struct SealCounts {
+pub(super) struct SealCounts {
     groups: u64,
-    shortened: u64,
+    pub shortened: u64,
 }
 
 /// Releases unneeded log segments, letting the log thread run after each.
-fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
+pub(super) fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
     // This fails only if the log has failed, after which nothing can be written.
     let next = || {
         let released = host.log_dir.release_oldest_segment();
@@ -308,7 +316,7 @@ fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
 }
 
 /// Seals one run of each group.
-fn seal(
+pub(super) fn seal(
     host: &LogDirHost,
     ids: Vec<GroupId>,
     reach: SealScope,
@@ -347,7 +355,7 @@ fn seal(
     }
 }
 
-fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
+pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
     advance_log_starts(host, now_ms());
     let log_start = |shared: &SharedPartition| shared.view.positions().log_start;
     let partitions = host.partitions();

@@ -4,6 +4,7 @@
 use super::failure::MetadataFailure;
 use super::network::WorkerTransport;
 use super::{EngineOptions, Error, LOCK};
+use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
 use millrace_raft::runtime::{RuntimeSettings, WorkerHandle, WorkerThread};
@@ -176,6 +177,10 @@ impl MetadataHost {
     /// Returns the signal for a failure of the directory's log or of the replica itself.
     pub fn failure(&self) -> MetadataFailure {
         self.failure.clone()
+    }
+
+    pub fn timer(&self) -> StepTimer {
+        self.runtime.timer()
     }
 
     pub fn handle(&self) -> metadata::MetadataHandle {

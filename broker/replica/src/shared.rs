@@ -3,6 +3,7 @@
 
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use super::{Error, LOCK};
+use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::{Ack, GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::{
@@ -13,7 +14,7 @@ use millrace_raft::{RaftError, Reply};
 use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
 use raft::SnapshotStatus;
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 use std::sync::{Arc, OnceLock, RwLock, Weak};
 
 pub(super) struct SharedPartition {
@@ -93,7 +94,13 @@ impl SharedPartition {
     /// Delivers a raft message. It is dropped if the worker's queue is full, which raft tolerates
     /// like network loss.
     pub fn deliver(&self, message: Message) {
-        let _ = self.location().raft.message(self.group, message);
+        let location = self.location();
+        // On a full disk, replicated records would use up the space that deletion needs. The leader
+        // sends them again.
+        if !location.log_dir.has_space_for_essential_records() && has_records(&message) {
+            return;
+        }
+        let _ = location.raft.message(self.group, message);
     }
 
     /// Runs `call` on the replica's worker, unless its queue is full.
@@ -223,4 +230,14 @@ impl SharedPartition {
             });
         }
     }
+}
+
+fn has_records(message: &Message) -> bool {
+    let mut headers = message
+        .entries
+        .iter()
+        .map(|entry| EntryHeader::decode(&entry.context));
+    message.get_msg_type() == MessageType::MsgAppend
+        && headers
+            .any(|header| matches!(header, Ok(Some(found)) if found.kind == EntryKind::Batches))
 }

@@ -2,7 +2,7 @@
 
 use super::settings;
 use bytes::Bytes;
-use millrace_storage::column_families::Error;
+use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_RUNS};
 use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, SstFileWriter,
     WriteBatch,
@@ -17,11 +17,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(super) const INGEST_DIR: &str = "ingest";
 /// Longer than any suffix by which two real keys differ. See [`predecessor_key`].
 const PREDECESSOR_PADDING: usize = 64;
-
-/// The free space required before rows or files are added. If a flush or MANIFEST write finds the
-/// disk full, RocksDB enters an error state that only reopening clears, because the `rocksdb` crate
-/// does not expose `Resume`.
-const MIN_FREE_BYTES: u64 = 8 << 20;
 
 /// An SST file is synced each time this many bytes are written, because the `rocksdb` crate does
 /// not pass `bytes_per_sync` to its file writer. Otherwise a file system with ordered journaling
@@ -114,10 +109,10 @@ impl Database {
         }
     }
 
-    pub fn check_free_space(&self) -> Result<(), Error> {
+    pub fn check_free_space(&self, min_free_bytes: u64) -> Result<(), Error> {
         let free_bytes =
             free_bytes(&self.path).map_err(|error| self.io_error(error.to_string()))?;
-        match free_bytes < MIN_FREE_BYTES {
+        match free_bytes < min_free_bytes {
             true => Err(Error::Full {
                 path: self.path.display().to_string(),
                 free_bytes,
@@ -149,6 +144,7 @@ impl Database {
         options: &Options,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<Option<StagedTable>, Error> {
+        self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
         let file = StagedFile(self.path.join(INGEST_DIR).join(format!("{number}.sst")));
         let mut last: Option<Vec<u8>> = None;
@@ -170,6 +166,8 @@ impl Database {
             if unsynced >= SYNC_INTERVAL_BYTES {
                 written.sync_data().map_err(io)?;
                 unsynced = 0;
+                // Stop before the disk is full, which would fail a concurrent flush.
+                self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
             }
             last = Some(key);
         }

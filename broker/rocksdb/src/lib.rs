@@ -13,6 +13,7 @@
 mod contract;
 mod database;
 pub mod directory;
+mod failure;
 mod inspect;
 #[cfg(test)]
 mod model;
@@ -28,12 +29,13 @@ pub use settings::RocksSettings;
 use bytes::Bytes;
 use database::Database;
 use millrace_storage::column_families::{
-    ColumnFamilies, ColumnFamily, Error, PACKED_FAMILIES, RECORD_FAMILIES, RowChange,
+    ColumnFamilies, ColumnFamily, Error, MIN_FREE_BYTES_FOR_ROWS, PACKED_FAMILIES, RECORD_FAMILIES,
+    RowChange,
 };
 use packed::PackedFamily;
 use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, Options, WriteBatch};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use trash::Trash;
 
 /// The column families of one log directory. RocksDB's lock file ensures that only one process has
@@ -50,6 +52,7 @@ pub struct RocksColumnFamilies {
     /// One lock per record column family. It keeps an ingest from running concurrently with a range
     /// drop that rewrites a file.
     family_lock: Vec<Mutex<()>>,
+    on_failure: OnceLock<failure::FailureCallback>,
 }
 
 impl RocksColumnFamilies {
@@ -94,13 +97,20 @@ impl RocksColumnFamilies {
             packed,
             records: settings::records(&cache),
             family_lock: (0..RECORD_FAMILIES).map(|_| Mutex::new(())).collect(),
+            on_failure: OnceLock::new(),
         })
     }
 
     /// Immediately reclaims the space of dropped ranges in the packed column families. RocksDB
     /// otherwise does so within 75 minutes of the flush.
     pub fn compact_packed(&self) -> Result<(), Error> {
-        self.packed.iter().try_for_each(PackedFamily::compact)
+        self.write(|| self.packed.iter().try_for_each(PackedFamily::compact))
+    }
+
+    /// Like [`RocksColumnFamilies::compact_packed`], for a disk that is low on space. Skips column
+    /// families that have nothing to reclaim or are too large to rewrite.
+    pub fn reclaim_packed(&self) -> Result<(), Error> {
+        self.write(|| self.packed.iter().try_for_each(PackedFamily::reclaim))
     }
 
     /// Returns the size of dropped files whose space has not been reclaimed yet.
@@ -162,6 +172,30 @@ impl RocksColumnFamilies {
         Some(lock.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    fn ingest_rows(
+        &self,
+        family: ColumnFamily,
+        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
+    ) -> Result<u64, Error> {
+        let n = match family {
+            ColumnFamily::Records(n) => n,
+            ColumnFamily::Packed(n) => return self.packed(n)?.ingest(rows),
+            ColumnFamily::Rows => {
+                let reason = "metadata rows must be written with put, not ingested";
+                return Err(self.main.io_error(reason.into()));
+            }
+        };
+        let cf = self.main.cf(&name(family))?;
+        let Some(table) = self.main.write_table(&self.records, rows)? else {
+            return Ok(0);
+        };
+        self.main.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;
+        let _guard = self.family_lock(n);
+        self.main.ingest_table(cf, &table, false)?;
+        *self.live_files() = None;
+        Ok(table.bytes)
+    }
+
     fn drop_records(&self, family: u8, from: &[u8], to: &[u8]) -> Result<(), Error> {
         let cf = self.main.cf(&name(ColumnFamily::Records(family)))?;
         let _guard = self.family_lock(family);
@@ -188,29 +222,13 @@ impl ColumnFamilies for RocksColumnFamilies {
         family: ColumnFamily,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<u64, Error> {
-        let n = match family {
-            ColumnFamily::Records(n) => n,
-            ColumnFamily::Packed(n) => return self.packed(n)?.ingest(rows),
-            ColumnFamily::Rows => {
-                let reason = "metadata rows must be written with put, not ingested";
-                return Err(self.main.io_error(reason.into()));
-            }
-        };
-        let cf = self.main.cf(&name(family))?;
-        let Some(table) = self.main.write_table(&self.records, rows)? else {
-            return Ok(0);
-        };
-        self.main.check_free_space()?;
-        let _guard = self.family_lock(n);
-        self.main.ingest_table(cf, &table, false)?;
-        *self.live_files() = None;
-        Ok(table.bytes)
+        self.write(|| self.ingest_rows(family, rows))
     }
 
     fn put(&self, changes: &[RowChange]) -> Result<(), Error> {
         // Check here and not in `flush`. Otherwise rejected rows could become durable with another
         // caller's flush.
-        self.main.check_free_space()?;
+        self.main.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;
         let cf = self.main.cf(&name(ColumnFamily::Rows))?;
         let mut batch = WriteBatch::default();
         for (key, value) in changes {
@@ -219,14 +237,16 @@ impl ColumnFamilies for RocksColumnFamilies {
                 None => batch.delete_cf(cf, key),
             }
         }
-        self.main.write(batch)
+        self.write(|| self.main.write(batch))
     }
 
     fn flush(&self) -> Result<(), Error> {
         // Flush packed drops first, so that a run that the rows no longer list cannot reappear.
         // Flushing an empty memtable is free.
-        self.packed.iter().try_for_each(PackedFamily::flush)?;
-        self.main.flush(self.main.cf(&name(ColumnFamily::Rows))?)
+        self.write(|| {
+            self.packed.iter().try_for_each(PackedFamily::flush)?;
+            self.main.flush(self.main.cf(&name(ColumnFamily::Rows))?)
+        })
     }
 
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>, Error> {
@@ -261,7 +281,7 @@ impl ColumnFamilies for RocksColumnFamilies {
         if from >= to {
             return Ok(());
         }
-        match family {
+        self.write(|| match family {
             ColumnFamily::Records(n) => self.drop_records(n, from, to),
             ColumnFamily::Packed(n) => self.packed(n)?.drop_range(from, to),
             // Do not unlink files here. A file may shadow an older value in another file, which a
@@ -269,7 +289,7 @@ impl ColumnFamilies for RocksColumnFamilies {
             ColumnFamily::Rows => self
                 .main
                 .delete_range(self.main.cf(&name(family))?, from, to),
-        }
+        })
     }
 
     fn disk_bytes(&self) -> Result<u64, Error> {
@@ -291,7 +311,7 @@ impl ColumnFamilies for RocksColumnFamilies {
 
     fn reset(&self, family: ColumnFamily) -> Result<(), Error> {
         match family {
-            ColumnFamily::Packed(n) => self.packed(n)?.reset(),
+            ColumnFamily::Packed(n) => self.write(|| self.packed(n)?.reset()),
             ColumnFamily::Records(_) | ColumnFamily::Rows => {
                 let reason = format!(
                     "cannot reset column family {}: only packed column families can be reset",

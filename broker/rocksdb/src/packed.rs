@@ -12,7 +12,7 @@
 use super::database::{self, Database, file_error};
 use super::settings::{self, RocksSettings};
 use bytes::Bytes;
-use millrace_storage::column_families::Error;
+use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
 use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,6 +36,8 @@ pub(super) struct PackedFamily {
     /// order: after `database`.
     dropped: Mutex<Vec<KeyRange>>,
     quarantined: AtomicBool,
+    /// Whether dropped rows may still take up space.
+    has_garbage: AtomicBool,
 }
 
 impl PackedFamily {
@@ -67,6 +69,7 @@ impl PackedFamily {
             database: RwLock::new(Some(database)),
             dropped: Mutex::default(),
             quarantined: AtomicBool::new(false),
+            has_garbage: AtomicBool::new(true),
         })
     }
 
@@ -81,7 +84,7 @@ impl PackedFamily {
             return Ok(0);
         };
         self.mutate(|database, cf| {
-            database.check_free_space()?;
+            database.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;
             // Flush first. Otherwise a drop that is reapplied after a stop could delete the new
             // rows too.
             self.flush_in(database, cf)?;
@@ -99,6 +102,7 @@ impl PackedFamily {
                 Ok(false) | Err(Error::Corrupt { .. }) => {
                     let mut dropped = self.dropped();
                     dropped.push((from.to_vec(), to.to_vec()));
+                    self.has_garbage.store(true, Ordering::Relaxed);
                     database.delete_range(cf, from, to)
                 }
                 Err(error) => Err(error),
@@ -110,8 +114,27 @@ impl PackedFamily {
         self.mutate(|database, cf| self.flush_in(database, cf))
     }
 
+    /// Fails if the database has stopped writes, and quarantine does not help.
+    pub fn check_writable(&self) -> Result<(), Error> {
+        self.mutate(|database, _| database.check_writable())
+    }
+
+    /// Like [`PackedFamily::compact`], but only if rows were dropped and the disk can hold a copy
+    /// of all files.
+    pub fn reclaim(&self) -> Result<(), Error> {
+        let fits = self.read(|database, cf| {
+            let needed = database.disk_bytes(cf)? + MIN_FREE_BYTES_FOR_RUNS;
+            Ok(database.check_free_space(needed).is_ok())
+        })?;
+        match fits && self.has_garbage.load(Ordering::Relaxed) {
+            true => self.compact(),
+            false => Ok(()),
+        }
+    }
+
     /// Immediately reclaims the space of dropped ranges. Does not compact while quarantined.
     pub fn compact(&self) -> Result<(), Error> {
+        self.has_garbage.store(false, Ordering::Relaxed);
         self.flush()?;
         self.mutate(|database, cf| {
             if !self.is_quarantined() {
@@ -153,7 +176,7 @@ impl PackedFamily {
         remove(&removed)
     }
 
-    /// Runs `mutate`. If the database has stopped writes, quarantines it and retries once.
+    /// Runs `mutate`. If corruption has stopped writes, quarantines the database and retries once.
     fn mutate(
         &self,
         mutate: impl Fn(&Database, &ColumnFamily) -> Result<(), Error>,
@@ -167,10 +190,11 @@ impl PackedFamily {
             result
         });
         match stopped {
-            Some(cause) => {
+            Some(cause @ Error::Corrupt { .. }) => {
                 self.quarantine(&cause)?;
                 self.read(mutate)
             }
+            Some(cause) => Err(cause),
             None => result,
         }
     }

@@ -18,6 +18,7 @@ use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress};
 use millrace_tls::{self as tls, Certificates};
 use millrace_wire::uuid;
+use rustix::process::{Resource, getrlimit};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -53,6 +54,8 @@ pub enum ServerError {
     },
     #[error(transparent)]
     Admin(#[from] admin::AdminBindError),
+    #[error("cannot start an HTTP server: {0}")]
+    AdminThread(std::io::Error),
     #[error("the metadata log directory {path} is offline, and the broker cannot run without it")]
     NoMetadata { path: String },
     #[error("cannot register with the controller: {0}")]
@@ -103,7 +106,8 @@ impl Server {
         let admin_state = Arc::new(Admin::new(metrics.clone()));
         let admin = AdminPorts::bind(&config)
             .await?
-            .serve(&admin_state, filter.clone());
+            .serve(&admin_state, filter.clone())
+            .map_err(ServerError::AdminThread)?;
         admin_state.set_starting("opening the directories");
         let new_cluster_id = || uuid::to_text(uuid::random());
         let identity = identity::establish(&config, new_cluster_id)?;
@@ -113,6 +117,8 @@ impl Server {
         let (cluster, peer_endpoint) =
             start_cluster(&config, &identity, peer_listener.as_ref(), &stop, &tasks).await?;
         let engine = open_engine(&config, &identity, &cluster).await?;
+        let liveness_timeout = Duration::from_millis(config.liveness_timeout_ms);
+        admin_state.watch_threads(engine.worker_timers(), liveness_timeout, stop.clone());
         let no_metadata = || ServerError::NoMetadata {
             path: config.log_dirs[0].display().to_string(),
         };
@@ -350,6 +356,7 @@ fn limits(config: &BrokerConfig) -> ConnectionLimits {
         requests: MemoryBudget::new(
             usize::try_from(config.queued_max_request_bytes).unwrap_or(MEMORY_BUDGET_BYTES),
         ),
+        max_open: net::max_connections_for(getrlimit(Resource::Nofile).current),
         open: Default::default(),
         throttle: Default::default(),
     }

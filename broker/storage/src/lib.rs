@@ -31,6 +31,7 @@ pub mod log_dir;
 pub mod moving;
 mod placement;
 pub mod read;
+pub mod reserve;
 pub mod retention;
 pub mod rows;
 pub mod seal;

@@ -59,6 +59,8 @@ pub enum SealScope {
     /// When all groups are busy, this frees space in half the time, and slightly lagging followers
     /// still find their entries in the log.
     OlderHalf,
+    /// For a full disk. Needs the least space to release a segment, and may use the space reserve.
+    OldestSegment,
 }
 
 /// The result of one call to [`LogDir::seal`].
@@ -102,6 +104,12 @@ impl LogDir {
             .collect()
     }
 
+    /// Returns true if the log has segments other than the one being written.
+    pub fn has_closed_segments(&self) -> bool {
+        let log = self.log.lock().expect(LOCK_POISONED);
+        log.oldest_segment() < log.active_segment()
+    }
+
     pub fn over_budget(&self) -> bool {
         self.log_bytes() > self.options.log_budget_bytes
     }
@@ -111,6 +119,7 @@ impl LogDir {
         let in_scope = match scope {
             SealScope::All => self.log_bytes(),
             SealScope::OlderHalf => self.log_bytes() / 2,
+            SealScope::OldestSegment => self.options.log.segment_bytes,
         };
         in_scope.min(self.options.max_run_bytes * groups as u64)
     }
@@ -119,6 +128,7 @@ impl LogDir {
     fn last_segment_in_scope(&self, scope: SealScope) -> u64 {
         match scope {
             SealScope::All => u64::MAX,
+            SealScope::OldestSegment => self.log.lock().expect(LOCK_POISONED).oldest_segment(),
             SealScope::OlderHalf => {
                 let log = self.log.lock().expect(LOCK_POISONED);
                 let (oldest, active) = (log.oldest_segment(), log.active_segment());
@@ -177,6 +187,9 @@ impl LogDir {
             let placement = self.choose_placement(checkpoint.group, bytes, &sealed.excluded);
             sealed.swept = false;
             drop(sealed);
+            if scope == SealScope::OldestSegment {
+                self.ensure_space_for_runs(batch.bytes + bytes);
+            }
             let result = match placement {
                 Ok(Some(packed)) => batch.add_run(&group, &sealable, packed),
                 Ok(None) => self.write_run(&group, &sealable, throttle)?,

@@ -76,8 +76,20 @@ pub fn encode_response<M: Encodable>(
     supported(api, version)?;
     let begin = |body_bytes| frame::begin_response(api, version, correlation_id, body_bytes);
     let (frame, body_start) = encode(api, version, response, begin)?;
-    debug_assert_eq!(check::response(api, version, &frame[body_start..]), Ok(()));
+    debug_assert_eq!(schema_violation(api, version, &frame[body_start..]), None);
     Ok(frame)
+}
+
+/// Returns the error if a response body does not match its schema. The size limits are exempt,
+/// because a client can exceed them with a response that repeats its input.
+fn schema_violation(api: ApiKey, version: i16, body: &[u8]) -> Option<Error> {
+    match check::response(api, version, body) {
+        Err(Error::Malformed {
+            problem: check::FieldError::OverLimit { .. } | check::FieldError::Memory { .. },
+            ..
+        }) => None,
+        result => result.err(),
+    }
 }
 
 /// Encodes a response frame without copying its payloads. The caller must have replaced every bytes

@@ -20,6 +20,9 @@ use tokio_util::task::TaskTracker;
 /// Backoff after `accept` fails, typically because file descriptors ran out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
+/// Client connections leave a quarter of the open file limit unused, up to this many files.
+const MAX_RESERVED_FILES: u64 = 16_384;
+
 /// Limits and counters shared by all of a broker's client connections.
 #[derive(Debug)]
 pub struct ConnectionLimits {
@@ -31,8 +34,17 @@ pub struct ConnectionLimits {
     pub backlog: u32,
     /// `queued.max.request.bytes`
     pub requests: MemoryBudget,
+    /// The most connections that the open file limit allows. See [`max_connections_for`].
+    pub max_open: usize,
     pub open: OpenConnections,
     pub throttle: ConnectionThrottle,
+}
+
+/// Returns how many client connections an open file limit allows. The rest of the limit is kept for
+/// probes, other brokers and the log directories.
+pub fn max_connections_for(max_files: Option<u64>) -> usize {
+    let connections = max_files.map(|files| files - (files / 4).min(MAX_RESERVED_FILES));
+    connections.map_or(usize::MAX, |count| count.try_into().unwrap_or(usize::MAX))
 }
 
 /// The number of open connections per IP address.
@@ -67,6 +79,11 @@ impl ConnectionLimits {
         if total >= count(config.max_connections) {
             return Err(format!(
                 "the broker already has {total} connections (max.connections)"
+            ));
+        }
+        if total >= self.max_open {
+            return Err(format!(
+                "the broker already has {total} connections (open file limit, ulimit -n)"
             ));
         }
         let by_address = &config.max_connections_by_address;
@@ -291,6 +308,7 @@ mod tests {
 
     fn limits() -> Arc<ConnectionLimits> {
         Arc::new(ConnectionLimits {
+            max_open: usize::MAX,
             idle: Duration::from_secs(1),
             max_request_bytes: 1,
             backlog: 1,

@@ -152,6 +152,9 @@ metrics! {
     DIRECTORY_FREE: Gauge "millrace_directory_free_bytes" ["directory"]
         "Free space on the log directory's disk. Below millrace.min.free.bytes, new records are \
          rejected.",
+    DIRECTORY_RESERVE: Gauge "millrace_directory_reserve_bytes" ["directory"]
+        "Space that the log directory holds in reserve for starting and deleting on a full disk. \
+         It falls while the reserve is in use.",
     DIRECTORY_HAS_FREE_SPACE: Gauge "millrace_directory_has_free_space" ["directory"]
         "0 while new records are rejected because the disk is nearly full, and 1 otherwise.",
     LOG_SIZE: Gauge "millrace_log_size_bytes" ["directory"]

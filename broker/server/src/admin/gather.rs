@@ -271,6 +271,9 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::DIRECTORY_FREE, |directory| {
             directory.free_bytes.map(MetricValue::Integer)
         }),
+        each(&table::DIRECTORY_RESERVE, |directory| {
+            Some(MetricValue::Integer(directory.reserve_bytes))
+        }),
         each(&table::DIRECTORY_HAS_FREE_SPACE, |directory| {
             Some(MetricValue::Integer(directory.has_free_space.into()))
         }),

@@ -5,8 +5,8 @@
 //! changes the broker's state and binds to loopback by default. Both open before the log
 //! directories do, so that a broker can report that it is recovering.
 //!
-//! [`http`] serves a port, [`gather`] collects the metrics for a scrape, and [`exposition`] formats
-//! them.
+//! Each port is served on its own thread by `millrace_http`, so handlers must not block.
+//! [`gather`] collects the metrics for a scrape, and [`exposition`] formats them.
 //!
 //! **Invariant:** nothing here keeps the broker alive. A scrape holds a strong reference only while
 //! it runs, and shutdown waits for it.
@@ -18,26 +18,28 @@ mod exposition;
 mod gather;
 mod groups;
 mod http;
+mod liveness;
 mod probes;
 mod process;
 mod restart_impact;
 
 use http::HttpPort;
+use liveness::Liveness;
 use millrace_api::Broker;
 use millrace_api::net::ConnectionLimits;
 use millrace_cluster::LocalQuorumStatus;
+use millrace_common::liveness::StepTimer;
 use millrace_common::log_filter::LogFilter;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, HostPort};
+use millrace_http::HttpServer;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
-
-/// How long shutdown waits for requests in progress.
-const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
+use tokio_util::sync::CancellationToken;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -71,18 +73,24 @@ pub struct Admin {
     /// Allows one scrape at a time, since each queries every log directory.
     scrapes: Arc<Semaphore>,
     /// Allows one restart impact check at a time, since each queries every broker.
-    impact_checks: Semaphore,
+    impact_checks: Arc<Semaphore>,
+    /// The runtime that serves clients.
+    runtime: Handle,
+    liveness: OnceLock<Liveness>,
     started: SystemTime,
 }
 
 impl Admin {
+    /// Must be called on the runtime that serves clients.
     pub fn new(metrics: Arc<Metrics>) -> Admin {
         Admin {
             readiness: Mutex::new(Readiness::Starting("reading the settings")),
             metrics,
             serving: OnceLock::new(),
             scrapes: Arc::new(Semaphore::new(1)),
-            impact_checks: Semaphore::new(1),
+            impact_checks: Arc::new(Semaphore::new(1)),
+            runtime: Handle::current(),
+            liveness: OnceLock::new(),
             started: SystemTime::now(),
         }
     }
@@ -93,6 +101,17 @@ impl Admin {
 
     pub fn set_starting(&self, phase: &'static str) {
         *self.lock() = Readiness::Starting(phase);
+    }
+
+    /// Makes `/healthz` fail while a raft worker or the client runtime has been stuck for
+    /// `timeout`.
+    pub fn watch_threads(
+        &self,
+        workers: Vec<StepTimer>,
+        timeout: Duration,
+        stop: CancellationToken,
+    ) {
+        let _ = self.liveness.set(Liveness::watch(workers, timeout, stop));
     }
 
     /// Marks the broker as ready to serve clients.
@@ -145,8 +164,7 @@ pub struct AdminPorts {
 pub struct AdminServers {
     pub metrics_address: Option<SocketAddr>,
     pub control_address: Option<SocketAddr>,
-    stop: DropGuard,
-    tasks: TaskTracker,
+    servers: Vec<HttpServer>,
 }
 
 impl AdminPorts {
@@ -158,34 +176,29 @@ impl AdminPorts {
     }
 
     /// Starts serving both ports. Without a `filter`, the log level cannot be changed.
-    pub fn serve(self, admin: &Arc<Admin>, filter: Option<LogFilter>) -> AdminServers {
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let serve = |port: Option<HttpPort>, name: &str, router: axum::Router| {
-            let port = port?;
-            let address = port.address;
+    pub fn serve(self, admin: &Arc<Admin>, filter: Option<LogFilter>) -> io::Result<AdminServers> {
+        let mut servers = Vec::new();
+        let mut serve = |port: Option<HttpPort>, name: &str, router: axum::Router| {
+            let Some(HttpPort { listener, address }) = port else {
+                return io::Result::Ok(None);
+            };
             tracing::info!(listener = name, %address, "listening");
-            tasks.spawn(port.serve(router, stop.clone(), tasks.clone()));
-            Some(address)
+            servers.push(HttpServer::spawn(name, listener, router)?);
+            Ok(Some(address))
         };
-        AdminServers {
-            metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone())),
-            control_address: serve(self.control, "control", control::router(filter)),
-            stop: stop.drop_guard(),
-            tasks,
-        }
+        Ok(AdminServers {
+            metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone()))?,
+            control_address: serve(self.control, "control", control::router(filter))?,
+            servers,
+        })
     }
 }
 
 impl AdminServers {
     /// Finishes the requests in progress and closes the ports.
     pub async fn stop(self) {
-        drop(self.stop);
-        self.tasks.close();
-        if tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, self.tasks.wait())
-            .await
-            .is_err()
-        {
-            tracing::info!("shutting down with a metrics or control request still in progress");
+        for server in self.servers {
+            server.stop().await;
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The read-only monitoring endpoints.
 
-use super::{Admin, Readiness, restart_impact};
+use super::{Admin, Liveness, Readiness, restart_impact};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use std::sync::Arc;
+use millrace_common::log_limiter::LogLimiter;
+use std::sync::{Arc, LazyLock};
 
 const OPEN_METRICS_CONTENT_TYPE: &str =
     "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -14,7 +15,7 @@ const OPEN_METRICS_CONTENT_TYPE: &str =
 pub fn router(admin: Arc<Admin>) -> Router {
     Router::new()
         .route("/metrics", get(metrics))
-        .route("/healthz", get(async || "ok\n"))
+        .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/version", get(version))
         .route("/restart-impact", get(restart_impact::handle))
@@ -24,6 +25,17 @@ pub fn router(admin: Arc<Admin>) -> Router {
             (StatusCode::NOT_FOUND, pages)
         })
         .with_state(admin)
+}
+
+async fn healthz(State(admin): State<Arc<Admin>>) -> (StatusCode, String) {
+    static LOG_LIMITER: LazyLock<LogLimiter> = LazyLock::new(LogLimiter::default);
+    let Some(Err(reason)) = admin.liveness.get().map(Liveness::check) else {
+        return (StatusCode::OK, "ok\n".to_owned());
+    };
+    if let Some(more) = LOG_LIMITER.try_acquire() {
+        tracing::error!(reason, more, "liveness probe failed");
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, reason + "\n")
 }
 
 pub(super) async fn readyz(State(admin): State<Arc<Admin>>) -> (StatusCode, String) {

@@ -24,10 +24,15 @@ pub async fn handle(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) 
     let (Readiness::Serving, Some(broker)) = (admin.readiness(), admin.broker()) else {
         return probes::readyz(State(admin)).await.into_response();
     };
-    let Ok(_permit) = admin.impact_checks.acquire().await else {
+    let Ok(permit) = admin.impact_checks.clone().acquire_owned().await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
-    let impact = impact(broker, requested).await;
+    // The check visits every partition, which would delay probes on this thread.
+    let check = admin.runtime.spawn(async move {
+        let _permit = permit;
+        impact(broker, requested).await
+    });
+    let impact = check.await.ok().flatten();
     match impact.and_then(|impact| serde_json::to_string(&impact).ok()) {
         Some(json) => ([(header::CONTENT_TYPE, "application/json")], json + "\n").into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
@@ -57,7 +62,7 @@ fn parse_brokers(query: &str) -> Result<Vec<BrokerId>, String> {
     Ok(ids)
 }
 
-/// Computes the impact. Returns `None` if the computation panicked or was canceled.
+/// Computes the impact. Returns `None` if the computation was canceled.
 async fn impact(broker: Arc<Broker>, requested: Vec<BrokerId>) -> Option<RestartImpact> {
     let restarting: BTreeSet<BrokerId> = requested.iter().copied().collect();
     let situation = broker

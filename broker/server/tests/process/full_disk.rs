@@ -3,6 +3,7 @@
 //! that.
 
 use crate::support::contents;
+use crate::support::small_disk::{self, fill_with_a_file};
 use crate::support::wait;
 
 use bytes::Bytes;
@@ -15,21 +16,15 @@ use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle};
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::path::Path;
-use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 use wait::wait_until;
 
-/// The environment variable that passes the mount point to the child process.
-const MOUNT_DIR_ENV: &str = "MILLRACE_FULL_DISK_DIR";
-
-const THIS_TEST: &str = "full_disk::full_disk_rejects_only_appends";
-
-const DISK_BYTES: u64 = 64 << 20;
+pub const DISK_BYTES: u64 = 80 << 20;
 const MIN_FREE_BYTES: u64 = 16 << 20;
 
 const ACKS_ALL: Ack = Ack::Committed { voters: 1 };
 
-fn options(dir: &Path) -> EngineOptions {
+pub fn options(dir: &Path) -> EngineOptions {
     let mut options = EngineOptions::new(vec![dir.to_path_buf()]);
     options.log_dir.log = LogOptions {
         segment_bytes: 1 << 20,
@@ -45,7 +40,7 @@ fn options(dir: &Path) -> EngineOptions {
     options
 }
 
-fn config() -> TopicConfig {
+pub fn config() -> TopicConfig {
     TopicConfig {
         retention_ms: None,
         ..TopicConfig::default()
@@ -64,13 +59,13 @@ fn batch(n: u64) -> Bytes {
     builder.build().expect("a valid batch")
 }
 
-fn runtime() -> tokio::runtime::Runtime {
+pub fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread()
         .build()
         .expect("a runtime")
 }
 
-fn append(handle: &PartitionHandle, n: u64) -> Result<Offset, AppendError> {
+pub fn append(handle: &PartitionHandle, n: u64) -> Result<Offset, AppendError> {
     let appended = runtime().block_on(handle.append(batch(n), 1_000, ACKS_ALL))?;
     Ok(appended.base_offset)
 }
@@ -98,11 +93,11 @@ fn fill(handle: &PartitionHandle) -> u64 {
     unreachable!("the loop has no end")
 }
 
-fn wait_until_appends_succeed(handle: &PartitionHandle) {
+pub fn wait_until_appends_succeed(handle: &PartitionHandle) {
     wait_until("free space for appends", || append(handle, 0).is_ok());
 }
 
-fn check_contents(handle: &PartitionHandle, accepted: u64) {
+pub fn check_contents(handle: &PartitionHandle, accepted: u64) {
     let found = contents(handle).expect("reads still work");
     assert_eq!(found.len() as u64, accepted);
     for (n, record) in found.iter().enumerate() {
@@ -112,7 +107,7 @@ fn check_contents(handle: &PartitionHandle, accepted: u64) {
     }
 }
 
-fn wait_until_ready(handle: &PartitionHandle, records: i64) {
+pub fn wait_until_ready(handle: &PartitionHandle, records: i64) {
     wait_until("a leader", || {
         let positions = handle.positions();
         positions.role == Role::Leader && positions.high_watermark >= Offset(records)
@@ -121,43 +116,13 @@ fn wait_until_ready(handle: &PartitionHandle, records: i64) {
 
 #[test]
 fn full_disk_rejects_only_appends() {
-    if let Some(mounted) = std::env::var_os(MOUNT_DIR_ENV) {
-        return on_a_small_disk(Path::new(&mounted));
-    }
-    let dir = tempfile::tempdir().expect("create a temp directory");
-    let mount = format!(
-        r#"mount -t tmpfs -o size={DISK_BYTES} millrace "$0" || exit 77; exec "$1" {THIS_TEST} --exact --nocapture"#
+    let test = "full_disk::full_disk_rejects_only_appends";
+    small_disk::run(
+        test,
+        DISK_BYTES,
+        on_a_small_disk,
+        fake::check_rejects_and_recovers,
     );
-    let mounted = Command::new("unshare")
-        .args(["--mount", "sh", "-c", &mount])
-        .args([
-            dir.path(),
-            &std::env::current_exe().expect("the path of the test binary"),
-        ])
-        .env(MOUNT_DIR_ENV, dir.path())
-        .output();
-    match mounted {
-        Ok(output) if output.status.success() => {
-            println!("on a file system of {DISK_BYTES} bytes, mounted for this test");
-        }
-        Ok(output) if was_permitted(&output) => panic!(
-            "{}{}",
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr)
-        ),
-        _ => {
-            println!(
-                "mounting a small file system is not permitted here; using the in-memory disk"
-            );
-            fake::check_rejects_and_recovers();
-        }
-    }
-}
-
-/// Returns true if the child started its test, so that a failure was not caused by missing
-/// permissions.
-fn was_permitted(output: &Output) -> bool {
-    String::from_utf8_lossy(&output.stdout).contains("running 1 test")
 }
 
 fn on_a_small_disk(mounted: &Path) {
@@ -238,10 +203,7 @@ fn on_a_small_disk(mounted: &Path) {
     wait_until("appends to be rejected", || {
         matches!(append(&handles[2], 0), Err(AppendError::DiskFull { .. }))
     });
-    let log_bytes = || engine.disk_bytes().expect("sizes").0;
-    let before = log_bytes();
     engine.seal_all();
-    assert_eq!(log_bytes(), before, "sealing has no space to run");
     assert!(contents(&handles[0]).is_ok(), "reads need no free space");
     let start = Offset(end.0 - 2);
     let moved = runtime().block_on(handles[0].delete_records(Some(start)));
@@ -250,22 +212,16 @@ fn on_a_small_disk(mounted: &Path) {
     std::fs::remove_file(&filler).expect("remove the filler file");
     wait_until_appends_succeed(&handles[0]);
     wait_until_appends_succeed(&handles[2]);
+    let sealed_bytes = || engine.stats()[0].sealed_bytes;
+    let before = sealed_bytes();
     engine.seal_all();
-    engine.seal_all();
-    assert!(log_bytes() < before, "sealing resumes");
+    assert!(sealed_bytes() > before, "sealing resumes");
     let end = handles[0].positions().high_watermark;
     drop((handles, engine));
     let engine = open(&dir);
     let handle = engine.partition(GroupId(1)).expect("the partition exists");
     wait_until_ready(&handle, end.0);
     wait_until_appends_succeed(&handle);
-}
-
-fn fill_with_a_file(path: &Path) {
-    use std::io::Write as _;
-    let mut file = std::fs::File::create(path).expect("a file");
-    let zeros = vec![0; 4096];
-    while file.write_all(&zeros).is_ok() {}
 }
 
 fn free_bytes(path: &Path) -> u64 {

@@ -4,8 +4,10 @@
 mod cluster;
 mod corruption;
 mod dump_log;
+mod fail_fast;
 mod failed_directory;
 mod full_disk;
+mod full_disk_recovery;
 mod hostile;
 mod joining;
 mod kill;

@@ -31,6 +31,12 @@ pub enum ColumnFamily {
 pub const RECORD_FAMILIES: u8 = 16;
 pub const PACKED_FAMILIES: u8 = 2;
 
+/// The free space required for changing metadata rows. A flush or manifest write that finds the
+/// disk full stops RocksDB.
+pub const MIN_FREE_BYTES_FOR_ROWS: u64 = 8 << 20;
+/// The free space that an ingest must leave. It is higher, so that sealing never blocks deletion.
+pub const MIN_FREE_BYTES_FOR_RUNS: u64 = 12 << 20;
+
 /// A change to one metadata row. A value of `None` deletes the row.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 

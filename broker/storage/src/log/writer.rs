@@ -270,7 +270,12 @@ impl SharedLog {
 
     fn spares_to_keep(&self) -> usize {
         let options = &self.options;
-        let more = match self.spares.free_bytes() > options.max_retained_bytes {
+        let free_bytes = self.spares.free_bytes();
+        // On a full disk, sealing needs the space of a released segment to release the next one.
+        if free_bytes < 2 * options.segment_bytes {
+            return 1;
+        }
+        let more = match free_bytes > options.max_retained_bytes {
             true => {
                 options
                     .max_retained_bytes

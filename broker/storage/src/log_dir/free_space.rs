@@ -1,9 +1,68 @@
-//! Tracks whether the disk has enough free space to accept new records.
+//! Tracks whether the disk has enough free space to accept new records, and draws on the space
+//! reserve for the writes that must succeed on a full disk.
 
 use super::LogDir;
+use crate::column_families::{MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
+use crate::reserve::SpaceReserve;
 use std::sync::atomic::Ordering;
 
+/// Extra space released for a write, which covers file system overhead.
+const MARGIN_BYTES: u64 = 2 << 20;
+
+/// While the reserve is in use, essential records may fill 1/N of a log segment. The rest is kept
+/// for elections and deletions.
+const ESSENTIAL_RECORDS_DIVISOR: u64 = 4;
+
 impl LogDir {
+    /// Gives the directory a space reserve, and fills it if the disk has the space.
+    pub fn with_reserve(mut self, reserve: SpaceReserve) -> LogDir {
+        self.reserve = Some(reserve);
+        self.restore_reserve();
+        self
+    }
+
+    /// Refills the space reserve if the disk has the space, and then rechecks the free space.
+    pub fn restore_reserve(&self) {
+        if let Some(Err(error)) = self.reserve.as_ref().map(SpaceReserve::restore) {
+            tracing::warn!(%error, "cannot restore the reserved space");
+        }
+        self.refresh_free_space();
+    }
+
+    pub fn reserve_bytes(&self) -> u64 {
+        self.reserve.as_ref().map_or(0, SpaceReserve::bytes)
+    }
+
+    fn is_reserve_intact(&self) -> bool {
+        self.reserve.as_ref().is_none_or(SpaceReserve::is_intact)
+    }
+
+    pub(crate) fn ensure_space_for_rows(&self) {
+        if let Some(reserve) = &self.reserve {
+            reserve.ensure_free(MIN_FREE_BYTES_FOR_ROWS + MARGIN_BYTES);
+        }
+    }
+
+    pub(crate) fn ensure_space_for_segment(&self) {
+        if let Some(reserve) = &self.reserve {
+            reserve.ensure_free(self.options.log.segment_bytes + MARGIN_BYTES);
+        }
+    }
+
+    pub(crate) fn ensure_space_for_runs(&self, bytes: u64) {
+        if let Some(reserve) = &self.reserve {
+            reserve.ensure_free_for_sealing(bytes + MIN_FREE_BYTES_FOR_RUNS + MARGIN_BYTES);
+        }
+    }
+
+    /// Returns true if there is space for essential records: those that a leader has already
+    /// accepted, and those of consumer groups, without which consumers cannot read.
+    pub fn has_space_for_essential_records(&self) -> bool {
+        let since = self.written_with_reserve_intact.load(Ordering::Relaxed);
+        let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
+        self.is_reserve_intact() || self.written_bytes().saturating_sub(since) < allowed
+    }
+
     /// Returns true if there is enough free space for new records. Deletions, reads, votes and
     /// transaction markers continue without it.
     pub fn has_free_space(&self) -> bool {
@@ -14,15 +73,20 @@ impl LogDir {
     /// idle.
     ///
     /// To avoid flapping, records are accepted again only when the free space exceeds the minimum
-    /// by one sixteenth.
+    /// by one sixteenth. They are never accepted while the reserve is in use.
     pub fn refresh_free_space(&self) {
+        let is_reserve_intact = self.is_reserve_intact();
+        if is_reserve_intact {
+            self.written_with_reserve_intact
+                .store(self.written_bytes(), Ordering::Relaxed);
+        }
         let min_free_bytes = self.options.min_free_bytes;
         let needed = match self.has_free_space() {
             true => min_free_bytes,
             false => min_free_bytes.saturating_add(min_free_bytes / 16),
         };
         let has_space = match self.disk.free_bytes() {
-            Ok(free) => free >= needed,
+            Ok(free) => free >= needed && is_reserve_intact,
             Err(error) => {
                 tracing::warn!(%error, "cannot read the disk's free space");
                 false

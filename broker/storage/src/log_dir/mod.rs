@@ -7,7 +7,7 @@
 //! - `opening.rs`: loading the directory at startup.
 //! - `group.rs`: the state of one group.
 //! - `append.rs`: writing to the log.
-//! - `free_space.rs`: detecting a full disk.
+//! - `free_space.rs`: detecting a full disk, and using the space reserve.
 //! - `rewrite.rs`: offline changes by recovery tools.
 //!
 //! See also [`super::seal`], [`super::read`] and [`super::retention`].
@@ -31,12 +31,13 @@ use super::group_log::GroupLog;
 use super::keys;
 use super::log::{LogOptions, LogReader, SharedLog};
 use super::moving::IncomingCopy;
+use super::reserve::SpaceReserve;
 use super::stats::{Counters, LogDirStats};
 use group::initial_row;
 use millrace_common::ports::{GroupId, PeerId};
 use opening::{check_format, finish_deletions, read_rows, read_runs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 /// An upper bound on the combined size of the segment, block, record and entry headers.
@@ -106,6 +107,9 @@ pub struct LogDir {
     /// Groups whose rows or entries are corrupt, with the error.
     corrupt_groups: Mutex<BTreeMap<GroupId, Error>>,
     accepts_records: AtomicBool,
+    reserve: Option<SpaceReserve>,
+    /// The value of [`LogDir::written_bytes`] when the reserve was last seen intact.
+    written_with_reserve_intact: AtomicU64,
     pub(super) counters: Counters,
 }
 
@@ -173,6 +177,8 @@ impl LogDir {
             incoming: Mutex::default(),
             corrupt_groups: Mutex::new(corrupt_groups),
             accepts_records: AtomicBool::new(true),
+            reserve: None,
+            written_with_reserve_intact: AtomicU64::new(0),
             counters: Counters::default(),
         };
         log_dir.refresh_free_space();
@@ -257,6 +263,7 @@ impl LogDir {
     /// rows or inspecting the data that they refer to.
     pub(super) fn lock_rows(&self) -> Result<MutexGuard<'_, Vec<RowChange>>, Error> {
         let mut pending_rollback = self.rows.lock().expect(LOCK_POISONED);
+        self.ensure_space_for_rows();
         self.roll_back_rows(&mut pending_rollback)?;
         Ok(pending_rollback)
     }
@@ -301,6 +308,7 @@ impl LogDir {
             return Ok(());
         }
         if self.group(id).is_err() && self.is_partly_deleted(id)? {
+            self.ensure_space_for_rows();
             return finish_deletion(&*self.column_families, id);
         }
         self.delete_all(&BTreeSet::from([id]))

@@ -175,6 +175,16 @@ impl LogThread {
         self.shared.fail(error);
     }
 
+    /// Returns a function like [`LogThread::mark_failed`] that does not keep the directory open.
+    pub fn failure_reporter(&self) -> impl Fn(&Error) + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move |error| {
+            if let Some(shared) = shared.upgrade() {
+                shared.fail(error);
+            }
+        }
+    }
+
     /// Returns how long the current write has been in progress. This is the only sign of a hung
     /// disk.
     pub fn current_write_duration(&self) -> Duration {
@@ -409,6 +419,7 @@ fn write(shared: &Shared, writes: &[(GroupId, GroupWrite)]) -> Result<(), Error>
                 if shared.queue.lock().expect(LOCK_POISONED).stopping {
                     return Err(Error::Log(error));
                 }
+                shared.log_dir.ensure_space_for_segment();
                 shared.log_dir.refresh_free_space();
                 std::thread::sleep(DISK_FULL_RETRY_INTERVAL);
             }

@@ -13,7 +13,8 @@ settings! {
          millrace.log.budget.bytes and this limit, producers are throttled to the rate of sealing. \
          Set it higher than millrace.log.budget.bytes.";
     "millrace.min.free.bytes", Long, "536870912", AtLeast(0), High, ReadOnly, Supported,
-        "New records are rejected while their disk has less free space than this.";
+        "New records are rejected while their disk has less free space than this. Each log \
+         directory also reserves this much space, at most 160 MiB, for use on a full disk.";
     "millrace.cache.bytes", Long, "33554432", AtLeast(0), Medium, ReadOnly, Supported,
         "The size of each log directory's in-memory cache of recent records.";
     "millrace.block.cache.bytes", Long, "33554432", AtLeast(1_048_576), Medium, ReadOnly, Supported,
@@ -31,6 +32,9 @@ settings! {
     "millrace.raft.tick.ms", Int, "100", Between(10, 10_000), Low, ReadOnly, Supported,
         "The raft tick interval. A follower starts an election after 10 to 20 ticks without \
          contact from the leader.";
+    "millrace.liveness.timeout.ms", Int, "60000", AtLeast(100), Low, ReadOnly, Supported,
+        "/healthz fails once a raft worker, or the threads that serve clients, have made no \
+         progress for this long.";
     "millrace.peer.secret.files", List, "", Any, High, ReadOnly, Supported,
         "The files that hold the shared secret with which brokers authenticate each other. The \
          first secret is used. A second one is also accepted, to allow rotation.";

@@ -3,6 +3,7 @@
 use millrace_common::log_filter::LogFilter;
 use millrace_config::{BrokerConfig, ConfigSources, SettingsFile};
 use millrace_server::server::Server;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -48,16 +49,30 @@ pub fn load(file: &Path, overrides: &[String]) -> Result<BrokerConfig, String> {
 pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
     #[cfg(feature = "fault-injection")]
     millrace_common::injected::init_from_env()?;
+    millrace_server::panic::abort_on_panic();
+    raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("clients")
         .build()
         .map_err(|error| format!("cannot start threads: {error}"))?;
     let served = runtime.block_on(serve(options, filter));
+    // The process is about to exit. Abandoned tasks may panic when their runtime disappears, which
+    // must not change the exit status.
+    std::panic::set_hook(Box::new(|_| {}));
     // A clean shutdown has already waited for all tasks, and an unclean one must not wait for a
     // hung disk.
     runtime.shutdown_background();
     served
+}
+
+/// Raises the soft limit on open files to the hard limit, as the JVM does for Kafka.
+fn raise_open_file_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        tracing::warn!(%error, "cannot raise the open file limit");
+    }
 }
 
 async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {

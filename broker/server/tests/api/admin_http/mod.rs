@@ -2,6 +2,7 @@
 //! real sockets.
 
 mod harness;
+mod liveness;
 
 use expect_test::expect;
 use harness::{Client, captured_log, config, get, put, series, start, wait_until};
@@ -97,6 +98,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_client_values_dropped counter []
         millrace_directory_online gauge [directory]
         millrace_directory_free_bytes gauge [directory]
+        millrace_directory_reserve_bytes gauge [directory]
         millrace_directory_has_free_space gauge [directory]
         millrace_log_size_bytes gauge [directory]
         millrace_column_family_size_bytes gauge [directory]
@@ -254,7 +256,7 @@ async fn starting_broker_is_live_but_not_ready() {
     let ports = AdminPorts::bind(&config)
         .await
         .expect("bind ephemeral ports");
-    let served = ports.serve(&admin, None);
+    let served = ports.serve(&admin, None).expect("start the servers");
     admin.set_starting("opening the directories");
     let address = served.metrics_address;
     assert_eq!(get(address, "/healthz").await, (200, "ok\n".to_owned()));

@@ -38,10 +38,8 @@ pub fn raise_connection_limit() -> usize {
         maximum: limit.maximum,
     };
     setrlimit(Resource::Nofile, raised).expect("raise RLIMIT_NOFILE to the hard limit");
-    let files = limit
-        .maximum
-        .unwrap_or(u64::MAX)
-        .saturating_sub(RESERVED_FDS);
+    // The broker keeps up to a quarter of the limit for other uses.
+    let files = (limit.maximum.unwrap_or(u64::MAX) / 4 * 3).saturating_sub(RESERVED_FDS);
     let connections = usize::try_from(files)
         .unwrap_or(usize::MAX)
         .min(CONNECTIONS);

@@ -5,4 +5,5 @@ pub mod corruption;
 pub mod multi_broker;
 pub mod ports;
 pub mod server;
+pub mod small_disk;
 pub mod wait;

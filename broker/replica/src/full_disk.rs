@@ -1,0 +1,47 @@
+//! Maintenance of a log directory that is rejecting records for lack of space. It frees the space
+//! of deleted records now, instead of at the next retention check or when the log is over budget.
+
+use super::log_dir_host::LogDirHost;
+use super::maintenance::{release_segments, run_retention, seal};
+use millrace_storage::log_dir::LogDirOptions;
+use millrace_storage::seal::SealScope;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The free space that RocksDB gets for opening: new manifests, option files and logs.
+pub(super) const OPEN_BYTES: u64 = 16 << 20;
+
+/// A round yields to other maintenance after this many sealing steps.
+const MAX_SEAL_STEPS: usize = 16;
+
+/// Returns the size of the space reserve. It covers a new log segment, sealing the records of an
+/// old one, and opening RocksDB twice. A small `millrace.min.free.bytes` limits it.
+pub(super) fn reserve_bytes(options: &LogDirOptions) -> u64 {
+    (2 * (options.log.segment_bytes + OPEN_BYTES)).min(options.min_free_bytes)
+}
+
+/// Runs one round, which ends early once the directory accepts records again.
+pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
+    let log_dir = &host.log_dir;
+    // Free the spare segments that the log keeps for reuse.
+    if let Err(error) = release_segments(host) {
+        return host.report_fault("cannot release spare log segments", &error);
+    }
+    run_retention(host, urgent);
+    if let Err(error) = host.column_families.reclaim_packed() {
+        host.report_fault("cannot compact a packed column family", &error.into());
+    }
+    // Deleted records share their segments with live ones, which must be sealed first. Each step
+    // seals only one segment, so that it frees at least as much as it takes.
+    for _ in 0..MAX_SEAL_STEPS {
+        log_dir.restore_reserve();
+        let is_done = log_dir.has_free_space() || !log_dir.has_closed_segments();
+        if is_done || urgent.load(Ordering::Relaxed) {
+            return;
+        }
+        let (before, ids) = (log_dir.log_bytes(), log_dir.groups_pinning_oldest_segment());
+        let sealed = seal(host, ids, SealScope::OldestSegment, urgent);
+        if !sealed.is_ok_and(|counts| counts.shortened > 0 || log_dir.log_bytes() < before) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Decides which RocksDB errors take the log directory offline, and reports them.
+//!
+//! An error is fatal if the disk failed a write, or if a database has stopped accepting writes. It
+//! is not fatal if the operation was rejected or lacked a resource, and changed nothing.
+
+use super::RocksColumnFamilies;
+use super::packed::PackedFamily;
+use millrace_storage::column_families::Error;
+
+pub(super) type FailureCallback = Box<dyn Fn(&Error) + Send + Sync>;
+
+/// The `rocksdb` crate exposes no error numbers, so errors are told apart by their text.
+const IO_ERRORS: [&str; 2] = ["IO error", "os error"];
+const LACK_OF_RESOURCES: [&str; 3] = [
+    "No space left on device",
+    "Disk quota exceeded",
+    "Too many open files",
+];
+
+impl RocksColumnFamilies {
+    /// Sets the function that is called with each fatal error. It must not block.
+    pub fn on_failure(&self, callback: impl Fn(&Error) + Send + Sync + 'static) {
+        let _ = self.on_failure.set(Box::new(callback));
+    }
+
+    /// Reports a failure if a background flush or compaction has stopped a database. RocksDB
+    /// reveals that only to the next write, which may never come.
+    pub fn check_background_errors(&self) {
+        let packed = || {
+            self.packed
+                .iter()
+                .try_for_each(PackedFamily::check_writable)
+        };
+        if let Err(error) = self.main.check_writable().and_then(|()| packed()) {
+            self.report(&error);
+        }
+    }
+
+    /// Runs a write and reports its error if that is fatal.
+    pub(super) fn write<T>(&self, write: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+        write().inspect_err(|error| match is_disk_failure(error) {
+            true => self.report(error),
+            false => self.check_background_errors(),
+        })
+    }
+
+    fn report(&self, error: &Error) {
+        if let Some(callback) = self.on_failure.get() {
+            callback(error);
+        }
+    }
+}
+
+fn is_disk_failure(error: &Error) -> bool {
+    let Error::Io { reason, .. } = error else {
+        return false;
+    };
+    let mentions = |texts: &[&str]| texts.iter().any(|text| reason.contains(text));
+    mentions(&IO_ERRORS) && !mentions(&LACK_OF_RESOURCES)
+}

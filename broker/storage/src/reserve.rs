@@ -1,0 +1,102 @@
+//! The space reserve: a preallocated file that lets a log directory work on a completely full disk.
+//!
+//! Opening RocksDB, electing leaders and deleting records all write before they free anything. When
+//! such a write lacks space, the file is shortened by what is missing and no more, because another
+//! process may take whatever is free. The file is restored once the disk has space again.
+
+use crate::disk::Disk;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The file's name. The shared log ignores it.
+const FILE: &str = "reserve";
+
+/// The file is shortened in multiples of this size.
+const RELEASE_UNIT_BYTES: u64 = 1 << 20;
+
+/// Optional work leaves 1/N of the reserve for deletions.
+const KEPT_FOR_DELETIONS_DIVISOR: u64 = 8;
+
+pub struct SpaceReserve {
+    disk: Arc<dyn Disk>,
+    target_bytes: u64,
+    /// The length of the file. Changed only under `resizing`.
+    bytes: AtomicU64,
+    resizing: Mutex<()>,
+}
+
+impl SpaceReserve {
+    /// Opens the reserve without changing it. It is empty if the file is missing.
+    pub fn open(disk: Arc<dyn Disk>, target_bytes: u64) -> io::Result<SpaceReserve> {
+        let bytes = match disk.open(FILE) {
+            Ok(file) => file.len()?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+            Err(error) => return Err(error),
+        };
+        Ok(SpaceReserve {
+            disk,
+            target_bytes,
+            bytes: AtomicU64::new(bytes),
+            resizing: Mutex::new(()),
+        })
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if none of the reserve is in use.
+    pub fn is_intact(&self) -> bool {
+        self.bytes() >= self.target_bytes
+    }
+
+    /// Releases space until `needed_bytes` are free. Releases nothing if the reserve cannot cover
+    /// the shortfall. The caller's write then reports the full disk.
+    pub fn ensure_free(&self, needed_bytes: u64) {
+        self.release(needed_bytes, 0);
+    }
+
+    /// Like [`SpaceReserve::ensure_free`], but leaves enough for deletions.
+    pub fn ensure_free_for_sealing(&self, needed_bytes: u64) {
+        self.release(needed_bytes, self.target_bytes / KEPT_FOR_DELETIONS_DIVISOR);
+    }
+
+    fn release(&self, needed_bytes: u64, keep_bytes: u64) {
+        let _resizing = self.resizing.lock().unwrap_or_else(PoisonError::into_inner);
+        // One step may not be enough, if the file system's own reserved blocks are in use too.
+        while let Ok(free) = self.disk.free_bytes()
+            && free < needed_bytes
+        {
+            let released = (needed_bytes - free).next_multiple_of(RELEASE_UNIT_BYTES);
+            let left = self.bytes().checked_sub(released);
+            let Some(left) = left.filter(|left| *left >= keep_bytes) else {
+                return;
+            };
+            if let Err(error) = self.disk.open(FILE).and_then(|file| file.set_len(left)) {
+                tracing::error!(%error, "cannot release reserved space");
+                return;
+            }
+            self.bytes.store(left, Ordering::Relaxed);
+            tracing::warn!(released, left, "disk is full, using reserved space");
+        }
+    }
+
+    /// Brings the file to its target size, if as much again stays free. Without that margin, it
+    /// would take back space that was just released for a write.
+    pub fn restore(&self) -> io::Result<()> {
+        let _resizing = self.resizing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (bytes, target) = (self.bytes(), self.target_bytes);
+        if bytes == target || (bytes < target && self.disk.free_bytes()? < 2 * target - bytes) {
+            return Ok(());
+        }
+        // Only a new file is preallocated. Extending the old one would leave a hole.
+        match self.disk.remove(FILE) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => self.bytes.store(0, Ordering::Relaxed),
+        }
+        self.disk.create(FILE, target)?;
+        self.bytes.store(target, Ordering::Relaxed);
+        Ok(())
+    }
+}
