@@ -6,6 +6,7 @@
 pub mod admin;
 pub mod identity;
 mod memory;
+pub mod panic;
 pub mod recovery;
 pub mod server;
 #[cfg(feature = "test-util")]
