@@ -37,7 +37,7 @@ pub use quorum::{
     BootstrapError, LocalQuorumStatus, QuorumDescription, QuorumReplica, VoterChange,
     VoterChangeError, VoterKey,
 };
-pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, ThrottleSpec};
+pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, StallReason, ThrottleSpec};
 
 use connections::dispatcher::{self, Dispatcher};
 use connections::transport::{ClusterNetwork, PeerSnapshotTransport};

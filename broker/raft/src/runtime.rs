@@ -131,6 +131,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
         self.push(Event::Call(Box::new(call)))
     }
 
+    /// Like [`WorkerHandle::call`], but bypasses the queue limit. It is for changes to the set of
+    /// groups and their settings, which must not be lost and whose rate the metadata bounds.
+    pub fn force_call(&self, call: impl FnOnce(&mut Worker<L, S, T>) + Send + 'static) {
+        self.events
+            .force_push(Event::Call(Box::new(call)), Urgency::Immediate);
+    }
+
     pub fn change_membership(
         &self,
         group: GroupId,

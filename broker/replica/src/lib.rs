@@ -33,6 +33,7 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod unpin;
 
 pub use catch_up::ImportError;
 pub use handle::{AppendError, PartitionHandle, ReadError};
@@ -100,6 +101,9 @@ impl EngineOptions {
         }
     }
 }
+
+/// A replica to create, with the initial voters of its group.
+pub type NewReplica = (GroupId, Vec<PeerId>);
 
 /// The parameters needed to start a replica.
 #[derive(Clone, Debug)]
@@ -307,11 +311,23 @@ impl Engine {
         started.into_iter().map(|(_, started)| started).collect()
     }
 
-    /// Creates replicas on disk without starting them. Each goes to the healthy directory with the
-    /// fewest replicas. The peer ids are the initial voters of a new group. They are empty for a
-    /// replica that joins an existing group and learns the membership from its leader.
-    pub fn create_replicas(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
-        let mut by_dir: Vec<Vec<(GroupId, Vec<PeerId>)>> = vec![Vec::new(); self.log_dirs.len()];
+    /// Creates replicas on disk without starting them. The peer ids are the initial voters of a new
+    /// group. They are empty for a replica that joins an existing group and learns the membership
+    /// from its leader.
+    pub fn create_replicas(&self, new: &[NewReplica]) -> Result<(), Error> {
+        let placed = self.place_replicas(new, |_| false)?.into_iter();
+        // A failure in one directory does not stop the others.
+        let created = placed.map(|(path, new)| self.create_replicas_in(&path, &new));
+        created.collect::<Vec<_>>().into_iter().collect()
+    }
+
+    /// Assigns each new replica to the healthy directory with the fewest replicas, and returns the
+    /// replicas by directory path. Never waits for a disk.
+    pub fn place_replicas(
+        &self,
+        new: &[NewReplica],
+        is_hung: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, Vec<NewReplica>>, Error> {
         // The lowest rank wins.
         let mut ranks: Vec<(bool, bool, usize)> = self
             .log_dirs
@@ -320,40 +336,47 @@ impl Engine {
                 let has_failed = host.log_thread.has_failed() || host.is_stalled();
                 let log_dir = &host.log_dir;
                 (
-                    has_failed,
+                    has_failed || is_hung(&host.path),
                     !log_dir.has_free_space(),
                     log_dir.group_ids().len(),
                 )
             })
             .collect();
-        for (group, voters) in new {
-            let (at, rank) = ranks
-                .iter_mut()
-                .enumerate()
+        let mut placed: BTreeMap<String, Vec<NewReplica>> = BTreeMap::new();
+        for replica in new {
+            let (dir, rank) = (self.log_dirs.iter().zip(&mut ranks))
                 .min_by_key(|(_, rank)| **rank)
                 .ok_or(Error::NoDirectory)?;
             rank.2 += 1;
-            by_dir[at].push((*group, voters.clone()));
+            let replicas = placed.entry(dir.host.path.clone()).or_default();
+            replicas.push(replica.clone());
         }
-        let mut result = Ok(());
-        for (dir, new) in self.log_dirs.iter().zip(by_dir) {
-            if new.is_empty() {
-                continue;
-            }
-            if let Err(error) = dir.host.create_replicas(&new) {
-                // Continue with the other directories.
-                result = result.and(Err(error));
-                continue;
-            }
-            for (group, _) in &new {
-                // Clear any corruption record left by an earlier replica in a failed directory.
-                let all = self.log_dirs.iter();
-                all.for_each(|dir| dir.host.corrupt.remove(*group));
-            }
-            let created = new.iter().map(|(group, _)| (*group, dir.host.clone()));
-            self.dormant.write().expect(LOCK).extend(created);
+        Ok(placed)
+    }
+
+    /// Like [`Engine::create_replicas`], in the directory `path`.
+    pub fn create_replicas_in(&self, path: &str, new: &[NewReplica]) -> Result<(), Error> {
+        let dir = self.log_dirs.iter().find(|dir| dir.host.path == path);
+        let host = &dir.ok_or(Error::NoDirectory)?.host;
+        host.create_replicas(new)?;
+        for (group, _) in new {
+            // Clear any corruption record left by an earlier replica in a failed directory.
+            let all = self.log_dirs.iter();
+            all.for_each(|dir| dir.host.corrupt.remove(*group));
         }
-        result
+        let created = new.iter().map(|(group, _)| (*group, host.clone()));
+        self.dormant.write().expect(LOCK).extend(created);
+        Ok(())
+    }
+
+    /// Returns the directory path of a running, dormant or corrupt replica.
+    pub fn directory_of(&self, group: GroupId) -> Option<String> {
+        let running = self.partition(group).and_then(|h| h.shared.host().ok());
+        let dormant = || self.dormant.read().expect(LOCK).get(&group).cloned();
+        let mut hosts = self.healthy_log_dirs();
+        let corrupt = || hosts.find(|host| host.corrupt.contains(group)).cloned();
+        let host = running.or_else(dormant).or_else(corrupt)?;
+        Some(host.path.clone())
     }
 
     /// Returns the set of replicas whose role has changed. It supports only one consumer.

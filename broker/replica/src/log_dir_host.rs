@@ -263,7 +263,6 @@ impl LogDirHost {
         }
         drop(sender);
         let mut started = failed;
-        let mut partitions = self.partitions.write().expect(LOCK);
         while let Ok((group, added)) = receiver.recv_timeout(WORKER_TIMEOUT) {
             let Some(((view, config, peer), members)) = views.remove(&group) else {
                 continue;
@@ -284,7 +283,9 @@ impl LogDirHost {
                             (peer, members),
                             self.location(group),
                         ));
+                        let mut partitions = self.partitions.write().expect(LOCK);
                         partitions.insert(group, shared.clone());
+                        drop(partitions);
                         shared
                             .view
                             .subscribe_role_changes(group, &self.role_changes);
@@ -545,24 +546,10 @@ impl LogDirHost {
         self.workers[self.worker_of(group)].handle()
     }
 
-    /// Runs `call` on the group's worker. Retries while the queue is full, because starting and
-    /// stopping partitions must not be dropped.
+    /// Runs `call` on the group's worker. It is neither dropped nor blocked by a full queue, since
+    /// a worker that hangs on a disk read must not block the caller.
     pub fn call(&self, group: GroupId, call: impl FnOnce(&mut RaftWorker) + Send + 'static) {
-        let handle = self.raft(group);
-        let call = Mutex::new(Some(call));
-        let call = Arc::new(call);
-        loop {
-            let once = call.clone();
-            let queued = handle.call(move |worker| {
-                if let Some(call) = once.lock().expect(LOCK).take() {
-                    call(worker);
-                }
-            });
-            if queued.is_ok() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        self.raft(group).force_call(call);
     }
 }
 

@@ -250,25 +250,42 @@ enum SealSlice {
 /// Seals until the log is within its budget or the slice is used up. It also processes queued
 /// imports, so that both are interleaved with the steps of all other maintenance.
 fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoProgress> {
-    let sealed_bytes = || host.log_dir.stats().sealed_bytes;
-    let until = sealed_bytes() + host.log_dir.options().log_budget_bytes / SEAL_SLICES_PER_BUDGET;
-    while sealed_bytes() <= until {
+    let moved_bytes = || {
+        let stats = host.log_dir.stats();
+        stats.sealed_bytes + stats.relocated_bytes
+    };
+    let until = moved_bytes() + host.log_dir.options().log_budget_bytes / SEAL_SLICES_PER_BUDGET;
+    while moved_bytes() <= until {
         process_imports(host);
         if !host.log_dir.over_budget() {
             return Ok(SealSlice::Done);
         }
         let before = host.log_dir.log_bytes();
         let ids = host.log_dir.groups_pinning_oldest_segment();
-        let SealCounts { groups, shortened } = seal(host, ids, SealScope::OlderHalf, urgent)?;
-        if groups == 0 {
+        let round = seal(host, ids, SealScope::OlderHalf, urgent)?;
+        let unpinned = unpin(host, &round.stuck, urgent)?;
+        if round.groups + unpinned == 0 {
             return Ok(SealSlice::Done);
         }
-        // The oldest segment is pinned by entries that cannot be committed.
-        if shortened == 0 && host.log_dir.log_bytes() >= before {
+        if round.shortened + unpinned == 0 && host.log_dir.log_bytes() >= before {
             return Err(NoProgress);
         }
     }
     Ok(SealSlice::Exhausted)
+}
+
+/// Frees the oldest segment from groups that cannot be sealed, and returns how many pinned it.
+fn unpin(host: &LogDirHost, stuck: &[GroupId], urgent: &AtomicBool) -> Result<u64, NoProgress> {
+    if stuck.is_empty() || !host.log_dir.over_budget() {
+        return Ok(0);
+    }
+    let unpinned = host.unpin(stuck, urgent);
+    // This also detects a log that failed during the relocation.
+    let released = release_segments(host);
+    released.and(unpinned).map_err(|error| {
+        host.report_fault("cannot relocate entries", &error);
+        NoProgress
+    })
 }
 
 /// Seals all committed records, even if a run is smaller than a segment and frees none.
@@ -280,8 +297,8 @@ fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
     for _ in 0..rounds {
         let ids = host.log_dir.group_ids();
         let before = host.log_dir.log_bytes();
-        let SealCounts { groups, shortened } = seal(host, ids, SealScope::All, urgent)?;
-        if groups == 0 || (shortened == 0 && host.log_dir.log_bytes() >= before) {
+        let round = seal(host, ids, SealScope::All, urgent)?;
+        if round.groups == 0 || (round.shortened == 0 && host.log_dir.log_bytes() >= before) {
             break;
         }
     }
@@ -289,9 +306,11 @@ fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
 }
 
 /// The result of a sealing round. Both counts are zero if nothing could be sealed.
-struct SealCounts {
+struct SealRound {
     groups: u64,
     shortened: u64,
+    /// The groups whose remaining entries, if any, cannot be sealed.
+    stuck: Vec<GroupId>,
 }
 
 /// Releases unneeded log segments, letting the log thread run after each.
@@ -313,7 +332,7 @@ fn seal(
     ids: Vec<GroupId>,
     reach: SealScope,
     urgent: &AtomicBool,
-) -> Result<SealCounts, NoProgress> {
+) -> Result<SealRound, NoProgress> {
     let checkpoints = host.checkpoints(ids);
     let bytes = host.log_dir.max_seal_bytes(checkpoints.len(), reach);
     let mut throttle = IoThrottle::new(&host.log_dir, urgent, bytes);
@@ -334,11 +353,21 @@ fn seal(
             busy,
             corrupt,
         }) => {
+            let stuck = checkpoints.iter();
+            let stuck = stuck.filter(|checkpoint| host.log_dir.has_nothing_to_seal(checkpoint));
+            let mut stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
             for (group, error) in corrupt {
+                if !stuck.contains(&group) {
+                    stuck.push(group);
+                }
                 host.check_corruption(group, &error);
             }
             tracing::debug!(groups, runs, bytes, busy, "sealed");
-            Ok(SealCounts { groups, shortened })
+            Ok(SealRound {
+                groups,
+                shortened,
+                stuck,
+            })
         }
         Err(error) => {
             host.report_fault("cannot seal records", &error);
@@ -521,11 +550,15 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
 impl LogDirHost {
     /// Returns a checkpoint of each group's state machine. Groups whose worker is overloaded are
     /// left out.
-    pub(super) fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
+    pub(super) fn checkpoints(&self, mut ids: Vec<GroupId>) -> Vec<Checkpoint> {
         if ids.is_empty() {
             return Vec::new();
         }
         let (sender, receiver) = channel();
+        ids.retain(|group| {
+            let stopped = self.checkpoint_if_stopped(*group);
+            stopped.map(|checkpoint| sender.send(checkpoint)).is_none()
+        });
         if let (Some(metadata), true) = (&self.metadata, ids.contains(&metadata::GROUP)) {
             metadata.checkpoint(sender.clone());
         }

@@ -3,15 +3,16 @@
 
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use super::{Error, LOCK};
-use millrace_common::ports::{Ack, GroupId, PeerId};
+use millrace_common::ports::{Ack, GroupId, PeerId, StateMachine as _};
 use millrace_metadata::BrokerId;
 use millrace_partition::{
     Command, Output, Partition, PartitionRejection, PartitionView, TopicConfig,
 };
 use millrace_raft::runtime::QueueFull;
-use millrace_raft::{RaftError, Reply};
+use millrace_raft::{RaftError, RaftRole, Reply};
 use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
+use millrace_storage::seal::Checkpoint;
 use raft::SnapshotStatus;
 use raft::eraftpb::Message;
 use std::sync::{Arc, OnceLock, RwLock, Weak};
@@ -27,6 +28,8 @@ pub(super) struct SharedPartition {
     members: RwLock<Arc<[(PeerId, BrokerId)]>>,
     /// The first corruption found, if any.
     pub corruption: OnceLock<storage::Error>,
+    /// The state when that corruption took the replica offline. Its log is sealed up to there.
+    pub last_checkpoint: Arc<OnceLock<Checkpoint>>,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -70,6 +73,7 @@ impl SharedPartition {
             peer,
             members: RwLock::new(members.into()),
             corruption: OnceLock::new(),
+            last_checkpoint: Arc::default(),
             location: RwLock::new(Arc::new(location)),
         }
     }
@@ -197,7 +201,22 @@ impl SharedPartition {
         }
         if let Ok(host) = self.host() {
             let (group, reason) = (self.group, error.to_string());
-            host.call(group, move |worker| worker.take_offline(group, &reason));
+            let last_checkpoint = self.last_checkpoint.clone();
+            host.call(group, move |worker| {
+                // After an earlier fault, the state machine cannot be trusted.
+                if let Some(status) = worker.status(group)
+                    && !matches!(status.role, RaftRole::Offline(_))
+                    && let Some(Ok(state_machine)) = worker.machine_mut(group).map(|m| m.snapshot())
+                {
+                    let _ = last_checkpoint.set(Checkpoint {
+                        group,
+                        applied: status.applied,
+                        conf_state: status.membership,
+                        state_machine,
+                    });
+                }
+                worker.take_offline(group, &reason);
+            });
         }
     }
 

@@ -71,6 +71,22 @@ pub fn is_leader(handle: &PartitionHandle) -> bool {
     handle.positions().role == millrace_partition::Role::Leader
 }
 
+/// Blocks the raft worker of `handle`, as a hung disk read would, until the result is dropped.
+pub fn hang_worker(handle: &PartitionHandle) -> std::sync::mpsc::Sender<()> {
+    let (guard, released) = std::sync::mpsc::channel();
+    let hang = move |_: &mut RaftWorker| {
+        let _ = released.recv();
+    };
+    handle.shared.call(hang).expect("the queue is not full");
+    // Raft messages and commands soon fill the queue of a hung worker.
+    wait_until("a full queue", || {
+        std::thread::sleep(Duration::from_millis(50));
+        let queued = (0..).take_while(|_| handle.shared.call(|_| ()).is_ok());
+        queued.count() == 0
+    });
+    guard
+}
+
 /// Adds a learner through the leader's `handle`. Returns true on success.
 pub fn add_learner(handle: &PartitionHandle, peer: PeerId) -> bool {
     let mut single = ConfChangeSingle::default();

@@ -70,6 +70,14 @@ pub enum RowError {
 }
 
 impl GroupRow {
+    /// The value of `applied` for a group whose log was given up as corrupt. No log reaches this
+    /// index, so no release starts the group, and no checkpoint replaces the row.
+    pub const QUARANTINED: u64 = u64::MAX;
+
+    pub fn is_quarantined(&self) -> bool {
+        self.applied == GroupRow::QUARANTINED
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let conf_state = self
             .conf_state

@@ -103,7 +103,7 @@ impl LogDir {
     }
 
     pub fn over_budget(&self) -> bool {
-        self.log_bytes() > self.options.log_budget_bytes
+        self.budgeted_log_bytes() > self.options.log_budget_bytes
     }
 
     /// Returns an upper bound on the bytes that one round seals for `groups` groups.
@@ -151,7 +151,21 @@ impl LogDir {
             let Ok(group) = self.group(checkpoint.group) else {
                 continue;
             };
-            self.sweep_orphans(&group)?;
+            if group.is_quarantined() {
+                continue;
+            }
+            // Saves only the checkpoint and hard state, which may also be pinning the segment.
+            let mut skip_corrupt = |error| {
+                report.corrupt.push((checkpoint.group, error));
+                RowUpdate::new(group.clone(), checkpoint)
+            };
+            match self.sweep_orphans(&group) {
+                Err(error) if error.is_corruption() => {
+                    truncations.push(skip_corrupt(error));
+                    continue;
+                }
+                swept => swept?,
+            }
             let sealable = group.log.sealable(
                 checkpoint.applied,
                 checkpoint.log_start(),
@@ -185,7 +199,7 @@ impl LogDir {
             let run = match result {
                 Ok(run) => run,
                 Err(error) if error.is_corruption() => {
-                    report.corrupt.push((checkpoint.group, error));
+                    truncations.push(skip_corrupt(error));
                     continue;
                 }
                 Err(error) => return Err(error),
@@ -220,7 +234,10 @@ impl LogDir {
             .min();
         let active = log.active_segment();
         let released = log.release_next(needed.unwrap_or(active).min(active))?;
-        drop(log);
+        let oldest = log.oldest_segment();
+        let mut relocated = self.relocated.lock().expect(LOCK_POISONED);
+        relocated.retain(|segment, _| *segment >= oldest);
+        drop((relocated, log));
         Ok(released.is_some())
     }
 

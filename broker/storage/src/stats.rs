@@ -15,6 +15,7 @@ pub(super) struct Counters {
     sealed_runs: AtomicU64,
     column_family_bytes: AtomicU64,
     expired_bytes: AtomicU64,
+    relocated_bytes: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +35,8 @@ pub struct LogDirStats {
     pub column_family_bytes: u64,
     /// Bytes of records that retention dropped from column families.
     pub expired_bytes: u64,
+    /// Bytes written to the shared log by relocation. They are not included in `log_bytes`.
+    pub relocated_bytes: u64,
 }
 
 impl Counters {
@@ -70,6 +73,10 @@ impl Counters {
         self.expired_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub fn relocated(&self, bytes: u64) {
+        self.relocated_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     pub fn read(&self) -> LogDirStats {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         LogDirStats {
@@ -81,6 +88,7 @@ impl Counters {
             sealed_runs: get(&self.sealed_runs),
             column_family_bytes: get(&self.column_family_bytes),
             expired_bytes: get(&self.expired_bytes),
+            relocated_bytes: get(&self.relocated_bytes),
         }
     }
 }

@@ -8,6 +8,7 @@
 //! that excludes the corrupt replica.
 
 use super::IsrManager;
+use super::tracker::WORKER_TIMEOUT;
 use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
@@ -274,7 +275,10 @@ impl IsrManager {
         };
         let mut statuses = leader_statuses(&engine, replicas);
         let mut approved = Vec::new();
-        while let Some((group, status)) = statuses.recv().await {
+        // A worker that hangs on its disk must not block the rebuilds in other directories.
+        while let Ok(Some((group, status))) =
+            tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
+        {
             let is_leader = engine.partition(group);
             let is_leader = is_leader.is_some_and(|handle| handle.positions().is_serving_leader());
             let mut requested = replicas.iter().filter(|(id, _)| *id == group);

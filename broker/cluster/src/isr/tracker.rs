@@ -21,6 +21,9 @@ use uuid::Uuid;
 /// How often follower progress is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long a check waits for the next raft worker to report.
+pub(super) const WORKER_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Follower progress for one partition that this broker leads.
 struct IsrTracker {
     /// The replicas according to the metadata.
@@ -151,7 +154,10 @@ impl IsrManager {
         });
         let now = Instant::now();
         let mut updates = Vec::new();
-        while let Some((group, mut status)) = statuses.recv().await {
+        // A worker that hangs on its disk must not stop ISR updates for the other directories.
+        while let Ok(Some((group, mut status))) =
+            tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
+        {
             // This replica became the leader after `members` was collected.
             let Some(members) = members.get(&group) else {
                 continue;

@@ -6,6 +6,7 @@
 //! [`Replicas::caught_up`].
 
 pub mod action;
+mod directory_jobs;
 mod effective_config;
 mod reconciler;
 mod topic;
@@ -57,6 +58,7 @@ impl Replicas {
             cluster.clone(),
             config,
             metrics,
+            tasks,
         );
         let image = images.borrow_and_update().clone();
         let (sender, hosted) = watch::channel(Arc::new(HostedTopics::default()));
@@ -64,8 +66,13 @@ impl Replicas {
         tasks.spawn(async move {
             loop {
                 let is_complete = sender.borrow().is_complete;
+                let has_deferred = sender.borrow().has_deferred;
                 let changed = async {
                     match is_complete {
+                        true if has_deferred => {
+                            let changed = tokio::time::timeout(RETRY_BACKOFF, images.changed());
+                            !matches!(changed.await, Ok(Err(_)))
+                        }
                         true => images.changed().await.is_ok(),
                         false => {
                             tokio::time::sleep(RETRY_BACKOFF).await;

@@ -1,6 +1,7 @@
 //! Applies one metadata image to the replica engine.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action, unassigned};
+use super::directory_jobs::DirectoryJobs;
 use super::effective_config::EffectiveConfig;
 use super::topic::{HostedTopic, HostedTopics};
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 /// How long a reconciliation waits for a metadata command to commit. The wait is short so that
@@ -23,6 +25,7 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Reconciler {
     engine: Arc<Engine>,
+    jobs: DirectoryJobs,
     metadata: metadata::MetadataHandle,
     runtime: tokio::runtime::Handle,
     /// The configuration from which the hosted topics' settings were computed.
@@ -44,8 +47,10 @@ impl Reconciler {
         cluster: Cluster,
         config: Arc<BrokerConfig>,
         metrics: Arc<Metrics>,
+        tasks: &TaskTracker,
     ) -> Reconciler {
         Reconciler {
+            jobs: DirectoryJobs::new(engine.clone(), tasks.clone()),
             engine,
             metadata,
             runtime: tokio::runtime::Handle::current(),
@@ -62,8 +67,14 @@ impl Reconciler {
     pub fn reconcile(&mut self, image: &MetadataImage) -> HostedTopics {
         let is_same = !self.config.update(image);
         let config = self.config.current().clone();
+        let deferred = self.jobs.begin();
+        let was_deferred = |topic: &Topic| {
+            let mut partitions = topic.partitions.iter();
+            !deferred.is_empty() && partitions.any(|partition| deferred.contains(&partition.group))
+        };
         let changed = image.topics.values().filter(|topic| {
             !is_same
+                || was_deferred(topic)
                 || self.hosted.get(topic.name.as_str()).is_none_or(|hosted| {
                     !Arc::ptr_eq(&hosted.topic, topic) || self.has_pending_replica(hosted)
                 })
@@ -94,6 +105,7 @@ impl Reconciler {
         HostedTopics {
             version: image.version,
             is_complete,
+            has_deferred: self.jobs.end(),
             names: names.collect(),
             topics: self.hosted.clone(),
         }
@@ -140,8 +152,7 @@ impl Reconciler {
         }) || hosted.partitions.len() < hosted.topic.partitions.len()
     }
 
-    fn delete_unassigned(&self, image: &MetadataImage) -> bool {
-        let mut is_complete = true;
+    fn delete_unassigned(&mut self, image: &MetadataImage) -> bool {
         let local = self.engine.partitions().into_iter();
         let mut local: BTreeSet<GroupId> = local.map(|handle| handle.group()).collect();
         local.extend(self.engine.dormant());
@@ -153,41 +164,25 @@ impl Reconciler {
                 .map(|(group, _)| group),
         );
         local.remove(&metadata::GROUP);
-        let to_delete: BTreeSet<GroupId> =
-            unassigned(image, self.broker, local).into_iter().collect();
-        let deleted = self.engine.delete_many(&to_delete);
-        if !deleted.is_empty() {
-            tracing::info!(replicas = deleted.len(), "replicas deleted");
-        }
-        for group in to_delete.difference(&deleted).copied() {
-            match self.engine.delete(group) {
-                Ok(()) => tracing::info!(%group, "replica deleted"),
-                Err(error) => {
-                    tracing::error!(%group, %error, "cannot delete a replica");
-                    is_complete = false;
-                }
-            }
-        }
-        is_complete
+        self.delete(unassigned(image, self.broker, local))
+    }
+
+    fn delete(&mut self, groups: Vec<GroupId>) -> bool {
+        let groups = groups.into_iter().map(|group| (group, ())).collect();
+        let results = self.jobs.run_by_directory(groups, delete_replicas);
+        !results.contains(&false)
     }
 
     /// Deletes the data of raft peers that were replaced because they were corrupt or while this
     /// broker was down. The new peer cannot reuse that log, because its membership is obsolete.
-    fn delete_stale(&self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+    fn delete_stale(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
         let partitions = changed.iter().flat_map(|(topic, _)| &topic.partitions);
-        let mut is_complete = true;
-        for partition in
-            partitions.filter(|partition| self.action(partition) == ReplicaAction::DeleteStale)
-        {
-            let group = partition.group;
-            match self.engine.delete(group) {
-                Ok(()) => {
-                    tracing::warn!(%group, "deleted the data of a replica that was replaced")
-                }
-                Err(error) => {
-                    tracing::error!(%group, %error, "cannot delete a replica that was replaced");
-                    is_complete = false;
-                }
+        let stale = partitions.filter(|it| self.action(it) == ReplicaAction::DeleteStale);
+        let stale: Vec<GroupId> = stale.map(|partition| partition.group).collect();
+        let is_complete = self.delete(stale.clone());
+        for group in stale {
+            if !self.jobs.is_deferred(group) && self.engine.directory_of(group).is_none() {
+                tracing::warn!(%group, "deleted the data of a replica that was replaced");
             }
         }
         is_complete
@@ -221,17 +216,21 @@ impl Reconciler {
                 }
             }
         }
-        let is_replaced = self.replace_lost(lost);
-        if new.is_empty() {
-            return is_replaced;
+        let mut is_complete = self.replace_lost(lost);
+        let jobs = &mut self.jobs;
+        // An engine has at least one directory, so placement does not fail.
+        let placed = self.engine.place_replicas(&new, |path| jobs.is_hung(path));
+        for (path, new) in placed.unwrap_or_default() {
+            let groups = new.iter().map(|(group, _)| *group).collect();
+            let created = jobs.run(path.clone(), groups, move |engine| {
+                let created = engine.create_replicas_in(&path, &new);
+                created.inspect_err(|error| {
+                    tracing::error!(%error, replicas = new.len(), "cannot create replicas");
+                })
+            });
+            is_complete &= !matches!(created, Some(Err(_)));
         }
-        match self.engine.create_replicas(&new) {
-            Ok(()) => is_replaced,
-            Err(error) => {
-                tracing::error!(%error, replicas = new.len(), "cannot create replicas");
-                false
-            }
-        }
+        is_complete
     }
 
     /// Requests replacements for replicas that are missing although all directories are online,
@@ -276,12 +275,16 @@ impl Reconciler {
     }
 
     fn action(&self, partition: &metadata::Partition) -> ReplicaAction {
-        replica_action(partition, self.broker, &*self.engine)
+        match self.jobs.is_deferred(partition.group) {
+            // This action changes nothing.
+            true => ReplicaAction::NotAssigned,
+            false => replica_action(partition, self.broker, &*self.engine),
+        }
     }
 
     /// Starts dormant replicas and updates the members of running replicas.
     fn start(
-        &self,
+        &mut self,
         changed: &[(Arc<Topic>, config::TopicConfig)],
         broker: &BrokerConfig,
         is_marked: bool,
@@ -321,7 +324,8 @@ impl Reconciler {
             }
         }
         let mut is_complete = true;
-        for (group, started) in self.engine.start(specs) {
+        let started = self.jobs.run_by_directory(specs, Engine::start);
+        for (group, started) in started.into_iter().flatten() {
             match started {
                 Ok(handle) if handle.members().is_empty() => {}
                 Ok(handle) => leaderless.push(handle),
@@ -387,6 +391,26 @@ impl Reconciler {
         self.hosted
             .insert(topic.name.as_str().into(), Arc::new(hosted));
     }
+}
+
+/// Deletes replicas of one directory. Returns false if any deletion must be retried.
+fn delete_replicas(engine: &Engine, groups: Vec<(GroupId, ())>) -> bool {
+    let groups: BTreeSet<GroupId> = groups.into_iter().map(|(group, ())| group).collect();
+    let deleted = engine.delete_many(&groups);
+    if !deleted.is_empty() {
+        tracing::info!(replicas = deleted.len(), "replicas deleted");
+    }
+    let mut is_complete = true;
+    for group in groups.difference(&deleted).copied() {
+        match engine.delete(group) {
+            Ok(()) => tracing::info!(%group, "replica deleted"),
+            Err(error) => {
+                tracing::error!(%group, %error, "cannot delete a replica");
+                is_complete = false;
+            }
+        }
+    }
+    is_complete
 }
 
 impl LocalReplicas for Engine {

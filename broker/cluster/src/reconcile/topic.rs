@@ -13,8 +13,10 @@ use uuid::Uuid;
 pub struct HostedTopics {
     /// The version of the metadata image that this view reflects.
     pub version: u64,
-    /// Whether that image was fully reconciled.
+    /// Whether that image was fully reconciled, apart from deferred changes.
     pub is_complete: bool,
+    /// Whether changes to some replicas wait for a log directory that is not responding.
+    pub has_deferred: bool,
     pub topics: HashMap<Arc<str>, Arc<HostedTopic>>,
     pub(super) names: HashMap<Uuid, Arc<str>>,
 }

@@ -14,7 +14,7 @@
 //! A partition snapshot refers to records but does not contain them. The leader sends it only after
 //! the follower has the records, and the follower checks again before installing it. Either check
 //! alone would be enough. `sender.rs` is the leader side, `receiver.rs` is the follower side, and
-//! `protocol.rs` defines the messages.
+//! `protocol.rs` defines the messages. `progress.rs` detects followers that do not catch up.
 //!
 //! **Invariants:**
 //!
@@ -23,6 +23,7 @@
 //! - Records that were imported are never sent again.
 //! - Every step has a timeout, and raft retries a failed transfer.
 
+mod progress;
 mod protocol;
 mod rate_limit;
 mod receiver;
@@ -31,7 +32,10 @@ mod sender;
 #[cfg(test)]
 mod tests;
 
+pub use progress::StallReason;
+
 use bytes::Bytes;
+use millrace_common::log_limiter::LogLimiter;
 use millrace_common::ports::GroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::{Engine, PartitionHandle};
@@ -62,7 +66,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransferSettings {
-    /// The rate limit shared by all outgoing transfers.
+    /// The rate limit for the backlogs of all outgoing transfers together.
     pub bytes_per_second: u64,
     pub batch_bytes: u64,
     pub chunk_bytes: usize,
@@ -112,6 +116,8 @@ pub struct SnapshotTransferStats {
     pub received_bytes: u64,
     /// The number of outgoing transfers in progress.
     pub in_progress: u64,
+    /// The number of followers that do not catch up, for each of [`StallReason::ALL`].
+    pub stalled: [u64; 4],
 }
 
 /// A handle to the sending and receiving sides of snapshot transfer. It is cheap to clone.
@@ -133,6 +139,7 @@ struct Inner {
     throttled_out: ReplicationThrottle,
     throttled_in: ReplicationThrottle,
     counters: Counters,
+    warnings: LogLimiter,
     runtime: tokio::runtime::Handle,
     stop: CancellationToken,
     tasks: TaskTracker,
@@ -157,6 +164,7 @@ impl SnapshotTransfer {
                 throttled_in: ReplicationThrottle::new(),
                 settings,
                 counters: Counters::default(),
+                warnings: LogLimiter::default(),
                 runtime: tokio::runtime::Handle::current(),
                 stop,
                 tasks: tasks.clone(),
@@ -191,6 +199,7 @@ impl SnapshotTransfer {
             sent_bytes: counters.sent_bytes.load(Ordering::Relaxed),
             received_bytes: counters.received_bytes.load(Ordering::Relaxed),
             in_progress: queue.in_progress() as u64,
+            stalled: queue.stalled(),
         }
     }
 }

@@ -81,7 +81,7 @@ impl ReplicationThrottle {
         self.limiter.set(bytes_per_second);
     }
 
-    fn applies_to(&self, group: GroupId) -> bool {
+    pub fn applies_to(&self, group: GroupId) -> bool {
         let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
         groups.contains(&group)
     }

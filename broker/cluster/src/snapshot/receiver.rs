@@ -24,6 +24,8 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(50);
 /// The maximum time that throttling delays a chunk's response. It is less than the leader's
 /// timeout.
 const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(10);
+/// A log directory whose current write is this old accepts no transfers.
+const HUNG_WRITE_THRESHOLD: Duration = Duration::from_secs(5);
 /// A transfer that has been idle for this long loses its slot to a new transfer.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -264,6 +266,10 @@ impl Inner {
         }
         if handle.is_offline() {
             return Err("the target replica is offline".to_owned());
+        }
+        // The transfer would occupy one of the few slots on both brokers until it timed out.
+        if handle.current_write_duration() >= HUNG_WRITE_THRESHOLD {
+            return Err("the target replica's log directory is not responding".to_owned());
         }
         Ok(handle)
     }

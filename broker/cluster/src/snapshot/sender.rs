@@ -1,6 +1,7 @@
 //! The leader side of snapshot transfer: the queue of followers that need records, and the transfer
 //! to each.
 
+use super::progress::{CatchUps, RoundOutcome, Target};
 use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse, pack};
 use super::{Inner, MAX_OUTGOING_TRANSFERS, SnapshotTransfer, blocking};
 use bytes::Bytes;
@@ -39,9 +40,6 @@ const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 const LARGE_TRANSFER_BYTES: u64 = 64 << 20;
 const SLOW_TRANSFER_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// The recipient of a snapshot.
-type Target = (GroupId, PeerId);
-
 /// The queue of outgoing transfers. Each follower is queued at most once, with its newest snapshot,
 /// which bounds the size.
 #[derive(Default)]
@@ -56,6 +54,7 @@ struct QueueState {
     in_progress: BTreeSet<Target>,
     /// The number of tasks consuming the queue.
     workers: usize,
+    catch_ups: CatchUps,
 }
 
 impl TransferQueue {
@@ -66,8 +65,14 @@ impl TransferQueue {
     /// Queues a snapshot. Returns true if the caller must spawn another worker.
     fn add(&self, target: Target, message: Message) -> bool {
         let mut state = self.lock();
+        let is_further_round = state.catch_ups.on_queued(target, Instant::now());
         if state.waiting.insert(target, message).is_none() {
-            state.order.push_back(target);
+            // A snapshot ages while it waits. If every round waited behind all other followers, the
+            // log could move past each one, and no follower would ever catch up.
+            match is_further_round {
+                true => state.order.push_front(target),
+                false => state.order.push_back(target),
+            }
         }
         let needs_worker = state.workers < MAX_OUTGOING_TRANSFERS;
         state.workers += usize::from(needs_worker);
@@ -101,6 +106,10 @@ impl TransferQueue {
 
     fn has_newer(&self, target: Target) -> bool {
         self.lock().waiting.contains_key(&target)
+    }
+
+    pub fn stalled(&self) -> [u64; 4] {
+        self.lock().catch_ups.stalled(Instant::now())
     }
 
     pub fn in_progress(&self) -> usize {
@@ -161,6 +170,8 @@ struct OutgoingTransfer<'a> {
     from: PeerId,
     to: PeerId,
     header: SnapshotHeader,
+    /// Records from this offset onward were produced during the catch-up.
+    backlog_end: Offset,
     broker: BrokerId,
     sent: u64,
 }
@@ -191,6 +202,7 @@ impl Inner {
                 () = stopped => Err(TransferError::Stopped),
                 result = self.transfer_records(target.0, &message) => result,
             };
+            self.record_round(target, &result);
             let has_newer = self.queue.done(target);
             match result {
                 // Raft is now waiting for the newer snapshot.
@@ -213,9 +225,32 @@ impl Inner {
         }
     }
 
+    fn record_round(&self, target: Target, result: &Result<(BrokerId, u64), TransferError>) {
+        let (group, replica) = target;
+        let outcome = match result {
+            Ok((_, bytes)) => RoundOutcome::Sent {
+                bytes: *bytes,
+                is_throttled: self.throttled_out.applies_to(group),
+            },
+            Err(TransferError::LogStartAdvanced(_)) => RoundOutcome::LogStartAdvanced,
+            Err(_) => RoundOutcome::Failed,
+        };
+        let now = Instant::now();
+        let stall = self.queue.lock().catch_ups.on_ended(target, outcome, now);
+        if let Some(reason) = stall {
+            tracing::warn!(
+                %group,
+                replica,
+                reason = reason.explanation(),
+                error = result.as_ref().err().map(tracing::field::display),
+                "follower is not catching up"
+            );
+        }
+    }
+
     fn report_failure(self: &Arc<Self>, target: Target, error: &TransferError) {
         let (group, to) = target;
-        match error.is_unexpected() {
+        match error.is_unexpected() && self.warnings.try_acquire().is_some() {
             true => {
                 tracing::warn!(
                     %group,
@@ -259,13 +294,17 @@ impl Inner {
             .leader_handle(group, message.from)?
             .broker_of(message.to)
             .ok_or(TransferError::NoBroker)?;
+        let header = header.ok_or(TransferError::NoHeader)?;
+        let (target, end) = ((group, message.to), header.next_offset);
+        let backlog_end = self.queue.lock().catch_ups.on_started(target, end);
         let mut transfer = OutgoingTransfer {
             inner: self,
             id: uuid::Uuid::new_v4().as_u64_pair().0,
             group,
             from: message.from,
             to: message.to,
-            header: header.ok_or(TransferError::NoHeader)?,
+            header,
+            backlog_end,
             broker,
             sent: 0,
         };
@@ -384,7 +423,11 @@ impl OutgoingTransfer<'_> {
                 at: at as u64,
             });
             throttle.wait_for(self.group, data.len() as u64).await;
-            self.inner.rate_limiter.wait_for(data.len() as u64).await;
+            // Newer records are exempt, as they are for a follower that is in sync. Otherwise a
+            // limit below the produce rate would keep the follower behind forever.
+            if import.base_offset < self.backlog_end {
+                self.inner.rate_limiter.wait_for(data.len() as u64).await;
+            }
             self.inner.leader_handle(self.group, self.from)?;
             let timeout = if is_last {
                 IMPORT_TIMEOUT
@@ -433,6 +476,19 @@ mod tests {
         let mut message = Message::default();
         message.index = index;
         message
+    }
+
+    #[test]
+    fn further_round_of_a_catch_up_skips_the_queue() {
+        let queue = TransferQueue::default();
+        let (a, b) = ((GroupId(1), 2), (GroupId(2), 2));
+        queue.add(a, message(1));
+        queue.add(b, message(1));
+        assert_eq!(queue.next().map(|(target, _)| target), Some(a));
+        queue.lock().catch_ups.on_started(a, Offset(10));
+        queue.done(a);
+        queue.add(a, message(2));
+        assert_eq!(queue.next().map(|(target, _)| target), Some(a));
     }
 
     #[test]

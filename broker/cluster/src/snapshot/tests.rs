@@ -50,6 +50,36 @@ fn lagging_follower_receives_the_records_and_then_the_snapshot() {
 }
 
 #[test]
+fn records_produced_during_a_catch_up_are_exempt_from_the_rate_limit() {
+    // At this rate, the second round alone would take two minutes.
+    let harness = Harness::with_rate_limit(&[0, 1], 8 << 10);
+    harness.fill(1);
+    harness.net.inject(from_chunk(0, 1, ChunkFault::Held));
+    wait_until("the learner to be added", || {
+        add_learner(&harness.handle(harness.leader()), peer_of(2))
+    });
+    wait_until("a held chunk", || harness.net.held() == 1);
+    harness.fill(50);
+    harness.seal();
+    harness.net.release();
+    harness.await_contents(2, &harness.contents_of_leader());
+    assert!(harness.stats(2).received_bytes > 800_000);
+}
+
+#[test]
+fn follower_that_cannot_catch_up_is_reported() {
+    let mut harness = Harness::new(&[0, 1, 2]);
+    let (_, follower) = harness.make_follower_lag();
+    harness.net.inject(|_| ChunkFault::Lost);
+    harness.restart(follower);
+    let stalled = || harness.stats(harness.leader()).stalled;
+    wait_until("a failing catch-up", || stalled() == [1, 0, 0, 0]);
+    harness.net.inject(|_| ChunkFault::None);
+    harness.await_contents(follower, &harness.contents_of_leader());
+    assert_eq!(stalled(), [0; 4]);
+}
+
+#[test]
 fn empty_learner_receives_all_records() {
     let harness = Harness::new(&[0, 1]);
     harness.fill(40);

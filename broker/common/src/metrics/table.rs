@@ -169,6 +169,9 @@ metrics! {
     LOG_STALL_DURATION: Histogram "millrace_log_stall_duration_seconds" ["directory"]
         "Time that writes waited for older records to be moved out of the shared log. Stalls mean \
          that more data arrives than the disk can sustain.",
+    LOG_RELOCATED: Counter "millrace_log_relocated_bytes" ["directory"]
+        "Bytes copied to the head of the shared log because they cannot be sealed. If this \
+         increases, a partition has no quorum or a replica is offline.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
         "Bytes of records sealed, that is, moved from the shared log into column families.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]
@@ -185,6 +188,9 @@ metrics! {
     CATCH_UPS: Gauge "millrace_catch_ups" []
         "Snapshot transfers in progress from this broker, to replicas that are too far behind to \
          catch up from the raft log.",
+    CATCH_UPS_STALLED: Gauge "millrace_catch_ups_stalled" ["reason"]
+        "Followers of this broker's partitions that repeated snapshot transfers bring no closer. \
+         The reason is failing, retention, throttled or too_slow.",
     CATCH_UP_SENT: Counter "millrace_catch_up_sent_bytes" []
         "Bytes of records sent to other brokers in snapshot transfers.",
     CATCH_UP_RECEIVED: Counter "millrace_catch_up_received_bytes" []

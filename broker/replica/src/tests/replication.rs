@@ -1,10 +1,11 @@
 //! Tests of three engines in one process, with raft messages delivered by direct calls.
 
+use super::isolation::assert_log_shrinks;
 use super::{append, batch, contents, is_leader, options, wait_until};
 use crate::{
     Engine, EngineOptions, Network, PartitionHandle, RaftTransport, ReplicaSpec, SharedNetwork,
 };
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
 use raft::eraftpb::Message;
@@ -233,4 +234,51 @@ fn metadata_is_replicated_to_all_brokers() {
         });
         assert_eq!(metadata(broker).image().next_producer_id, 1000);
     }
+}
+
+#[test]
+fn uncommitted_tail_does_not_stop_sealing_for_other_partitions() {
+    const PAIR: GroupId = GroupId(2);
+    let mut cluster = Cluster::new();
+    let start_pair = |engine: &Engine, broker| {
+        let spec = ReplicaSpec {
+            members: members()[..2].to_vec(),
+            ..spec(broker)
+        };
+        let (_, started) = engine.start(vec![(PAIR, spec)]).remove(0);
+        started.expect("it starts")
+    };
+    let pair = [0, 1].map(|broker| {
+        let engine = &cluster.engines[&broker];
+        let created = engine.create_replicas(&[(PAIR, vec![1, 2])]);
+        created.expect("create");
+        start_pair(engine, broker)
+    });
+    let mut leader = None;
+    wait_until("a leader of the pair", || {
+        leader = pair
+            .iter()
+            .position(|it| it.positions().is_serving_leader());
+        leader.is_some()
+    });
+    let leader = leader.expect("a leader was found");
+    let (stuck, follower) = (pair[leader].clone(), 1 - leader as BrokerId);
+    drop(pair);
+    // Cut the follower off first, because the leader steps down soon after losing it.
+    let mut registry = cluster.registry.lock().expect("the lock is not poisoned");
+    registry.remove(&follower);
+    drop(registry);
+    let appended = stuck.append(batch("k", &["acks=1"]), 1000, Ack::Persisted);
+    super::runtime().block_on(appended).expect("acknowledged");
+    cluster.stop(follower);
+
+    let engine = &cluster.engines[&(leader as BrokerId)];
+    assert_log_shrinks(engine, || cluster.handle(cluster.leader()));
+    assert!(engine.stats()[0].relocated_bytes > 0);
+    assert!(contents(&stuck).is_empty(), "the record is not committed");
+
+    let returned = start_pair(&cluster.open(follower), follower);
+    wait_until("the record to be committed", || {
+        contents(&returned) == ["0:acks=1"]
+    });
 }

@@ -259,6 +259,11 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
             .filter_map(|directory| Some((vec![directory.path.clone()], value(directory)?)));
         MetricFamily::new(metric, series)
     };
+    let stalled = millrace_cluster::StallReason::ALL
+        .into_iter()
+        .zip(transfers.stalled);
+    let stalled = stalled
+        .map(|(reason, count)| (vec![reason.label().to_owned()], MetricValue::Integer(count)));
     let incoming_moves = open.iter().map(|directory| {
         let incoming = moves.iter().filter(|pending| pending.to == directory.path);
         (
@@ -294,6 +299,9 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
                 directory.stats.stall_times,
             )))
         }),
+        each(&table::LOG_RELOCATED, |directory| {
+            Some(MetricValue::Integer(directory.stats.relocated_bytes))
+        }),
         each(&table::SEALED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.sealed_bytes))
         }),
@@ -309,6 +317,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         MetricFamily::new(&table::MOVES, incoming_moves),
         MetricFamily::single(&table::MOVED_BYTES, engine.moved_bytes()),
         MetricFamily::single(&table::CATCH_UPS, transfers.in_progress),
+        MetricFamily::new(&table::CATCH_UPS_STALLED, stalled),
         MetricFamily::single(&table::CATCH_UP_SENT, transfers.sent_bytes),
         MetricFamily::single(&table::CATCH_UP_RECEIVED, transfers.received_bytes),
         MetricFamily::single(

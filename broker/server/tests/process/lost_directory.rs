@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 const PARTITIONS: u32 = 8;
 
-async fn start(directories: &[&Path]) -> Server {
+pub async fn start(directories: &[&Path]) -> Server {
     let paths: Vec<_> = directories
         .iter()
         .map(|path| path.display().to_string())

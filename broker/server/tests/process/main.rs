@@ -7,6 +7,7 @@ mod dump_log;
 mod failed_directory;
 mod full_disk;
 mod hostile;
+mod hung_directory;
 mod joining;
 mod kill;
 mod kill_socket;

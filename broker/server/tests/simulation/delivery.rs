@@ -115,7 +115,8 @@ impl World {
 
     pub fn deliver(&mut self, in_flight: InFlightMessage) -> CheckResult {
         let (from, to, group) = (in_flight.from, in_flight.to, in_flight.group);
-        let is_blocked = self.network.blocked.contains(&(from, to));
+        let is_blocked =
+            self.network.blocked.contains(&(from, to)) || self.network.blocked_group == Some(group);
         let target_is_alive = self.brokers[to].is_up()
             && self.brokers[to].local_replicas.get(&group) == Some(&in_flight.message.to);
         if is_blocked || !target_is_alive {

@@ -85,7 +85,7 @@ impl World {
         ))
     }
 
-    fn round(&mut self) -> CheckResult {
+    pub fn round(&mut self) -> CheckResult {
         for broker in 0..self.brokers.len() {
             if !self.brokers[broker].is_up() {
                 return violation(format!(

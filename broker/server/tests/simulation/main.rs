@@ -25,6 +25,7 @@
 //! - `cluster/` implements full-cluster mode.
 //! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
 //!   transaction.
+//! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `trace.rs` keeps the most recent events of a run.
 
@@ -49,6 +50,7 @@ mod reads;
 mod snapshot_transfer;
 mod state_machine;
 mod trace;
+mod uncommitted_tail;
 mod world;
 
 use oracle::Violation;
@@ -65,6 +67,7 @@ const SEEDS: u64 = 500;
 const SEEDS_EXHAUSTIVE: u64 = 10_000;
 /// A full-cluster run does much more work per seed, so it uses fewer seeds.
 const SEEDS_FULL_CLUSTER: u64 = 10;
+const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
 
@@ -79,6 +82,7 @@ fn seed_count(scenario: Scenario) -> u64 {
     env_number("MILLRACE_SEEDS").unwrap_or(match (is_exhaustive, scenario.is_full_cluster) {
         (true, _) => SEEDS_EXHAUSTIVE,
         (false, true) => SEEDS_FULL_CLUSTER,
+        (false, false) if scenario.has_uncommitted_tail => SEEDS_UNCOMMITTED_TAIL,
         (false, false) => SEEDS,
     })
 }
@@ -89,6 +93,9 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
     let result = catch_unwind(AssertUnwindSafe(|| {
         let mut world = World::new(seed, scenario, trace.clone())?;
         world.run()?;
+        if scenario.has_uncommitted_tail {
+            world.run_with_uncommitted_tail()?;
+        }
         world.finish()
     }));
     match result {
@@ -156,8 +163,20 @@ fn full_cluster(brokers: usize) -> Scenario {
     Scenario {
         brokers: Some(brokers),
         is_full_cluster: true,
-        injected_bug: None,
+        ..Scenario::default()
     }
+}
+
+fn uncommitted_tail() -> Scenario {
+    Scenario {
+        has_uncommitted_tail: true,
+        ..simulated_placement(Some(3))
+    }
+}
+
+#[test]
+fn log_stays_within_its_limit_despite_an_uncommitted_tail() {
+    check(uncommitted_tail());
 }
 
 #[test]
@@ -186,13 +205,14 @@ fn full_cluster_of_five_brokers_keeps_acknowledged_writes() {
 }
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
-/// `MILLRACE_FULL_CLUSTER` for a full-cluster run. Without a seed, checks determinism by running
-/// several seeds twice and comparing their traces.
+/// `MILLRACE_FULL_CLUSTER` or `MILLRACE_UNCOMMITTED_TAIL` for those scenarios. Without a seed,
+/// checks determinism by running several seeds twice and comparing their traces.
 #[test]
 fn replay() {
     let mut scenario =
         simulated_placement(env_number("MILLRACE_BROKERS").map(|brokers| brokers as usize));
     scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
+    scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
     match env_number("MILLRACE_SEED") {
         Some(seed) => {
             if let Err((message, trace)) = run(seed, scenario) {
@@ -233,6 +253,7 @@ fn assert_detected(bug: InjectedBug) {
         InjectedBug::ReadAboveCommit | InjectedBug::ForgottenVote | InjectedBug::EmptyVoter => {
             simulated_placement(Some(3))
         }
+        InjectedBug::PinnedSegment => uncommitted_tail(),
         InjectedBug::ReusedPeerId | InjectedBug::SecondCluster | InjectedBug::PrematureDeletion => {
             full_cluster(3)
         }
@@ -312,4 +333,9 @@ fn detects_bootstrap_of_second_cluster() {
 #[test]
 fn detects_replica_deletion_based_on_stale_metadata() {
     assert_detected(InjectedBug::PrematureDeletion);
+}
+
+#[test]
+fn detects_log_growth_behind_an_uncommitted_tail() {
+    assert_detected(InjectedBug::PinnedSegment);
 }

@@ -96,6 +96,15 @@ impl World {
                 result = log_dir.expire(checkpoint).map(|_| ());
             }
         }
+        // Relocation must be safe for any group at any time, not only for one that is stuck.
+        if result.is_ok() && self.rng.random_bool(0.3) {
+            self.trace_event(format!("broker {broker} relocates {groups:?}"));
+            let relocated = log_dir.relocate_tails(&groups, &mut |_| ());
+            result = relocated.and_then(|report| match report.corrupt.into_iter().next() {
+                Some((_, error)) => Err(error),
+                None => Ok(()),
+            });
+        }
         while releases && result.is_ok() {
             match log_dir.release_oldest_segment() {
                 Ok(true) => {}

@@ -22,6 +22,8 @@ pub struct Network {
     messages: Vec<InFlightMessage>,
     /// Blocked one-way links, as `(from, to)`.
     pub blocked: BTreeSet<(usize, usize)>,
+    /// A group whose messages are all lost.
+    pub blocked_group: Option<GroupId>,
 }
 
 impl Network {

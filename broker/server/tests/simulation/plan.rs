@@ -35,6 +35,8 @@ pub enum InjectedBug {
     SecondCluster,
     /// A starting broker deletes replicas that its stale metadata does not contain yet.
     PrematureDeletion,
+    /// An uncommitted tail is not relocated, so it pins its log segment.
+    PinnedSegment,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -45,6 +47,8 @@ pub struct Scenario {
     /// Whether the brokers bootstrap and join a cluster whose metadata places the replicas.
     /// Otherwise the simulation places them.
     pub is_full_cluster: bool,
+    /// Whether the run continues with the scenario of `uncommitted_tail.rs`.
+    pub has_uncommitted_tail: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -213,6 +217,7 @@ impl Plan {
                 | InjectedBug::ReadAboveStable
                 | InjectedBug::ReusedPeerId
                 | InjectedBug::SecondCluster
+                | InjectedBug::PinnedSegment
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}
@@ -267,7 +272,7 @@ impl Plan {
                     max_retained_bytes: 0,
                 },
                 log_budget_bytes: 48 << 10,
-                log_limit_bytes: 1 << 20,
+                log_limit_bytes: 160 << 10,
                 cache_bytes: [0, 4 << 10, 1 << 20][rng.random_range(0..3)],
                 max_run_bytes: run_kib << 10,
                 packed_below_bytes: [0, 1 << 10, 1 << 20][rng.random_range(0..3)],

@@ -8,6 +8,7 @@
 //! - `slots.rs`: the in-memory index.
 //! - `queries.rs`: lookups for readers and the sealer.
 //! - `storage.rs`: the interface that raft uses.
+//! - `tail.rs`: access for relocation and salvage.
 //!
 //! **Invariants:** slots have consecutive indexes starting at `truncated_index + 1`.
 //! `truncated_index <= applied`. Each slot starts at the offset where the previous one ends, so
@@ -16,8 +17,10 @@
 mod queries;
 mod slots;
 mod storage;
+mod tail;
 
 pub(super) use queries::{EntryData, EntryRef, SealableEntries, TruncationPoint};
+pub(super) use tail::TailVersion;
 
 use self::slots::Slots;
 use super::error::Error;
@@ -34,6 +37,8 @@ struct Inner {
     /// A gap found during replay: the index of the entry after it and the last index before it.
     /// Cleared if a later entry overwrites the log at or before the gap.
     gap: Option<(u64, u64)>,
+    /// How often staged writes have replaced entries.
+    rewinds: u64,
     hard_state: HardState,
     /// The position of the newest hard state in the log, or `None` if the group row holds it.
     hard_state_at: Option<Position>,
@@ -73,6 +78,7 @@ impl GroupLog {
                 inner: Mutex::new(Inner {
                     slots: Slots::after(row.truncated_index, row.truncated_term, row.next_offset),
                     gap: None,
+                    rewinds: 0,
                     hard_state: row.hard_state.clone(),
                     hard_state_at: None,
                     conf_state: row.conf_state.clone(),
@@ -121,6 +127,11 @@ impl GroupLog {
             inner.gap = Some((entry.index, slots.last_index()));
             return Ok(());
         }
+        // The same index and term identify the same entry (Log Matching). This is a copy made by a
+        // relocation, which may be incomplete and so must not truncate the log.
+        if inner.gap.is_none() && slots.term_of(entry.index) == Some(entry.term) {
+            return Ok(());
+        }
         inner.gap = None;
         slots.truncate_from(entry.index);
         let pushed = slots.push_replayed(&entry, location);
@@ -146,6 +157,9 @@ impl GroupLog {
     pub(super) fn check_replayed(&self, applied: u64) -> Result<(), String> {
         let mut inner = self.lock();
         let last = inner.slots.last_index();
+        if applied == GroupRow::QUARANTINED {
+            return Err("it was quarantined because an entry was unreadable".to_owned());
+        }
         if let Some((index, last)) = inner.gap {
             return Err(format!(
                 "entry {index} follows entry {last}: entries between them are missing"
@@ -186,6 +200,9 @@ impl GroupLog {
     /// Returns the oldest position in the shared log that this group still needs. `row` is the
     /// durable group row.
     pub(super) fn oldest_needed(&self, row: &GroupRow) -> Option<Position> {
+        if row.is_quarantined() {
+            return None;
+        }
         let inner = self.lock();
         let slots = &inner.slots;
         // A snapshot, or entries that replace the whole log, may be staged but not written. A crash

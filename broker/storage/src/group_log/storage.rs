@@ -77,7 +77,14 @@ impl GroupLog {
         index: u64,
         location: RecordLocation,
     ) -> Result<Entry, log::Error> {
-        self.reader().read(location, self.id(), index)
+        let result = self.reader().read(location, self.id(), index);
+        // The entry may have been relocated after the lookup.
+        if let Err(log::Error::SegmentReleased { .. }) = result
+            && let Some(copy) = self.location_of(index)
+        {
+            return self.reader().read(copy, self.id(), index);
+        }
+        result
     }
 
     pub(super) fn reader(&self) -> &LogReader {
@@ -149,10 +156,12 @@ impl ports::GroupLog for GroupLog {
             inner.hard_state = hard_state.clone();
         }
         if let Some(snapshot) = &write.snapshot {
+            inner.rewinds += 1;
             inner.slots.reset(snapshot);
             inner.conf_state = snapshot.get_metadata().get_conf_state().clone();
         }
         if let Some(first) = write.entries.first() {
+            inner.rewinds += u64::from(first.index <= inner.slots.last_index());
             inner.slots.truncate_from(first.index);
         }
         for entry in &write.entries {

@@ -60,7 +60,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub(super) fn io(action: &'static str, file: &str, error: &std::io::Error) -> Error {
+    pub(crate) fn io(action: &'static str, file: &str, error: &std::io::Error) -> Error {
         Error::Io {
             action,
             file: file.to_owned(),

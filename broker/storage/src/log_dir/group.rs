@@ -2,6 +2,7 @@
 
 use super::LOCK_POISONED;
 use crate::column_families::ColumnFamily;
+use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log::{Position, Record, RecordLocation};
 use crate::rows::{GroupRow, SealedRun};
@@ -33,6 +34,8 @@ pub(crate) struct SealedState {
     pub deleted: bool,
     /// Set while another directory takes the group over. Its rows and runs must not change.
     pub frozen: bool,
+    /// Set when a relocation finds an unreadable entry, so that the copy is not attempted again.
+    pub unreadable: Option<Error>,
 }
 
 /// The state from which a group starts after [`LogDir::open`] or [`LogDir::create`].
@@ -63,6 +66,7 @@ impl GroupStorage {
                 excluded: Vec::new(),
                 deleted: false,
                 frozen: false,
+                unreadable: None,
             }),
         }
     }
@@ -71,6 +75,11 @@ impl GroupStorage {
     pub(crate) fn oldest_needed(&self) -> Option<Position> {
         self.log
             .oldest_needed(&self.sealed.lock().expect(LOCK_POISONED).row)
+    }
+
+    pub(crate) fn is_quarantined(&self) -> bool {
+        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        sealed.row.is_quarantined()
     }
 
     pub(super) fn replay(&self, location: RecordLocation, record: Record) -> Result<(), String> {

@@ -8,6 +8,8 @@
 //! - `group.rs`: the state of one group.
 //! - `append.rs`: writing to the log.
 //! - `free_space.rs`: detecting a full disk.
+//! - `relocate.rs`: moving entries that cannot be sealed to the head of the log.
+//! - `salvage.rs`: preserving the records of a corrupt group outside the log.
 //! - `rewrite.rs`: offline changes by recovery tools.
 //!
 //! See also [`super::seal`], [`super::read`] and [`super::retention`].
@@ -16,9 +18,12 @@ mod append;
 mod free_space;
 mod group;
 mod opening;
+mod relocate;
 mod rewrite;
+mod salvage;
 
 pub use group::{GroupStartState, GroupStorage};
+pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 
 pub(super) use opening::finish_deletion;
@@ -29,7 +34,7 @@ use super::disk::Disk;
 use super::error::Error;
 use super::group_log::GroupLog;
 use super::keys;
-use super::log::{LogOptions, LogReader, SharedLog};
+use super::log::{LogOptions, LogReader, Record, RecordLocation, SharedLog};
 use super::moving::IncomingCopy;
 use super::stats::{Counters, LogDirStats};
 use group::initial_row;
@@ -105,6 +110,8 @@ pub struct LogDir {
     pub(super) incoming: Mutex<BTreeMap<GroupId, IncomingCopy>>,
     /// Groups whose rows or entries are corrupt, with the error.
     corrupt_groups: Mutex<BTreeMap<GroupId, Error>>,
+    /// The bytes that relocated entries occupy in each segment. Lock order: after all others.
+    pub(super) relocated: Mutex<BTreeMap<u64, u64>>,
     accepts_records: AtomicBool,
     pub(super) counters: Counters,
 }
@@ -129,12 +136,19 @@ impl LogDir {
             let runs = runs.remove(&id).unwrap_or_default();
             groups.insert(id, Arc::new(GroupStorage::new(log, row, runs)));
         }
+        // The entries of corrupt groups that their logs have not accepted.
+        let mut rejected: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
         let log = SharedLog::open(
             disk.clone(),
             options.log.clone(),
             salt_seed,
             &mut |located, record| {
-                if let Some(group) = groups.get(&record.group())
+                if let Record::Entry { group, entry } = &record
+                    && corrupt_groups.contains_key(group)
+                {
+                    let entries = rejected.entry(*group).or_default();
+                    entries.push((entry.index, located));
+                } else if let Some(group) = groups.get(&record.group())
                     && let Err(reason) = group.replay(located, record)
                 {
                     corrupt_groups
@@ -156,7 +170,10 @@ impl LogDir {
                     .or_insert(Error::Group { group: *id, reason });
             }
         }
-        groups.retain(|id, _| !corrupt_groups.contains_key(id));
+        for (id, group) in groups.extract_if(.., |id, _| corrupt_groups.contains_key(id)) {
+            let entries = rejected.entry(id).or_default();
+            entries.splice(..0, group.log.locations());
+        }
         for (group, error) in &corrupt_groups {
             tracing::error!(%group, %error, "replica is corrupt and stays offline");
         }
@@ -172,9 +189,13 @@ impl LogDir {
             placement_lock: RwLock::new(()),
             incoming: Mutex::default(),
             corrupt_groups: Mutex::new(corrupt_groups),
+            relocated: Mutex::default(),
             accepts_records: AtomicBool::new(true),
             counters: Counters::default(),
         };
+        for (id, entries) in rejected {
+            log_dir.salvage_once(id, &entries);
+        }
         log_dir.refresh_free_space();
         Ok(log_dir)
     }
@@ -296,6 +317,7 @@ impl LogDir {
     /// `open` finishes it.
     pub fn delete(&self, id: GroupId) -> Result<(), Error> {
         if self.is_corrupt(id) {
+            self.remove_salvaged(id)?;
             self.discard(id)?;
             self.corrupt_groups.lock().expect(LOCK_POISONED).remove(&id);
             return Ok(());
@@ -313,6 +335,9 @@ impl LogDir {
             .map(|id| self.group(*id))
             .collect::<Result<_, _>>()?;
         let mut rows = self.lock_rows()?;
+        for group in groups.iter().filter(|group| group.is_quarantined()) {
+            self.remove_salvaged(group.log.id())?;
+        }
         let mut sealed: Vec<_> = groups
             .iter()
             .map(|group| group.sealed.lock().expect(LOCK_POISONED))
@@ -384,11 +409,11 @@ impl LogDir {
         self.reader.get().map_or(0, LogReader::bytes_in_use)
     }
 
-    /// Like [`LogDir::log_bytes`], but excludes the unused part of the active segment.
+    /// Like [`LogDir::budgeted_log_bytes`], but excludes the unused part of the active segment.
     pub fn filled_log_bytes(&self) -> u64 {
         let log = self.log.lock().expect(LOCK_POISONED);
         let with_newest = log.bytes_in_use() + u64::from(log.position().offset);
-        with_newest.saturating_sub(self.options.log.segment_bytes)
+        with_newest.saturating_sub(self.options.log.segment_bytes + self.relocated_log_bytes())
     }
 
     /// Returns the maximum data size of one entry, which must fit in a log segment along with its

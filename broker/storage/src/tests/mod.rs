@@ -5,5 +5,6 @@ mod crash;
 mod harness;
 mod log_dir;
 mod moving;
+mod relocation;
 mod replicas;
 mod writer;

@@ -424,7 +424,8 @@ fn stall(shared: &Shared, bytes: usize) {
     // Writes without records, such as votes and term changes, are exempt from the allowance.
     let is_ahead =
         || bytes > 0 && log_dir.written_bytes() > shared.allowance.load(Ordering::Relaxed);
-    let must_wait = || is_ahead() || log_dir.log_bytes() > log_dir.options().log_limit_bytes;
+    let must_wait =
+        || is_ahead() || log_dir.budgeted_log_bytes() > log_dir.options().log_limit_bytes;
     if !must_wait() {
         return;
     }

@@ -44,5 +44,5 @@ settings! {
          four times millrace.peer.keepalive.ms.";
     "millrace.catch.up.bytes.per.second", Long, "104857600", AtLeast(1_048_576), Medium, ReadOnly, Supported,
         "The limit on the total rate at which this broker sends records to replicas that are far \
-         behind.";
+         behind. Records that are produced while a replica catches up do not count against it.";
 }

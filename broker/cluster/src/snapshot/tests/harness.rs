@@ -283,12 +283,17 @@ pub struct Harness {
     pub engines: BTreeMap<BrokerId, Arc<Engine>>,
     pub net: Arc<TestNetwork>,
     dirs: Vec<TempDir>,
+    bytes_per_second: u64,
     pub runtime: Runtime,
 }
 
 impl Harness {
     /// Starts three brokers. Brokers not in `voters` get empty replicas that are not members yet.
     pub fn new(voters: &[BrokerId]) -> Harness {
+        Harness::with_rate_limit(voters, 100 << 20)
+    }
+
+    pub fn with_rate_limit(voters: &[BrokerId], bytes_per_second: u64) -> Harness {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -309,6 +314,7 @@ impl Harness {
             engines: BTreeMap::new(),
             net,
             dirs: dirs.into(),
+            bytes_per_second,
             runtime,
         };
         let peers: Vec<PeerId> = voters.iter().copied().map(peer_of).collect();
@@ -341,7 +347,7 @@ impl Harness {
             me: broker,
         });
         let settings = TransferSettings {
-            bytes_per_second: 100 << 20,
+            bytes_per_second: self.bytes_per_second,
             batch_bytes: 64 << 10,
             chunk_bytes: 16 << 10,
         };

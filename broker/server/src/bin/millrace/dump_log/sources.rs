@@ -188,7 +188,7 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
     let mut names = PartitionNames::default();
     names.load_snapshot(&directory);
     let mut files = BTreeMap::new();
-    let mut tails: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
+    let mut tails: BTreeMap<GroupId, LogTail> = BTreeMap::new();
     for path in directory.segments().map_err(DumpError::Input)? {
         let file = match SegmentFile::open(&path) {
             Ok(file) => file,
@@ -234,11 +234,14 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
     Ok(())
 }
 
+/// The index, term and location of each unsealed entry of a group.
+type LogTail = Vec<((u64, u64), RecordLocation)>;
+
 /// Adds an entry to its group's log tail. As in raft, a repeated index replaces that entry and all
-/// later ones.
+/// later ones, unless it has the same term and is therefore a relocated copy.
 fn add_to_tail(
     rows: &BTreeMap<GroupId, GroupRow>,
-    tails: &mut BTreeMap<GroupId, Vec<(u64, RecordLocation)>>,
+    tails: &mut BTreeMap<GroupId, LogTail>,
     located: RecordLocation,
     record: &Record,
 ) {
@@ -253,10 +256,17 @@ fn add_to_tail(
         return;
     }
     let tail = tails.entry(*group).or_default();
-    while tail.last().is_some_and(|(index, _)| *index >= entry.index) {
+    let id = (entry.index, entry.term);
+    if tail.binary_search_by_key(&id, |(id, _)| *id).is_ok() {
+        return;
+    }
+    while tail
+        .last()
+        .is_some_and(|((index, _), _)| *index >= entry.index)
+    {
         tail.pop();
     }
-    tail.push((entry.index, located));
+    tail.push((id, located));
 }
 
 fn dump_sealed_runs<W: Write>(

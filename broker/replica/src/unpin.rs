@@ -1,0 +1,66 @@
+//! Keeps a replica that cannot be sealed from pinning the oldest segment of the shared log.
+
+use super::log_dir_host::LogDirHost;
+use super::throttle::IoThrottle;
+use millrace_common::ports::GroupId;
+use millrace_metadata as metadata;
+use millrace_storage as storage;
+use millrace_storage::seal::Checkpoint;
+use std::sync::atomic::AtomicBool;
+
+impl LogDirHost {
+    fn is_stopped(&self, group: GroupId) -> bool {
+        group != metadata::GROUP && (self.corrupt.contains(group) || self.find(group).is_none())
+    }
+
+    /// Returns the newest trustworthy checkpoint of a replica that is offline or was never started.
+    pub(super) fn checkpoint_if_stopped(&self, group: GroupId) -> Option<Checkpoint> {
+        if !self.is_stopped(group) || self.log_thread.has_failed() {
+            return None;
+        }
+        let stored = self.log_dir.stored_checkpoint(group)?;
+        let shared = self.find(group);
+        let last = shared.and_then(|shared| shared.last_checkpoint.get().cloned());
+        let newer = last.filter(|last| last.applied >= stored.applied);
+        Some(newer.unwrap_or(stored))
+    }
+
+    /// Relocates the tails of `stuck`, and quarantines the replicas whose tails are unreadable.
+    /// Returns the number of replicas that no longer pin the oldest segment.
+    pub(super) fn unpin(
+        &self,
+        stuck: &[GroupId],
+        urgent: &AtomicBool,
+    ) -> Result<u64, storage::Error> {
+        let tails = stuck.iter().map(|group| self.log_dir.tail_bytes(*group));
+        let mut throttle = IoThrottle::new(&self.log_dir, urgent, tails.flatten().sum());
+        let report = self
+            .log_dir
+            .relocate_tails(stuck, &mut |bytes| throttle.pause(bytes))?;
+        let (replicas, bytes) = (report.groups, report.bytes);
+        if replicas > 0 {
+            tracing::info!(
+                path = self.path,
+                replicas,
+                bytes,
+                "relocated entries that cannot be sealed: their replicas have no quorum or are \
+                 offline"
+            );
+        }
+        let mut quarantined = 0;
+        for (group, error) in report.corrupt {
+            if let (metadata::GROUP, Some(metadata)) = (group, &self.metadata) {
+                metadata.failure().signal(&error.to_string());
+                continue;
+            }
+            // A running replica goes offline first, and is quarantined in a later round.
+            self.check_corruption(group, &error);
+            if self.is_stopped(group) {
+                self.corrupt.insert(group, &error.to_string());
+                self.log_dir.quarantine(group)?;
+                quarantined += 1;
+            }
+        }
+        Ok(replicas + quarantined)
+    }
+}

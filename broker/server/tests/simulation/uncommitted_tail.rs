@@ -1,0 +1,94 @@
+//! A scenario in which one group loses its quorum with an uncommitted tail, while the others keep
+//! writing. The shared log of every broker must stay within its limit.
+
+use crate::oracle::{CheckResult, violation};
+use crate::plan::InjectedBug;
+use crate::world::World;
+use millrace_common::ports::GroupId;
+use millrace_storage::Error;
+use millrace_storage::seal::{Checkpoint, SealScope};
+use rand::Rng;
+
+/// The number of batches produced between two rounds of maintenance.
+const BATCHES_PER_ROUND: usize = 20;
+const MAX_ROUNDS: usize = 2000;
+
+impl World {
+    pub fn run_with_uncommitted_tail(&mut self) -> CheckResult {
+        self.heal()?;
+        self.settle("before the quorum is lost")?;
+        let stuck = self.random_partition_group();
+        let Some((leader, _)) = self.leader(stuck) else {
+            return violation(format!("group {stuck} has no leader"));
+        };
+        self.trace_event(format!("group {stuck} loses its quorum"));
+        self.network.blocked_group = Some(stuck);
+        let before = self.status(leader, stuck).map(|status| status.last_index);
+        while self.status(leader, stuck).map(|status| status.last_index) == before {
+            for _ in 0..self.rng.random_range(1..=20) {
+                self.produce_plain(stuck)?;
+            }
+        }
+        self.flush(leader)?;
+        // Write twice the limit, as seen by the broker that has the tail.
+        let (mut written, limit) = (0, self.plan.log_dir.log_limit_bytes);
+        for _ in 0..MAX_ROUNDS {
+            self.step += 1;
+            let before = self.running(leader).log_dir.written_bytes();
+            for _ in 0..BATCHES_PER_ROUND {
+                let group = self.random_partition_group();
+                if group != stuck {
+                    self.produce_plain(group)?;
+                }
+            }
+            self.round()?;
+            written += self.running(leader).log_dir.written_bytes() - before;
+            (0..self.brokers.len()).try_for_each(|broker| self.maintain_log(broker))?;
+            if self.rng.random_bool(0.02) {
+                self.crash(leader)?;
+                self.open(leader)?;
+            }
+            if written > 2 * limit {
+                self.network.blocked_group = None;
+                return Ok(());
+            }
+        }
+        violation(format!("healthy groups wrote only {written} bytes"))
+    }
+
+    /// Shrinks the log as the maintenance thread does, and checks its size.
+    fn maintain_log(&mut self, broker: usize) -> CheckResult {
+        let relocates = !self.plan.has_bug(InjectedBug::PinnedSegment);
+        let running = self.running(broker);
+        let log_dir = running.log_dir.clone();
+        let (bytes, limit) = (log_dir.log_bytes(), log_dir.options().log_limit_bytes);
+        if bytes > limit {
+            return violation(format!(
+                "the log of broker {broker} has {bytes} bytes, but its limit is {limit}"
+            ));
+        }
+        let mut round = || -> Result<bool, Error> {
+            let pinning = log_dir.groups_pinning_oldest_segment().into_iter();
+            let checkpoints = pinning.filter_map(|group| running.checkpoint(group, false));
+            let checkpoints: Vec<Checkpoint> = checkpoints.collect();
+            let sealed = log_dir.seal_throttled(&checkpoints, SealScope::OlderHalf, &mut |_| ())?;
+            let stuck = checkpoints.iter();
+            let stuck = stuck.filter(|it| relocates && log_dir.has_nothing_to_seal(it));
+            let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
+            log_dir.relocate_tails(&stuck, &mut |_| ())?;
+            let mut has_progressed = sealed.truncated > 0;
+            while log_dir.release_oldest_segment()? {
+                has_progressed = true;
+            }
+            Ok(has_progressed)
+        };
+        while log_dir.over_budget() {
+            match round() {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => return violation(format!("broker {broker} cannot seal: {error}")),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! Access to the whole of a group's log, for relocating it or salvaging it.
+
+use super::slots::StoredEntry;
+use super::{GroupLog, Inner};
+use crate::log::{self, RecordLocation};
+use crate::rows::GroupRow;
+use raft::eraftpb::Entry;
+
+/// Changes when entries are replaced or committed, but not when entries are appended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TailVersion {
+    rewinds: u64,
+    commit: u64,
+}
+
+impl Inner {
+    fn tail_version(&self) -> TailVersion {
+        TailVersion {
+            rewinds: self.rewinds,
+            commit: self.hard_state.commit,
+        }
+    }
+}
+
+impl GroupLog {
+    pub(crate) fn tail_version(&self) -> TailVersion {
+        self.lock().tail_version()
+    }
+
+    /// Returns the version and size of the log. Returns `None` if it has staged writes, because
+    /// those may replace entries that a crash would still need.
+    pub(crate) fn settled_tail(&self, row: &GroupRow) -> Option<(TailVersion, u64)> {
+        let inner = self.lock();
+        let lens = inner.slots.iter_from(0);
+        let lens = lens.map(|(_, slot)| Some(u64::from(slot.location()?.len)));
+        let bytes = lens.sum::<Option<u64>>()?;
+        (inner.slots.truncated_index == row.truncated_index).then(|| (inner.tail_version(), bytes))
+    }
+
+    pub(crate) fn location_of(&self, index: u64) -> Option<RecordLocation> {
+        self.lock().slots.get(index)?.location()
+    }
+
+    /// Returns the index and location of every written entry.
+    pub(crate) fn locations(&self) -> Vec<(u64, RecordLocation)> {
+        let inner = self.lock();
+        let slots = inner.slots.iter_from(0);
+        let written = slots.filter_map(|(index, slot)| Some((index, slot.location()?)));
+        written.collect()
+    }
+
+    /// Reads written entries from index `from` onward, until they total `min_bytes`.
+    pub(crate) fn read_written(&self, from: u64, min_bytes: u64) -> Result<Vec<Entry>, log::Error> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        while bytes < min_bytes {
+            let index = from + entries.len() as u64;
+            let Some(location) = self.location_of(index) else {
+                break;
+            };
+            let stored = self.lock().slots.stored_entry(index);
+            entries.push(match stored {
+                Some(StoredEntry::InMemory(entry)) => entry,
+                _ => self.read_entry(index, location)?,
+            });
+            bytes += u64::from(location.len);
+        }
+        Ok(entries)
+    }
+
+    /// Switches the first entries of the log to their durable copies, all at once so that slots
+    /// stay in log order. Returns false and changes nothing if the log is no longer at `version`.
+    pub(crate) fn switch_to_copies(&self, version: TailVersion, copies: &[RecordLocation]) -> bool {
+        let mut inner = self.lock();
+        if inner.tail_version() != version {
+            return false;
+        }
+        let slots = &mut inner.slots;
+        for (index, copy) in (slots.truncated_index + 1..).zip(copies) {
+            let term = slots.term_of(index).unwrap_or_default();
+            slots.set_location(index, term, *copy);
+        }
+        true
+    }
+}
