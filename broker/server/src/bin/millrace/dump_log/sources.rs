@@ -302,12 +302,12 @@ fn dump_sealed_runs<W: Write>(
 fn check_gap<W: Write>(
     row: &GroupRow,
     group: GroupId,
-    tail: &[(u64, RecordLocation)],
+    tail: &LogTail,
     names: &PartitionNames,
     printer: &mut Printer<'_, W>,
 ) {
     let mut expected = row.truncated_index + 1;
-    for (index, _) in tail {
+    for ((index, _), _) in tail {
         if *index != expected {
             let name = names.get(group).unwrap_or_else(|| format!("group {group}"));
             let missing = index - 1;
