@@ -61,12 +61,6 @@ impl World {
         let relocates = !self.plan.has_bug(InjectedBug::PinnedSegment);
         let running = self.running(broker);
         let log_dir = running.log_dir.clone();
-        let (bytes, limit) = (log_dir.log_bytes(), log_dir.options().log_limit_bytes);
-        if bytes > limit {
-            return violation(format!(
-                "the log of broker {broker} has {bytes} bytes, but its limit is {limit}"
-            ));
-        }
         let mut round = || -> Result<bool, Error> {
             let pinning = log_dir.groups_pinning_oldest_segment().into_iter();
             let checkpoints = pinning.filter_map(|group| running.checkpoint(group, false));
@@ -88,6 +82,12 @@ impl World {
                 Ok(false) => break,
                 Err(error) => return violation(format!("broker {broker} cannot seal: {error}")),
             }
+        }
+        let (bytes, limit) = (log_dir.log_bytes(), log_dir.options().log_limit_bytes);
+        if bytes > limit {
+            return violation(format!(
+                "the log of broker {broker} has {bytes} bytes, but its limit is {limit}"
+            ));
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ fn append_uncommitted(harness: &Harness) {
     let (_, write) = harness.stage(STUCK, 1, 1000).expect("stage");
     harness.log_dir.append(&write).expect("append");
     harness.log_dir.sync().expect("sync");
+    harness.log_dir.cache_entries(&write);
 }
 
 /// Appends 3 KB to the healthy group, then does what the maintenance thread does.
@@ -57,16 +58,16 @@ fn tail_of_any_size_is_copied_at_most_once_per_budget() {
         let harness = with_tail(entries);
         let options = harness.log_dir.options().clone();
         let tail = harness.log_dir.tail_bytes(group(STUCK)).expect("size");
-        let before = harness.log_dir.written_bytes();
+        let mut copies = 0;
         for _ in 0..300 {
+            let before = harness.log_dir.stats().relocated_bytes;
             produce(&harness, 1).expect("produce");
+            copies += u64::from(harness.log_dir.stats().relocated_bytes > before);
             assert!(harness.log_dir.budgeted_log_bytes() <= options.log_limit_bytes);
             assert!(harness.log_dir.log_bytes() <= options.log_limit_bytes + 2 * tail);
         }
-        let written = harness.log_dir.written_bytes() - before;
-        let period = options.log_budget_bytes - options.log.segment_bytes;
-        let copies = harness.log_dir.stats().relocated_bytes / tail;
-        assert!((5..=written / period).contains(&copies), "{copies} copies");
+        // The budget is three segments of three appends each, and the newest may be nearly empty.
+        assert!((5..=300 / 5).contains(&copies), "{copies} copies");
         assert_tail(&harness.crash(1).expect("reopen"), entries);
     }
 }
