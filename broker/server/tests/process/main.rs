@@ -9,6 +9,7 @@ mod failed_directory;
 mod full_disk;
 mod full_disk_recovery;
 mod hostile;
+mod hung_directory;
 mod joining;
 mod kill;
 mod kill_socket;
