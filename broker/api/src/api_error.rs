@@ -128,6 +128,7 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::Producer(rejection) => producer_code(rejection),
         PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,
+        PartitionRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
     }
 }
 
@@ -147,6 +148,7 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         },
         metadata::MetadataRejection::UnknownBroker(_) => ErrorCode::BrokerIdNotRegistered,
         metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
+        metadata::MetadataRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
         metadata::MetadataRejection::ControllerTooOld
         | metadata::MetadataRejection::ProducerIdsExhausted => ErrorCode::UnknownServerError,
     }

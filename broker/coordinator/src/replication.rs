@@ -141,6 +141,7 @@ mod tests {
                 peer: None,
                 metadata_replica: 1,
                 metadata_directory: Uuid::nil(),
+                features: Default::default(),
             };
             (*id, Arc::new(broker))
         };

@@ -2,6 +2,7 @@
 //! releases can add fields.
 
 use super::BrokerId;
+use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,36 @@ pub enum ChangeKind {
     BrokerUnregistered(BrokerUnregistered),
 }
 
+impl ChangeKind {
+    /// Returns the `millrace.version` that must be finalized before this record is written. A new
+    /// record needs a new level, and so does a new field that an older release must not ignore.
+    pub fn required_version(&self) -> MillraceVersion {
+        match self {
+            ChangeKind::ConfigsChanged(record) => match record.resource {
+                Some(
+                    ResourceRecord::Topic(_)
+                    | ResourceRecord::Broker(_)
+                    | ResourceRecord::AllBrokers(_)
+                    | ResourceRecord::Group(_)
+                    | ResourceRecord::ClientMetrics(_),
+                )
+                | None => MillraceVersion::Base,
+            },
+            ChangeKind::BrokerRegistered(_)
+            | ChangeKind::TopicCreated(_)
+            | ChangeKind::TopicDeleted(_)
+            | ChangeKind::PartitionsAdded(_)
+            | ChangeKind::ProducerIdsAllocated(_)
+            | ChangeKind::ReplicasCreated(_)
+            | ChangeKind::ReplicasReplaced(_)
+            | ChangeKind::PartitionReassigned(_)
+            | ChangeKind::QuotasChanged(_)
+            | ChangeKind::FeaturesChanged(_)
+            | ChangeKind::BrokerUnregistered(_) => MillraceVersion::Base,
+        }
+    }
+}
+
 /// New feature levels by name. Features that are not listed are unchanged.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FeaturesChanged {
@@ -85,6 +116,9 @@ pub struct BrokerRecord {
     /// controller. It is piggybacked on a record type that older releases understand.
     #[prost(message, repeated, tag = "8")]
     pub replica_progress: Vec<ObservedProgress>,
+    /// The feature levels that the broker supports. Empty if written by an older release.
+    #[prost(btree_map = "string, message", tag = "9")]
+    pub features: BTreeMap<String, LevelRange>,
 }
 
 /// How much of the metadata log a replica was observed to have on disk.

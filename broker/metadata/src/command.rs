@@ -1,7 +1,7 @@
 //! Metadata commands, their outputs and their rejections.
 
 use super::change::ObservedProgress;
-use super::features::FeatureUpdate;
+use super::features::{FeatureUpdate, SupportedFeatures};
 use super::image::{Broker, ConfigResource, Topic};
 use super::quotas::QuotaAlteration;
 use super::{BrokerId, placement};
@@ -32,10 +32,18 @@ pub enum MetadataCommand {
         #[serde(rename = "held")]
         progress: Vec<ObservedProgress>,
     },
-    /// Records the initial feature levels if there are none. It must precede all other commands,
-    /// because a cluster is recognized as new by having no brokers.
+    /// Records the initial feature levels if there are none: these for a new cluster, and the
+    /// legacy levels for an existing one. It must precede all other commands, because a cluster is
+    /// recognized as new by having no brokers.
+    BootstrapFeatures(BTreeMap<String, i32>),
+    /// Records the legacy feature levels if there are none. Only older releases send this.
     #[serde(rename = "BeginFeatures")]
     InitFeatures,
+    /// Records the feature levels that an already registered broker supports.
+    RegisterFeatures {
+        broker: BrokerId,
+        features: SupportedFeatures,
+    },
     UpdateFeatures {
         /// The broker to name in error messages.
         controller: BrokerId,
@@ -159,6 +167,12 @@ pub enum MetadataRejection {
     UnknownBroker(BrokerId),
     #[error("{0}")]
     Feature(String),
+    #[error(
+        "this operation needs millrace.version level {required}, but the cluster is at level \
+         {finalized}: upgrade all brokers, then run kafka-features.sh upgrade --feature \
+         millrace.version={required}"
+    )]
+    FeatureNotFinalized { required: i16, finalized: i16 },
     #[error("the active controller runs an older release: upgrade it first")]
     #[serde(rename = "Later")]
     ControllerTooOld,

@@ -1,39 +1,97 @@
-//! Cluster-wide feature levels (KIP-584). Only features that this release implements are listed.
+//! Cluster-wide feature levels (KIP-584): choosing, validating and enforcing them.
+//!
+//! **Invariant:** every registered broker supports every finalized level. A level is only finalized
+//! if all registered brokers support it, and a broker only registers if it supports all finalized
+//! levels. See `docs/design/feature-levels.md`.
 
 use super::BrokerId;
-use super::image::MetadataImage;
+use super::image::{Broker, MetadataImage};
+use millrace_wire::features::find;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
-/// A feature and the range of levels that this release supports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Feature {
-    pub name: &'static str,
-    pub min: i16,
-    pub max: i16,
-    /// The implied level of clusters created before levels were recorded. It must never change.
-    legacy_level: i16,
+pub use millrace_wire::features::{
+    Feature, GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION, MillraceVersion, SUPPORTED,
+};
+
+/// The levels of one feature that a broker supports.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+pub struct LevelRange {
+    #[prost(int32, tag = "1")]
+    pub min: i32,
+    #[prost(int32, tag = "2")]
+    pub max: i32,
 }
 
-/// Kafka's `metadata.version`, which tells clients and tools which Kafka release the cluster
-/// corresponds to. Millrace's own metadata format does not depend on it.
-pub const METADATA_VERSION: Feature = Feature {
-    name: "metadata.version",
-    // 4.3-IV0
-    min: 30,
-    max: 30,
-    legacy_level: 30,
-};
+/// A broker's supported levels by feature name. Empty for a release that does not register them.
+pub type SupportedFeatures = BTreeMap<String, LevelRange>;
 
-/// Level 1 enables the consumer group protocol (KIP-848), and level 0 disables it.
-pub const GROUP_VERSION: Feature = Feature {
-    name: "group.version",
-    min: 0,
-    max: 1,
-    legacy_level: 1,
-};
+impl LevelRange {
+    fn new(min: i16, max: i16) -> LevelRange {
+        LevelRange {
+            min: min.into(),
+            max: max.into(),
+        }
+    }
 
-pub const SUPPORTED: [Feature; 2] = [GROUP_VERSION, METADATA_VERSION];
+    fn contains(self, level: i32) -> bool {
+        (self.min..=self.max).contains(&level)
+    }
+}
+
+impl fmt::Display for LevelRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.min == self.max {
+            true => write!(f, "{}", self.min),
+            false => write!(f, "{}-{}", self.min, self.max),
+        }
+    }
+}
+
+/// Returns the levels that this release supports.
+pub fn supported() -> SupportedFeatures {
+    let range = |feature: Feature| LevelRange::new(feature.min, feature.max);
+    SUPPORTED
+        .map(|feature| (feature.name.to_owned(), range(feature)))
+        .into()
+}
+
+/// Returns the levels of a feature in `supported`. A feature that is not listed is supported up to
+/// its legacy level, which is 0 for all features that were added after ranges were introduced.
+fn range_of(supported: &SupportedFeatures, name: &str) -> LevelRange {
+    let listed = supported.get(name).copied();
+    listed.unwrap_or_else(|| LevelRange::new(0, legacy_level(name)))
+}
+
+/// Checks that this release supports the finalized `levels`.
+pub(super) fn check_release(levels: &BTreeMap<String, i32>) -> Result<(), String> {
+    let levels = levels.iter().map(|(name, level)| (name.as_str(), *level));
+    check("this broker", &supported(), levels)
+}
+
+/// Checks that `broker` supports the cluster's finalized levels.
+pub(super) fn check_broker(image: &MetadataImage, broker: &Broker) -> Result<(), String> {
+    let levels = SUPPORTED.map(|feature| (feature.name, image.level(feature.name).into()));
+    check(&format!("broker {}", broker.id), &broker.features, levels)
+}
+
+fn check<'a>(
+    broker: &str,
+    supported: &SupportedFeatures,
+    levels: impl IntoIterator<Item = (&'a str, i32)>,
+) -> Result<(), String> {
+    for (name, level) in levels {
+        let range = range_of(supported, name);
+        if !range.contains(level) {
+            return Err(format!(
+                "the cluster requires {name} level {level}, but the release of {broker} only \
+                 supports {range}: run a release that supports level {level}"
+            ));
+        }
+    }
+    Ok(())
+}
 
 /// A request to change one feature's level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,17 +109,18 @@ pub enum Direction {
     Down,
 }
 
-/// Returns the levels to record when there are none: the highest for a new cluster, and the legacy
-/// levels for an existing one.
-pub(super) fn initial_levels(is_new: bool) -> BTreeMap<String, i32> {
-    let level = |feature: Feature| match is_new {
-        true => feature.max,
-        false => feature.legacy_level,
-    };
+/// Returns the levels for a new cluster: those given to `format`, and otherwise the highest.
+pub fn bootstrap_levels(formatted: &BTreeMap<String, i16>) -> BTreeMap<String, i32> {
+    let highest = SUPPORTED.map(|feature| (feature.name.to_owned(), feature.max));
+    let levels = highest.into_iter().chain(formatted.clone());
+    levels.map(|(name, level)| (name, level.into())).collect()
+}
+
+/// Returns the levels of a cluster that was created by a release that did not choose them.
+pub(super) fn legacy_levels() -> BTreeMap<String, i32> {
     SUPPORTED
-        .into_iter()
-        .map(|feature| (feature.name.to_owned(), level(feature).into()))
-        .collect()
+        .map(|feature| (feature.name.to_owned(), feature.legacy_level.into()))
+        .into()
 }
 
 /// Validates the updates and returns the levels that change. The first invalid update fails all of
@@ -86,23 +145,25 @@ pub(super) fn update(
         if *level < 0 {
             return reject("Feature levels must not be negative.");
         }
-        let known = SUPPORTED.iter().find(|known| known.name == feature);
-        let Some(Feature { min, max, .. }) = known else {
+        let Some(Feature { min, max, .. }) = find(feature) else {
             return reject(&format!(
                 "This feature is unknown to controller {controller}."
             ));
         };
-        if !(*min..=*max).contains(level) {
-            let range = match min == max {
-                true => min.to_string(),
-                false => format!("{min}-{max}"),
-            };
+        let range = LevelRange::new(min, max);
+        if !range.contains((*level).into()) {
             return reject(&format!(
                 "The levels supported by controller {controller} are {range}."
             ));
         }
         let current = image.level(feature);
         match direction {
+            _ if *level < current && feature == MILLRACE_VERSION.name => {
+                return reject(
+                    "This feature cannot be lowered, because the logs may already contain records \
+                     of the current level.",
+                );
+            }
             Direction::Up if *level < current => {
                 return reject(
                     "Lowering the level requires a safe or unsafe downgrade as the upgrade type.",
@@ -113,17 +174,27 @@ pub(super) fn update(
             }
             Direction::Up | Direction::Down => {}
         }
-        if *level != current {
-            changed.insert(feature.clone(), i32::from(*level));
+        if *level == current {
+            continue;
         }
+        for broker in image.brokers.values() {
+            let range = range_of(&broker.features, feature);
+            if !range.contains((*level).into()) {
+                return reject(&format!(
+                    "Broker {} only supports {range}: upgrade it, or unregister it if it was \
+                     removed.",
+                    broker.id
+                ));
+            }
+        }
+        changed.insert(feature.clone(), i32::from(*level));
     }
     Ok(changed)
 }
 
 /// Returns a feature's level in a cluster that has not recorded one.
 pub(super) fn legacy_level(name: &str) -> i16 {
-    let known = SUPPORTED.iter().find(|feature| feature.name == name);
-    known.map_or(0, |feature| feature.legacy_level)
+    find(name).map_or(0, |feature| feature.legacy_level)
 }
 
 #[cfg(test)]
@@ -169,12 +240,5 @@ mod tests {
             "Feature levels must not be negative."
         );
         assert!(update_outcome("group.version", 1, None).contains("The upgrade type is unknown"));
-    }
-
-    #[test]
-    fn new_clusters_start_at_max_levels_and_old_ones_at_legacy_levels() {
-        let level = |levels: &BTreeMap<String, i32>| levels["group.version"];
-        assert_eq!(level(&initial_levels(true)), i32::from(GROUP_VERSION.max));
-        assert_eq!(level(&initial_levels(false)), 1);
     }
 }

@@ -6,7 +6,7 @@ use super::change::{
     ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
     TopicRecord,
 };
-use super::features;
+use super::features::{self, SupportedFeatures};
 use super::machine::MetadataFault;
 use super::quotas::{self, Quotas};
 use millrace_common::ports::{GroupId, PeerId};
@@ -60,6 +60,9 @@ pub struct Broker {
     /// it. Nil if an older release registered the broker or formatted the directory.
     #[serde(default)]
     pub metadata_directory: Uuid,
+    /// The feature levels that the broker supports.
+    #[serde(default)]
+    pub features: SupportedFeatures,
 }
 
 /// An advertised listener of a broker.
@@ -193,7 +196,10 @@ impl MetadataImage {
         !self.features.is_empty()
     }
 
+    /// Fails if this release does not support a level. The broker then stops here, before it
+    /// reaches any record of that level.
     fn change_features(&mut self, levels: &BTreeMap<String, i32>) -> Result<(), MetadataFault> {
+        features::check_release(levels).map_err(MetadataFault)?;
         for (feature, level) in levels {
             let level = i16::try_from(*level).map_err(|_| {
                 MetadataFault(format!(
@@ -429,6 +435,9 @@ impl MetadataImage {
     pub(super) fn from_snapshot(
         snapshot: &MetadataSnapshot,
     ) -> Result<MetadataImage, MetadataFault> {
+        let mut image = MetadataImage::default();
+        // Check the levels first, because they explain why the rest may be unreadable.
+        image.change_features(&snapshot.features)?;
         if snapshot.format != MetadataSnapshot::FORMAT {
             return Err(MetadataFault(format!(
                 "the metadata snapshot has format {}, but this release only reads format {}",
@@ -436,7 +445,6 @@ impl MetadataImage {
                 MetadataSnapshot::FORMAT
             )));
         }
-        let mut image = MetadataImage::default();
         for record in &snapshot.brokers {
             image
                 .brokers
@@ -448,7 +456,6 @@ impl MetadataImage {
         for record in &snapshot.configs {
             image.change_configs(record)?;
         }
-        image.change_features(&snapshot.features)?;
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
@@ -488,6 +495,7 @@ impl Broker {
                 [] => Uuid::nil(),
                 bytes => id(bytes)?,
             },
+            features: record.features.clone(),
         })
     }
 
@@ -504,6 +512,7 @@ impl Broker {
             },
             is_excluded_from_voting: None,
             replica_progress: Vec::new(),
+            features: self.features.clone(),
         }
     }
 

@@ -7,8 +7,8 @@ use super::change::{
     ReplicasCreated, TopicDeleted, TopicRecord, TopicReplicas,
 };
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
-use super::features;
-use super::image::{ConfigResource, MetadataImage, Partition, Topic};
+use super::features::{self, MILLRACE_VERSION};
+use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
 use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
@@ -92,13 +92,32 @@ pub fn preview(
 }
 
 /// Validates `command` and returns its change and output. The change is `None` if the image already
-/// reflects the command.
+/// reflects the command. A change is rejected until the cluster has finalized its level.
 fn decide(
+    image: &MetadataImage,
+    command: MetadataCommand,
+) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
+    let (change, output) = change_for(image, command)?;
+    if let Some(change) = &change {
+        let required = change.required_version().level();
+        let finalized = image.level(MILLRACE_VERSION.name);
+        if required > finalized {
+            return Err(MetadataRejection::FeatureNotFinalized {
+                required,
+                finalized,
+            });
+        }
+    }
+    Ok((change, output))
+}
+
+fn change_for(
     image: &MetadataImage,
     command: MetadataCommand,
 ) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
     match command {
         MetadataCommand::RegisterBroker(broker) => {
+            features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
             let known = image
                 .brokers
                 .get(&broker.id)
@@ -146,13 +165,33 @@ fn decide(
                 MetadataOutput::Done,
             ))
         }
-        MetadataCommand::InitFeatures => {
-            let levels = features::initial_levels(image.brokers.is_empty());
+        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures
+            if image.has_features() =>
+        {
+            Ok((None, MetadataOutput::Done))
+        }
+        MetadataCommand::BootstrapFeatures(levels) if image.brokers.is_empty() => {
+            features::check_release(&levels).map_err(MetadataRejection::Feature)?;
             let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
-            Ok((
-                (!image.has_features()).then_some(change),
-                MetadataOutput::Done,
-            ))
+            Ok((Some(change), MetadataOutput::Done))
+        }
+        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures => {
+            let levels = features::legacy_levels();
+            let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
+            Ok((Some(change), MetadataOutput::Done))
+        }
+        MetadataCommand::RegisterFeatures { broker, features } => {
+            let known = image.brokers.get(&broker);
+            let known = known.ok_or(MetadataRejection::UnknownBroker(broker))?;
+            let broker = Broker {
+                features,
+                ..Broker::clone(known)
+            };
+            features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
+            // Write the record even if this image has the ranges, because another broker's image
+            // may come from a snapshot of an older release, which drops them.
+            let change = ChangeKind::BrokerRegistered(broker.record());
+            Ok((Some(change), MetadataOutput::Done))
         }
         MetadataCommand::UpdateFeatures {
             controller,

@@ -168,6 +168,7 @@ mod tests {
                 peer: None,
                 metadata_replica: 1,
                 metadata_directory: uuid::Uuid::nil(),
+                features: Default::default(),
             };
             image.brokers.insert(*id, broker.into());
         }

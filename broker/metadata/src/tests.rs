@@ -1,9 +1,12 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
-use crate::{Broker, Endpoint, ObservedProgress, QuotaAlteration, QuotaEntity, QuotaName};
+use crate::{Endpoint, ObservedProgress, QuotaAlteration, QuotaEntity, QuotaName};
 use millrace_common::ports::GroupId;
 use proptest::prelude::*;
 use uuid::Uuid;
+
+#[path = "tests/feature_levels.rs"]
+mod feature_levels;
 
 /// A single-replica controller. `submit` commits immediately, and `propose` leaves the change
 /// uncommitted.
@@ -14,14 +17,18 @@ struct TestController {
 }
 
 impl TestController {
-    fn new() -> TestController {
+    fn without_brokers() -> TestController {
         let mut machine = MetadataStateMachine::new();
         machine.become_leader(1, &[]);
-        let mut controller = TestController {
+        TestController {
             machine,
             log: Vec::new(),
             applied: 0,
-        };
+        }
+    }
+
+    fn new() -> TestController {
+        let mut controller = TestController::without_brokers();
         controller
             .submit(MetadataCommand::RegisterBroker(broker(0)))
             .unwrap();
@@ -73,6 +80,7 @@ fn broker(id: BrokerId) -> Broker {
         peer: None,
         metadata_replica: 1,
         metadata_directory: Uuid::nil(),
+        features: Default::default(),
     }
 }
 

@@ -4,11 +4,27 @@ use super::batch_effect::BatchEffect;
 use super::producer::ProducerRejection;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
+use millrace_wire::features::MillraceVersion;
 
 #[derive(Clone, Debug)]
 pub enum Command {
     Append(Append),
     SetLogStart(SetLogStart),
+}
+
+impl Command {
+    /// Returns the `millrace.version` that must be finalized before this command is proposed. A
+    /// command whose entry an older release would reject or apply differently needs a new level.
+    pub fn required_version(&self) -> MillraceVersion {
+        match self {
+            Command::Append(append) => match append.origin {
+                AppendOrigin::Client
+                | AppendOrigin::Coordinator { .. }
+                | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base,
+            },
+            Command::SetLogStart(_) => MillraceVersion::Base,
+        }
+    }
 }
 
 /// Appends batches to the log atomically. [`Append::new`] validates them on the caller's thread, so
@@ -104,6 +120,11 @@ pub enum PartitionRejection {
     },
     #[error("records cannot be deleted: cleanup.policy does not contain delete")]
     DeletionNotAllowed,
+    #[error(
+        "this operation needs millrace.version level {required}, but the cluster is at level \
+         {finalized}"
+    )]
+    FeatureNotFinalized { required: i16, finalized: i16 },
     #[error("the partition has no offsets left for {records} records after {log_end}")]
     OffsetsExhausted { records: u64, log_end: Offset },
 }

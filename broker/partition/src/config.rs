@@ -1,6 +1,7 @@
 //! The topic settings that a partition needs. Names, units and defaults follow Kafka 4.x.
 
 use millrace_config as config;
+use millrace_wire::features::MillraceVersion;
 
 /// `message.timestamp.type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,6 +62,9 @@ pub struct TopicConfig {
     pub delete_retention_ms: i64,
     /// `producer.id.expiration.ms`: how long an idle producer's sequence numbers are remembered.
     pub producer_id_expiration_ms: i64,
+    /// The cluster's finalized level of `millrace.version`. It never decreases, so a stale value is
+    /// safe.
+    pub millrace_version: i16,
 }
 
 impl Default for TopicConfig {
@@ -79,6 +83,7 @@ impl Default for TopicConfig {
             segment_bytes: 1 << 30,
             delete_retention_ms: 24 * HOUR_MS,
             producer_id_expiration_ms: 24 * HOUR_MS,
+            millrace_version: MillraceVersion::Base.level(),
         }
     }
 }
@@ -109,6 +114,7 @@ impl TopicConfig {
             segment_bytes: topic.segment_bytes.into(),
             delete_retention_ms: topic.delete_retention_ms,
             producer_id_expiration_ms,
+            millrace_version: MillraceVersion::Base.level(),
         }
     }
 }

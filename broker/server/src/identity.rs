@@ -7,6 +7,7 @@
 use millrace_config::{BrokerConfig, HostPort};
 use millrace_wire::meta_properties::{self, FILE, MetaProperties};
 use millrace_wire::uuid::{self, Uuid};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub struct BrokerIdentity {
     /// The initial voters of the metadata quorum, with unique IDs. Empty if this node has to learn
     /// them from other brokers.
     pub initial_controllers: Vec<InitialController>,
+    /// The feature levels that were given to `format`.
+    pub initial_features: BTreeMap<String, i16>,
 }
 
 /// One of the initial voters of the metadata quorum.
@@ -142,6 +145,7 @@ pub fn establish(
             node_id,
             directory_id: uuid::to_text(uuid::random()),
             metadata_replica: Some(meta_properties::random_replica_id()),
+            initial_features: Default::default(),
             initial_controllers: None,
         };
         meta.write(directory)?;
@@ -163,6 +167,7 @@ fn identity(config: &BrokerConfig, first: MetaProperties) -> BrokerIdentity {
         metadata_directory_id: uuid::parse(&first.directory_id).unwrap_or_default(),
         metadata_replica: first.replica(),
         initial_controllers: initial_controllers(config, &first),
+        initial_features: first.initial_features,
         cluster_id: first.cluster_id,
         node_id: config.node_id,
     }

@@ -13,7 +13,7 @@ use millrace_common::log_filter::LogFilter;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, Listener, SecurityProtocol, TlsSettings};
 use millrace_coordinator::GroupCoordinators;
-use millrace_metadata::{self as metadata, Endpoint, MetadataCommand};
+use millrace_metadata::{self as metadata, Endpoint, MetadataCommand, MetadataRejection, features};
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress};
 use millrace_tls::{self as tls, Certificates};
@@ -130,9 +130,13 @@ impl Server {
             peer: peer_endpoint,
             metadata_replica: identity.metadata_replica,
             metadata_directory: identity.metadata_directory_id,
+            features: features::supported(),
         };
-        submit_with_retry(&metadata, MetadataCommand::InitFeatures).await?;
-        submit_with_retry(&metadata, MetadataCommand::RegisterBroker(broker)).await?;
+        tokio::select! {
+            registered = register(&metadata, &identity, broker) => registered?,
+            // The replica stops if it catches up to a feature level that this release lacks.
+            failure = engine.metadata_failed() => return Err(failure.into()),
+        }
         if let Some(recovery) = recovery {
             record_recovery(recovery, &metadata, &config).await?;
         }
@@ -594,6 +598,23 @@ async fn endpoints(
     endpoints
 }
 
+/// Registers this broker, after choosing the feature levels if the cluster is new.
+async fn register(
+    metadata: &metadata::MetadataHandle,
+    identity: &BrokerIdentity,
+    broker: metadata::Broker,
+) -> Result<(), ServerError> {
+    let levels = features::bootstrap_levels(&identity.initial_features);
+    match submit_with_retry(metadata, MetadataCommand::BootstrapFeatures(levels)).await {
+        // An older controller records the legacy levels when it starts.
+        Err(ServerError::Register(millrace_raft::RaftError::Rejected(
+            MetadataRejection::ControllerTooOld,
+        ))) => {}
+        result => result?,
+    }
+    submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await
+}
+
 /// Submits a command, retrying while the metadata quorum elects a leader.
 async fn submit_with_retry(
     metadata: &metadata::MetadataHandle,
@@ -605,9 +626,7 @@ async fn submit_with_retry(
             Ok(_) => return Ok(()),
             Err(
                 millrace_raft::RaftError::NotLeader { .. }
-                | millrace_raft::RaftError::Rejected(metadata::MetadataRejection::NotLeader {
-                    ..
-                }),
+                | millrace_raft::RaftError::Rejected(MetadataRejection::NotLeader { .. }),
             ) => {
                 if Instant::now() >= deadline {
                     return Err(ServerError::NoLeader);

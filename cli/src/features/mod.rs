@@ -1,6 +1,6 @@
 //! `kafka-features`: shows and changes the cluster's finalized feature levels.
 
-mod versions;
+pub mod versions;
 
 use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::{Failure, message};
@@ -146,18 +146,10 @@ fn dependencies(args: &Args, out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn parse_level(text: &str) -> Result<(String, i16), Failure> {
-    let invalid = |reason: &str| {
+pub fn parse_level(text: &str) -> Result<(String, i16), Failure> {
+    millrace_client::wire::features::parse_level(text).map_err(|reason| {
         Failure::on_stderr(format!("invalid value '{text}' for --feature: {reason}"))
-    };
-    let (name, level) = text
-        .split_once('=')
-        .ok_or_else(|| invalid("expected name=level"))?;
-    let level = level.trim().parse();
-    Ok((
-        name.trim().to_owned(),
-        level.map_err(|_| invalid("the level is not a valid number"))?,
-    ))
+    })
 }
 
 /// Returns the features to change and their target levels.

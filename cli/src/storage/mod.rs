@@ -10,8 +10,10 @@ mod tests;
 use crate::Output;
 use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::Failure;
+use crate::features::{parse_level, versions};
 use millrace_client::properties::Properties;
 use millrace_client::uuid;
+use millrace_client::wire::features::{self, Feature, METADATA_VERSION};
 use millrace_client::wire::meta_properties::{self, Error as MetaError, MetaProperties};
 use quorum::InitialQuorum;
 use std::collections::BTreeMap;
@@ -65,7 +67,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "feature",
             "name=level",
-            "Ignored: Millrace does not store feature levels in its directories.",
+            "The level at which a new cluster starts, for millrace.version or group.version. The \
+             default is the highest. Give every node the same levels. Can be repeated. Short form: \
+             -f.",
         ),
     ],
 };
@@ -237,6 +241,7 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
     })?;
     let node_id = node_id(&properties)?;
     let quorum = InitialQuorum::from_args(args, &properties, node_id)?;
+    let initial_features = initial_features(args, out)?;
     let mut to_format = Vec::new();
     for directory in &directories.all {
         let path = directory.display();
@@ -284,11 +289,39 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
             // because the list may be reordered later.
             metadata_replica: Some(meta_properties::random_replica_id()),
             initial_controllers: quorum.initial_controllers.clone(),
+            initial_features: initial_features.clone(),
         };
         meta.write(directory)
             .map_err(|error| Failure::on_stderr(format!("cannot format {error}")))?;
     }
     Ok(())
+}
+
+/// Returns the levels given with `--feature`. Kafka's features that have no effect in Millrace are
+/// skipped with a notice, so that scripts written for Kafka keep working.
+fn initial_features(args: &Args, out: &mut Output) -> Result<BTreeMap<String, i16>, Failure> {
+    let mut levels = BTreeMap::new();
+    for text in args.values("feature") {
+        let invalid = |reason: String| {
+            Failure::on_stderr(format!("invalid value '{text}' for --feature: {reason}"))
+        };
+        let (name, level) = parse_level(text)?;
+        let known = features::find(&name).filter(|feature| *feature != METADATA_VERSION);
+        let Some(Feature { min, max, .. }) = known else {
+            versions::dependency(&name, level).map_err(invalid)?;
+            writeln!(out, "Ignoring {name}, which has no effect in Millrace.")?;
+            continue;
+        };
+        if !(min..=max).contains(&level) {
+            return Err(invalid(format!(
+                "this release supports levels {min} to {max}"
+            )));
+        }
+        if levels.insert(name, level).is_some() {
+            return Err(invalid("a feature can be given only once".to_owned()));
+        }
+    }
+    Ok(levels)
 }
 
 fn read_error(error: MetaError) -> String {

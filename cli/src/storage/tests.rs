@@ -123,6 +123,34 @@ fn directories_are_formatted_once() {
 }
 
 #[test]
+fn format_validates_and_stores_feature_levels() {
+    let node = Node::new("node.id=1\n");
+    for (feature, reason) in [
+        ("millrace.version=99", "this release supports levels 0 to"),
+        (
+            "milrace.version=0",
+            "there is no feature named milrace.version",
+        ),
+        ("group.version=0 -f group.version=1", "only once"),
+    ] {
+        let (_, failure) = node
+            .run(&format!("-t {ID} -f {feature}"))
+            .expect_err(feature);
+        assert!(failure.stderr.contains(reason), "{}", failure.stderr);
+    }
+    node.check(
+        &format!("-t {ID} --feature millrace.version=0 -f transaction.version=2"),
+        expect![[r#"
+            Ignoring transaction.version, which has no effect in Millrace.
+            Formatting metadata directory DIR/a.
+            Formatting data directory DIR/b.
+        "#]],
+    );
+    let expected = [("millrace.version".to_owned(), 0)].into();
+    assert_eq!(node.meta("a").initial_features, expected);
+}
+
+#[test]
 fn format_requires_valid_cluster_id_and_node_id() {
     Node::new("node.id=1\n").check("-t xx", expect![[r#"
         invalid value 'xx' for --cluster-id (generate one with kafka-storage random-uuid): `xx` is not a base64 UUID: it decodes to 1 bytes instead of 16

@@ -16,6 +16,7 @@
 //! - [`check`]: validates a message's bytes against Kafka's schema before they are decoded.
 //! - [`properties`]: Java's `.properties` file format.
 //! - [`meta_properties`]: the file that ties a log directory to a cluster and a broker.
+//! - [`features`]: the cluster-wide features and the levels that this release supports.
 //! - [`dynamic_voter`]: the text form of the initial controllers.
 //! - [`uuid`]: the text form of Kafka's UUIDs.
 //!
@@ -34,6 +35,7 @@ pub mod control;
 pub mod dynamic_voter;
 mod error;
 mod error_code;
+pub mod features;
 pub mod frame;
 pub mod group_records;
 pub mod messages;

@@ -1,9 +1,10 @@
 //! `meta.properties` records which cluster and broker a log directory belongs to, in Kafka's format
 //! (version 1).
 //!
-//! Kafka stores the initial voters in the metadata log. Millrace instead adds two properties, which
-//! Kafka ignores: `millrace.metadata.replica` and `millrace.initial.controllers`. They take effect
-//! only in the first of `log.dirs`, which holds the metadata.
+//! Kafka stores the initial voters and feature levels in the metadata log. Millrace instead adds
+//! properties that Kafka ignores: `millrace.metadata.replica`, `millrace.initial.controllers` and
+//! `millrace.initial.features`. They take effect only in the first of `log.dirs`, which holds the
+//! metadata.
 
 use crate::dynamic_voter::{self, DynamicVoter};
 use crate::properties::{Properties, read_bounded};
@@ -17,6 +18,7 @@ pub const FILE: &str = "meta.properties";
 const VERSION: &str = "1";
 const REPLICA: &str = "millrace.metadata.replica";
 const CONTROLLERS: &str = "millrace.initial.controllers";
+const FEATURES: &str = "millrace.initial.features";
 const NO_CONTROLLERS: &str = "none";
 
 /// The metadata replica id of directories formatted by releases that did not yet generate random
@@ -36,6 +38,8 @@ pub struct MetaProperties {
     /// The controllers passed to `format`. An empty list means `--no-initial-controllers`, and
     /// `None` means that no such option was given.
     pub initial_controllers: Option<Vec<DynamicVoter>>,
+    /// The feature levels passed to `format`. They only apply to a new cluster.
+    pub initial_features: BTreeMap<String, i16>,
 }
 
 /// Generates a random 63-bit metadata replica id that is greater than `LEGACY_REPLICA_ID`.
@@ -105,6 +109,7 @@ impl MetaProperties {
             directory_id: get("directory.id").unwrap_or_default().to_owned(),
             metadata_replica: get(REPLICA).map(parse_replica_id).transpose()?,
             initial_controllers: get(CONTROLLERS).map(parse_controllers).transpose()?,
+            initial_features: get(FEATURES).map_or(Ok(BTreeMap::new()), parse_features)?,
         })
     }
 
@@ -122,7 +127,16 @@ impl MetaProperties {
                 [] => NO_CONTROLLERS.to_owned(),
                 voters => dynamic_voter::list_to_text(voters),
             });
-        let optional = [(REPLICA, replica), (CONTROLLERS, controllers)];
+        let levels = self.initial_features.iter();
+        let levels: Vec<String> = levels
+            .map(|(name, level)| format!("{name}={level}"))
+            .collect();
+        let features = (!levels.is_empty()).then(|| levels.join(","));
+        let optional = [
+            (REPLICA, replica),
+            (CONTROLLERS, controllers),
+            (FEATURES, features),
+        ];
         let optional = optional
             .into_iter()
             .filter_map(|(name, value)| Some((name, value?)));
@@ -173,6 +187,11 @@ fn parse_replica_id(text: &str) -> Result<u64, String> {
     })
 }
 
+fn parse_features(text: &str) -> Result<BTreeMap<String, i16>, String> {
+    let levels: Result<_, _> = text.split(',').map(crate::features::parse_level).collect();
+    levels.map_err(|reason| format!("{FEATURES} is {text}: {reason}"))
+}
+
 fn parse_controllers(text: &str) -> Result<Vec<DynamicVoter>, String> {
     if text == NO_CONTROLLERS {
         return Ok(Vec::new());
@@ -199,6 +218,7 @@ mod tests {
             directory_id: "N5oIhbO8M9E8XquQBgqrAQ".to_owned(),
             metadata_replica: Some(random_replica_id()),
             initial_controllers: None,
+            initial_features: [("a.version".to_owned(), 0), ("b.version".to_owned(), 2)].into(),
         };
         assert_eq!(MetaProperties::read(&directory).expect("none"), None);
         meta.write(&directory).expect("written");

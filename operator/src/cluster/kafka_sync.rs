@@ -1,17 +1,17 @@
 //! The part of a reconcile that uses the Kafka protocol once brokers are serving: applying dynamic
-//! settings and checking racks.
+//! settings, finalizing the feature level and checking racks.
 
 use super::context::ClusterReconciler;
 use super::roll::PodStates;
-use super::{dynamic_config, racks};
+use super::{dynamic_config, features, racks};
 use crate::clients::ClusterEndpoint;
 use crate::object_key::ObjectKey;
 use crate::objects::ClusterPlan;
 use crate::observed::ClusterSnapshot;
 
 impl ClusterReconciler {
-    /// Applies the dynamic settings and checks the racks. Returns false if another reconcile is
-    /// needed soon.
+    /// Applies the dynamic settings, finalizes the feature level and checks the racks. Returns
+    /// false if another reconcile is needed soon.
     pub async fn sync_with_brokers(
         &self,
         plan: &ClusterPlan<'_>,
@@ -25,8 +25,34 @@ impl ClusterReconciler {
         let is_config_synced = !has_majority || self.apply_dynamic_config(plan, &endpoint).await;
         let should_check_racks =
             plan.cluster.spec.rack.is_some() && pod_states.unavailable.is_empty();
-        is_config_synced
-            && (!should_check_racks || self.check_racks(plan, &endpoint, snapshot).await)
+        let are_racks_checked =
+            !should_check_racks || self.check_racks(plan, &endpoint, snapshot).await;
+        let is_level_synced = !features::is_rolled_out(pod_states)
+            || self.finalize_level(plan, &endpoint, snapshot).await;
+        is_config_synced && are_racks_checked && is_level_synced
+    }
+
+    /// Finalizes `millrace.version`. After a success, sends no request until the pods change.
+    async fn finalize_level(
+        &self,
+        plan: &ClusterPlan<'_>,
+        endpoint: &ClusterEndpoint,
+        snapshot: &ClusterSnapshot,
+    ) -> bool {
+        let key = ObjectKey::of(plan.cluster);
+        if self.state.is_level_finalized(&key, snapshot) {
+            return true;
+        }
+        let error = features::finalize(&self.clients, endpoint).await.err();
+        let error = error.map(|error| error.to_string());
+        if self
+            .state
+            .record_finalization(&key, snapshot, error.clone())
+            && let Some(error) = &error
+        {
+            tracing::warn!(cluster = %key, error, "cannot finalize millrace.version; will retry");
+        }
+        error.is_none()
     }
 
     async fn apply_dynamic_config(

@@ -8,6 +8,7 @@ mod broker_admin;
 mod context;
 mod dynamic_config;
 mod error;
+mod features;
 mod identity;
 mod kafka_sync;
 mod pools;

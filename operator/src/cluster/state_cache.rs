@@ -29,6 +29,8 @@ struct ClusterState {
     rack_check: Option<(BTreeSet<String>, BTreeSet<i32>)>,
     /// Brokers already restarted to pick up their rack. Each is restarted for this at most once.
     restarted_for_rack: BTreeSet<i32>,
+    /// The pod UIDs at the last attempt to finalize the feature level, and its error.
+    finalization: Option<(BTreeSet<String>, Option<String>)>,
     topic_inputs: Option<TopicInputs>,
 }
 
@@ -163,6 +165,25 @@ impl StateCache {
             .clone()
     }
 
+    /// Returns true if the feature level was finalized and the pods have not changed since.
+    pub fn is_level_finalized(&self, cluster: &ObjectKey, snapshot: &ClusterSnapshot) -> bool {
+        let clusters = self.lock();
+        let state = clusters.get(cluster);
+        state.is_some_and(|state| state.finalization == Some((uids(snapshot), None)))
+    }
+
+    /// Records an attempt to finalize the feature level. Returns true if its outcome is new.
+    pub fn record_finalization(
+        &self,
+        cluster: &ObjectKey,
+        snapshot: &ClusterSnapshot,
+        error: Option<String>,
+    ) -> bool {
+        let mut clusters = self.lock();
+        let state = clusters.entry(cluster.clone()).or_default();
+        state.finalization.replace((uids(snapshot), error)) != state.finalization
+    }
+
     pub fn forget(&self, cluster: &ObjectKey) {
         self.lock().remove(cluster);
     }
@@ -217,6 +238,22 @@ mod tests {
             memory.brokers_missing_rack(&cluster, &snapshot),
             Some([1].into())
         );
+    }
+
+    #[test]
+    fn level_is_checked_again_only_after_a_failure_or_a_restart() {
+        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let mut snapshot = ClusterSnapshot::default();
+        let rejected = || Some("rejected".to_owned());
+        assert!(memory.record_finalization(&cluster, &snapshot, rejected()));
+        assert!(!memory.record_finalization(&cluster, &snapshot, rejected()));
+        assert!(!memory.is_level_finalized(&cluster, &snapshot));
+        memory.record_finalization(&cluster, &snapshot, None);
+        assert!(memory.is_level_finalized(&cluster, &snapshot));
+        snapshot
+            .pods
+            .insert("events-broker-0".to_owned(), ObservedPod::default());
+        assert!(!memory.is_level_finalized(&cluster, &snapshot));
     }
 
     #[test]

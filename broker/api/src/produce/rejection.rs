@@ -197,6 +197,7 @@ impl From<AppendError> for ProduceRejection {
                 | PartitionRejection::TermTooLarge { .. }
                 | PartitionRejection::OffsetsExhausted { .. }
                 | PartitionRejection::OffsetOutOfRange { .. }
+                | PartitionRejection::FeatureNotFinalized { .. }
                 | PartitionRejection::DeletionNotAllowed => (true, false),
                 PartitionRejection::UnsupportedCompression { .. } => (true, true),
             },

@@ -2,6 +2,7 @@
 //! the active controller, and rejecting brokers whose disks were rolled back.
 
 mod bootstrap;
+mod features;
 mod forward;
 mod maintenance;
 mod stale_disk;

@@ -8,6 +8,7 @@ use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas, TopicSettings};
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage, Topic};
 use millrace_partition::{Role, TopicConfig};
 use millrace_replica::{self as replica, Engine, ReplicaSpec};
@@ -27,6 +28,8 @@ pub struct Reconciler {
     runtime: tokio::runtime::Handle,
     /// The configuration from which the hosted topics' settings were computed.
     config: EffectiveConfig,
+    /// The finalized level of `millrace.version` that the hosted partitions were given.
+    millrace_version: i16,
     cluster: Cluster,
     broker: BrokerId,
     metrics: Arc<Metrics>,
@@ -52,6 +55,7 @@ impl Reconciler {
             cluster,
             broker: config.node_id,
             config: EffectiveConfig::new(config),
+            millrace_version: MILLRACE_VERSION.min,
             metrics,
             hosted: HashMap::new(),
             in_flight: None,
@@ -60,7 +64,9 @@ impl Reconciler {
 
     /// Deletes, creates and starts replicas to match `image`, and returns the hosted topics.
     pub fn reconcile(&mut self, image: &MetadataImage) -> HostedTopics {
-        let is_same = !self.config.update(image);
+        let level = image.level(MILLRACE_VERSION.name);
+        let is_same = !self.config.update(image) && level == self.millrace_version;
+        self.millrace_version = level;
         let config = self.config.current().clone();
         let changed = image.topics.values().filter(|topic| {
             !is_same
@@ -308,7 +314,7 @@ impl Reconciler {
                     && !self.engine.is_corrupt(group)
                     && self.action(partition).may_run(is_marked)
                 {
-                    let config = engine_config(config, broker);
+                    let config = self.engine_config(config, broker);
                     specs.push((
                         group,
                         ReplicaSpec {
@@ -364,13 +370,21 @@ impl Reconciler {
         });
     }
 
+    /// Returns the part of a topic's configuration that the engine needs.
+    fn engine_config(&self, config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
+        TopicConfig {
+            millrace_version: self.millrace_version,
+            ..TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
+        }
+    }
+
     fn update_hosted_topic(
         &mut self,
         topic: Arc<Topic>,
         config: config::TopicConfig,
         broker: &BrokerConfig,
     ) {
-        let for_engine = engine_config(&config, broker);
+        let for_engine = self.engine_config(&config, broker);
         let partitions = topic.partitions.iter().map(|partition| {
             let handle = self.engine.partition(partition.group)?;
             if *handle.config() != for_engine {
@@ -421,9 +435,4 @@ fn settings(name: &str, configs: &BTreeMap<String, String>) -> TopicSettings {
         tracing::warn!(topic = name, %error, "skipping an invalid stored topic setting");
     }
     settings
-}
-
-/// Returns the part of a topic's configuration that the engine needs.
-fn engine_config(config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
-    TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
 }

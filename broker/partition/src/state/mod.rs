@@ -137,6 +137,19 @@ impl Partition {
         expired.len()
     }
 
+    /// Rejects a command that a replica on an older release might be unable to apply.
+    fn check_version(&self, command: &Command) -> Result<(), PartitionRejection> {
+        let required = command.required_version().level();
+        let finalized = self.config.millrace_version;
+        match required <= finalized {
+            true => Ok(()),
+            false => Err(PartitionRejection::FeatureNotFinalized {
+                required,
+                finalized,
+            }),
+        }
+    }
+
     /// Discards the uncommitted state and publishes the new role and term to the view.
     fn set_role(&mut self, term: u64, role: Role, tail: Option<UncommittedTail>) {
         self.pending = None;
@@ -194,6 +207,7 @@ impl StateMachine for Partition {
             .as_ref()
             .filter(|tail| tail.term == term)
             .ok_or(PartitionRejection::NotLeader { term })?;
+        self.check_version(&command)?;
         let (prepared, pending) = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
@@ -224,6 +238,9 @@ impl StateMachine for Partition {
         let Some(tail) = self.tail.as_ref().filter(|tail| tail.term == term) else {
             return MergeResult::Separate(command);
         };
+        if let Err(rejection) = self.check_version(&command) {
+            return MergeResult::Rejected(rejection);
+        }
         let mut append = match command {
             Command::Append(append) => append,
             command => return MergeResult::Separate(command),

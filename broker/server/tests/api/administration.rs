@@ -166,18 +166,27 @@ async fn only_supported_features_are_advertised() {
         assert_eq!(features(&mut client, version).await, (vec![], vec![], -1));
     }
     let feature = |name: &str, level: i16| (name.to_owned(), level);
-    let both = [feature("group.version", 1), feature("metadata.version", 30)];
+    let latest = millrace_metadata::features::MILLRACE_VERSION.max;
+    let all = [
+        feature("group.version", 1),
+        feature("metadata.version", 30),
+        feature("millrace.version", latest),
+    ];
     let (supported, finalized, epoch) = features(&mut client, 3).await;
     assert_eq!(supported, [("metadata.version".to_owned(), 30, 30)]);
-    assert_eq!(finalized, both);
+    assert_eq!(finalized, all);
     assert!(epoch >= 0);
     let (supported, finalized, _) = features(&mut client, 4).await;
     let group_feature = ("group.version".to_owned(), 0, 1);
     assert_eq!(
         supported,
-        [group_feature, ("metadata.version".to_owned(), 30, 30)]
+        [
+            group_feature,
+            ("metadata.version".to_owned(), 30, 30),
+            ("millrace.version".to_owned(), 0, latest)
+        ]
     );
-    assert_eq!(finalized, both);
+    assert_eq!(finalized, all);
 }
 
 const UPGRADE: i8 = 1;
@@ -386,6 +395,7 @@ async fn register_dead_broker(broker: &Broker) {
         peer: None,
         metadata_replica: 2,
         metadata_directory: Uuid::nil(),
+        features: millrace_metadata::features::supported(),
     };
     let command = MetadataCommand::RegisterBroker(dead);
     broker.server.broker.metadata.submit(command).await.unwrap();

@@ -5,6 +5,7 @@ mod cluster;
 mod corruption;
 mod dump_log;
 mod failed_directory;
+mod features;
 mod full_disk;
 mod hostile;
 mod joining;

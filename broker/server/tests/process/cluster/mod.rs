@@ -94,6 +94,7 @@ impl Harness {
             node_id: n as i32,
             directory_id: uuid::to_text(uuid::random()),
             metadata_replica: Some(random_replica_id()),
+            initial_features: Default::default(),
             initial_controllers: None,
         };
         meta.write(&self.dirs[n].path().join("data"))

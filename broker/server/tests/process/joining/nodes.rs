@@ -79,6 +79,7 @@ impl Nodes {
             node_id: n as i32,
             directory_id: uuid::to_text(self.directory_ids[n]),
             metadata_replica: Some(random_replica_id()),
+            initial_features: Default::default(),
             initial_controllers: initial.map(|nodes| nodes.iter().map(voter).collect()),
         };
         meta.write(&self.data(n)).expect("format directory");

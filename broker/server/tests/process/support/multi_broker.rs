@@ -79,6 +79,7 @@ impl Brokers {
             node_id: n as i32,
             directory_id: uuid::to_text(uuid::random()),
             metadata_replica: Some(random_replica_id()),
+            initial_features: Default::default(),
             initial_controllers: None,
         };
         meta.write(&self.data(n)).expect("format directory");
@@ -90,6 +91,18 @@ impl Brokers {
         let old_dir = self.dirs[n].path().join("aside");
         std::fs::rename(self.data(n), &old_dir).expect("move data directory");
         old_dir
+    }
+
+    /// Returns all settings of a broker with one log directory, as `name=value`.
+    pub fn overrides(&self, n: usize) -> Vec<String> {
+        let common = [
+            "millrace.metrics.listener=",
+            "millrace.control.listener=",
+            "millrace.min.free.bytes=0",
+            &format!("log.dirs={}", self.data(n).display()),
+        ];
+        let all = common.into_iter().chain(self.settings[n].lines());
+        all.map(str::to_owned).collect()
     }
 
     pub fn start(&self, n: usize) -> ServerProcess {

@@ -161,6 +161,7 @@ impl World {
             peer: None,
             metadata_replica: self.brokers[broker].metadata_replica,
             metadata_directory: Uuid::nil(),
+            features: Default::default(),
         });
         if self.submit_and_await(broker, registered)? {
             self.trace_event(format!("broker {broker} is registered"));

@@ -1,0 +1,71 @@
+//! The cluster-wide features (KIP-584) that this release implements, and their levels.
+
+/// A feature and the range of levels that this release supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Feature {
+    pub name: &'static str,
+    pub min: i16,
+    pub max: i16,
+    /// The level of a cluster that has not recorded one, and the highest level of a broker that has
+    /// not registered its ranges. It must never change.
+    pub legacy_level: i16,
+}
+
+/// The levels of `millrace.version`. A new metadata record or partition command needs a new level,
+/// and is only written once the cluster has finalized that level. A released level never changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MillraceVersion {
+    /// What the releases without this feature can read.
+    #[default]
+    Base = 0,
+    /// Adds the metadata record of an unclean leader election.
+    UncleanElection = 1,
+}
+
+impl MillraceVersion {
+    pub const LATEST: MillraceVersion = MillraceVersion::UncleanElection;
+
+    pub const fn level(self) -> i16 {
+        self as i16
+    }
+}
+
+/// The version of Millrace's replicated formats. See [`MillraceVersion`].
+pub const MILLRACE_VERSION: Feature = Feature {
+    name: "millrace.version",
+    min: MillraceVersion::Base.level(),
+    max: MillraceVersion::LATEST.level(),
+    legacy_level: MillraceVersion::Base.level(),
+};
+
+/// Kafka's `metadata.version`, which tells clients and tools which Kafka release the cluster
+/// corresponds to. Millrace's own metadata format does not depend on it.
+pub const METADATA_VERSION: Feature = Feature {
+    name: "metadata.version",
+    // 4.3-IV0
+    min: 30,
+    max: 30,
+    legacy_level: 30,
+};
+
+/// Level 1 enables the consumer group protocol (KIP-848), and level 0 disables it.
+pub const GROUP_VERSION: Feature = Feature {
+    name: "group.version",
+    min: 0,
+    max: 1,
+    legacy_level: 1,
+};
+
+pub const SUPPORTED: [Feature; 3] = [GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION];
+
+pub fn find(name: &str) -> Option<Feature> {
+    SUPPORTED.into_iter().find(|feature| feature.name == name)
+}
+
+/// Parses `name=level`.
+pub fn parse_level(text: &str) -> Result<(String, i16), &'static str> {
+    let (name, level) = text.split_once('=').ok_or("expected name=level")?;
+    let level = level.trim().parse();
+    let level = level.map_err(|_| "the level is not a valid number")?;
+    Ok((name.trim().to_owned(), level))
+}
