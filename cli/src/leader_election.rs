@@ -46,8 +46,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "election-type",
             "type",
-            "'preferred' moves leadership to the first replica; 'unclean' asks for a leader for \
-             partitions that have none, even if it is out of sync. Required.",
+            "'preferred' moves leadership to the first replica; 'unclean' continues partitions \
+             that have lost their majority from a surviving replica, which can lose records. \
+             Required.",
         ),
     ],
 };

@@ -192,6 +192,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             group: GroupId(1),
             replicas: vec![1],
             created: vec![1],

@@ -139,7 +139,8 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::TopicCollides { .. } => ErrorCode::InvalidTopicException,
         metadata::MetadataRejection::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
         metadata::MetadataRejection::NoReassignment => ErrorCode::NoReassignmentInProgress,
-        metadata::MetadataRejection::NotCreated(_) => ErrorCode::EligibleLeadersNotAvailable,
+        metadata::MetadataRejection::NotCreated(_)
+        | metadata::MetadataRejection::PartitionChanged => ErrorCode::EligibleLeadersNotAvailable,
         metadata::MetadataRejection::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
         metadata::MetadataRejection::Placement(rejection) => match rejection {
             metadata::PlacementRejection::TooFewBrokers { .. }

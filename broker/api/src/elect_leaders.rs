@@ -1,11 +1,11 @@
-//! ElectLeaders: transfers a partition's leadership to its preferred (first) replica, if that
-//! replica is alive and in sync. All other elections are left to raft. The error codes match
-//! Kafka's.
+//! ElectLeaders. A preferred election transfers a partition's leadership to its first replica, if
+//! that replica is alive and in sync. An unclean election continues a partition that has lost its
+//! majority from a surviving replica. The error codes match Kafka's.
 
 use super::api_error::ApiError;
 use super::{Broker, Reply, RequestContext, code, text};
 use futures_util::future::join_all;
-use millrace_cluster::PreferredElectionError;
+use millrace_cluster::{PreferredElectionError, UncleanElectionError};
 use millrace_metadata::Topic;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::elect_leaders_request::TopicPartitions;
@@ -88,17 +88,11 @@ async fn elect(
     };
     let cluster = broker.replicas.cluster();
     match election {
-        ElectionType::Unclean => Err(
-            match cluster
-                .leadership()
-                .wait_for_leader(partition.group, deadline)
-                .await
-            {
-                Some(_) => ErrorCode::ElectionNotNeeded.into(),
-                // A replica that lacks acknowledged records is never elected.
-                None => ErrorCode::EligibleLeadersNotAvailable.into(),
-            },
-        ),
+        ElectionType::Unclean => cluster
+            .leadership()
+            .elect_unclean_leader(known, index.unsigned_abs(), partition, deadline)
+            .await
+            .map_err(unclean_error),
         ElectionType::Preferred => cluster
             .leadership()
             .elect_preferred_leader(partition, deadline)
@@ -112,6 +106,18 @@ async fn elect(
                 code.into()
             }),
     }
+}
+
+fn unclean_error(error: UncleanElectionError) -> ApiError {
+    let code = match error {
+        UncleanElectionError::Metadata(error) => return error.into(),
+        UncleanElectionError::NotNeeded => return ErrorCode::ElectionNotNeeded.into(),
+        UncleanElectionError::TimedOut => ErrorCode::RequestTimedOut,
+        UncleanElectionError::NoSurvivor
+        | UncleanElectionError::NoReport(_)
+        | UncleanElectionError::EpochsExhausted => ErrorCode::EligibleLeadersNotAvailable,
+    };
+    ApiError::new(code, format!("The unclean election failed: {error}."))
 }
 
 /// Runs the election for all partitions. As in Kafka, partitions that need no election are omitted

@@ -32,7 +32,7 @@ pub mod reconcile;
 mod snapshot;
 
 pub use connections::discovery::Discovery;
-pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
+pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError, UncleanElectionError};
 pub use quorum::{
     BootstrapError, LocalQuorumStatus, QuorumDescription, QuorumReplica, VoterChange,
     VoterChangeError, VoterKey,

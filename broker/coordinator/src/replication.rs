@@ -125,6 +125,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             created: replicas.to_vec(),
         };
         let mut image = MetadataImage::with(Topic {

@@ -1,9 +1,9 @@
 //! The stored format of the metadata log's entries and snapshots. It uses protobuf so that later
 //! releases can add fields.
 
-use super::BrokerId;
 use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
+use super::{BrokerId, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -12,7 +12,10 @@ use std::collections::BTreeMap;
 /// rejected.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataChange {
-    #[prost(oneof = "ChangeKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22")]
+    #[prost(
+        oneof = "ChangeKind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23"
+    )]
     pub kind: Option<ChangeKind>,
 }
 
@@ -44,6 +47,9 @@ pub enum ChangeKind {
     FeaturesChanged(FeaturesChanged),
     #[prost(message, tag = "22")]
     BrokerUnregistered(BrokerUnregistered),
+    /// An unclean election replaced the partition's whole assignment, including its `created` list.
+    #[prost(message, tag = "23")]
+    UncleanLeaderElected(PartitionReassigned),
 }
 
 impl ChangeKind {
@@ -72,6 +78,7 @@ impl ChangeKind {
             | ChangeKind::QuotasChanged(_)
             | ChangeKind::FeaturesChanged(_)
             | ChangeKind::BrokerUnregistered(_) => MillraceVersion::Base,
+            ChangeKind::UncleanLeaderElected(_) => MillraceVersion::UncleanElection,
         }
     }
 }
@@ -183,6 +190,8 @@ pub struct PartitionRecord {
     /// Whether the partition still has its initial replicas.
     #[prost(bool, tag = "8")]
     pub is_original: bool,
+    #[prost(message, optional, tag = "9")]
+    pub unclean_election: Option<UncleanElection>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -199,7 +208,7 @@ pub struct PartitionReassigned {
     pub id: Vec<u8>,
     #[prost(uint32, tag = "2")]
     pub partition: u32,
-    /// The new assignment. Its `created` list is ignored in favor of the existing one.
+    /// The new assignment. A reassignment ignores its `created` list and keeps the existing one.
     #[prost(message, optional, tag = "3")]
     pub assignment: Option<PartitionRecord>,
 }

@@ -2,7 +2,7 @@
 
 use super::change::ObservedProgress;
 use super::features::{FeatureUpdate, SupportedFeatures};
-use super::image::{Broker, ConfigResource, Topic};
+use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::{BrokerId, placement};
 use millrace_common::ports::PeerId;
@@ -88,6 +88,15 @@ pub enum MetadataCommand {
         partition: u32,
         peers: Vec<PeerId>,
     },
+    /// Makes the replica on `survivor` the partition's only voter from `term` on, and replaces all
+    /// other replicas. Rejected unless the partition is still as it was `surveyed`.
+    ElectUncleanLeader {
+        id: Uuid,
+        partition: u32,
+        surveyed: Box<Partition>,
+        survivor: BrokerId,
+        term: u64,
+    },
     /// Allocates a block of [`super::PRODUCER_ID_BLOCK`] unique producer IDs.
     AllocateProducerIds,
     /// Applies all of the alterations atomically.
@@ -154,6 +163,8 @@ pub enum MetadataRejection {
     UnknownTopic,
     #[error("the partition is not being reassigned")]
     NoReassignment,
+    #[error("the partition's replicas changed during the election: try again")]
+    PartitionChanged,
     /// Replicas created after a reassignment wait to be filled by the existing ones, so a majority
     /// must exist first.
     #[error("the partition has not been created on a majority of its brokers yet: {0:?}")]

@@ -1,6 +1,5 @@
 //! The metadata image: the cluster metadata as of one log index.
 
-use super::BrokerId;
 use super::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
     ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
@@ -9,6 +8,7 @@ use super::change::{
 use super::features::{self, SupportedFeatures};
 use super::machine::MetadataFault;
 use super::quotas::{self, Quotas};
+use super::{BrokerId, UncleanElection};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::topic_name::collision_key;
 use serde::{Deserialize, Serialize};
@@ -102,6 +102,8 @@ pub struct Partition {
     /// The brokers that have created their replica.
     #[serde(rename = "made")]
     pub created: Vec<BrokerId>,
+    #[serde(default)]
+    pub unclean_election: Option<UncleanElection>,
 }
 
 /// A resource that can have its own configs.
@@ -274,7 +276,11 @@ impl MetadataImage {
             ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
             ChangeKind::ReplicasCreated(record) => self.mark_created(record)?,
             ChangeKind::ReplicasReplaced(record) => self.replace(record)?,
-            ChangeKind::PartitionReassigned(record) => self.reassign(record)?,
+            ChangeKind::PartitionReassigned(record) => self.assign(record, |before, next| {
+                next.created.clone_from(&before.created);
+                next.created.retain(|broker| next.replicas.contains(broker));
+            })?,
+            ChangeKind::UncleanLeaderElected(record) => self.assign(record, |_, _| ())?,
             ChangeKind::QuotasChanged(record) => quotas::apply(&mut self.quotas, &record.entities)?,
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
@@ -340,14 +346,18 @@ impl MetadataImage {
         })
     }
 
-    fn reassign(&mut self, record: &PartitionReassigned) -> Result<(), MetadataFault> {
+    /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
+    fn assign(
+        &mut self,
+        record: &PartitionReassigned,
+        carry_over: fn(&Partition, &mut Partition),
+    ) -> Result<(), MetadataFault> {
         let topic = self.topic_by_id(&id(&record.id)?).cloned();
         if let (Some(mut topic), Some(assignment)) = (topic, &record.assignment) {
             let partitions = &mut Arc::make_mut(&mut topic).partitions;
             if let Some(partition) = partitions.get_mut(record.partition as usize) {
                 let mut next = Partition::from_record(assignment);
-                next.created.clone_from(&partition.created);
-                next.created.retain(|broker| next.replicas.contains(broker));
+                carry_over(partition, &mut next);
                 *partition = next;
             }
             self.insert_shared(topic);
@@ -612,6 +622,7 @@ impl Partition {
             removing: record.removing.clone(),
             is_original: record.is_original,
             created: record.created.clone(),
+            unclean_election: record.unclean_election,
         }
     }
 
@@ -715,6 +726,7 @@ impl Partition {
             adding: self.adding.clone(),
             removing: self.removing.clone(),
             is_original: self.is_original,
+            unclean_election: self.unclean_election,
         }
     }
 }

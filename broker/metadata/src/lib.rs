@@ -16,6 +16,7 @@ mod image;
 mod machine;
 mod placement;
 mod quotas;
+mod unclean_election;
 
 pub use change::ObservedProgress;
 pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
@@ -27,6 +28,7 @@ pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
+pub use unclean_election::UncleanElection;
 
 use millrace_common::ports::GroupId;
 

@@ -9,7 +9,7 @@ use super::change::{
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
-use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas};
+use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -298,6 +298,21 @@ fn change_for(
                 MetadataOutput::Done,
             ))
         }
+        MetadataCommand::ElectUncleanLeader {
+            id,
+            partition,
+            surveyed,
+            survivor,
+            term,
+        } => {
+            let current = partition_of(image, &id, partition)?;
+            let next = unclean_election::decide(current, &surveyed, survivor, term)?;
+            let record = next.map(|next| assignment_record(id, partition, &next));
+            Ok((
+                record.map(ChangeKind::UncleanLeaderElected),
+                MetadataOutput::Done,
+            ))
+        }
         MetadataCommand::AllocateProducerIds => {
             let first = image.next_producer_id;
             let next = first
@@ -326,11 +341,15 @@ fn partition_of<'a>(
 }
 
 fn reassignment_change(id: Uuid, partition: u32, next: &Partition) -> ChangeKind {
-    ChangeKind::PartitionReassigned(PartitionReassigned {
+    ChangeKind::PartitionReassigned(assignment_record(id, partition, next))
+}
+
+fn assignment_record(id: Uuid, partition: u32, next: &Partition) -> PartitionReassigned {
+    PartitionReassigned {
         id: id.as_bytes().to_vec(),
         partition,
         assignment: Some(next.record()),
-    })
+    }
 }
 
 fn replicas_on(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
@@ -440,6 +459,7 @@ fn partition_records(image: &MetadataImage, replicas: Vec<Vec<BrokerId>>) -> Vec
             peers: (1..=replicas.len() as PeerId).collect(),
             last_peer: replicas.len() as PeerId,
             is_original: true,
+            unclean_election: None,
             adding: Vec::new(),
             removing: Vec::new(),
             replicas,

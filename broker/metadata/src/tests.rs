@@ -7,6 +7,8 @@ use uuid::Uuid;
 
 #[path = "tests/feature_levels.rs"]
 mod feature_levels;
+#[path = "tests/unclean.rs"]
+mod unclean;
 
 /// A single-replica controller. `submit` commits immediately, and `propose` leaves the change
 /// uncommitted.

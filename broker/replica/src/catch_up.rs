@@ -10,12 +10,12 @@ use super::log_dir_host::LogDirHost;
 use super::maintenance::MaintenanceRequest;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
 use std::collections::VecDeque;
 use std::sync::mpsc::Sender;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use tokio::sync::oneshot;
 
 /// The maximum number of queued imports per directory. Further imports are rejected, and the sender
@@ -29,6 +29,8 @@ pub enum ImportError {
     Gap { from: Offset, base: Offset },
     #[error("the disk is nearly full")]
     DiskFull,
+    #[error("the replica was replaced during the transfer")]
+    Replaced,
     #[error("too many imports are queued")]
     Busy,
     #[error("the log directory is closing")]
@@ -39,6 +41,7 @@ pub enum ImportError {
 
 pub(super) struct QueuedImport {
     group: GroupId,
+    peer: PeerId,
     header: SnapshotHeader,
     import: ImportBatch,
     reply: oneshot::Sender<Result<(), ImportError>>,
@@ -49,6 +52,8 @@ pub(super) struct QueuedImport {
 pub(super) struct ImportQueue {
     queue: Mutex<VecDeque<QueuedImport>>,
     wake: OnceLock<Sender<MaintenanceRequest>>,
+    /// Held while an import is checked and written.
+    running: Mutex<()>,
 }
 
 impl ImportQueue {
@@ -56,6 +61,11 @@ impl ImportQueue {
     pub fn set_waker(&self, wake: Sender<MaintenanceRequest>) {
         // Each directory has only one maintenance thread.
         let _ = self.wake.set(wake);
+    }
+
+    /// Holds back imports until the guard is dropped. Returns `None` if one is being written.
+    pub fn try_pause(&self) -> Option<MutexGuard<'_, ()>> {
+        self.running.try_lock().ok()
     }
 
     fn add(&self, queued: QueuedImport) {
@@ -116,6 +126,7 @@ impl PartitionHandle {
         match (self.shared.host(), has_free_space) {
             (Ok(host), true) => host.imports.add(QueuedImport {
                 group: self.shared.group,
+                peer: self.shared.peer,
                 header,
                 import,
                 reply,
@@ -138,6 +149,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         let next = host.imports.queue.lock().expect(LOCK).pop_front();
         let Some(QueuedImport {
             group,
+            peer,
             header,
             import,
             reply,
@@ -149,7 +161,12 @@ pub(super) fn process_imports(host: &LogDirHost) {
         if reply.is_closed() {
             continue;
         }
-        let result = import_one(host, group, &header, import);
+        let _running = host.imports.running.lock().expect(LOCK);
+        // After an unclean election, the old leader's records may not belong in the new log.
+        let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
+            true => Err(ImportError::Replaced),
+            false => import_one(host, group, &header, import),
+        };
         // Report only local storage failures. A deleted or moving replica is not a fault, and
         // invalid data from another broker says nothing about local data.
         if let Err(ImportError::Storage(error)) = &result

@@ -33,14 +33,16 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod unclean_election;
 
 pub use catch_up::ImportError;
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
+pub use unclean_election::{LogSummary, survivor_membership};
 
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{self as metadata, BrokerId};
+use millrace_metadata::{self as metadata, BrokerId, UncleanElection};
 use millrace_partition::{RoleChanges, TopicConfig};
 use millrace_raft::settings::RaftSettings;
 
@@ -109,6 +111,8 @@ pub struct ReplicaSpec {
     /// The replicas of the raft group and their brokers.
     pub members: Vec<(PeerId, BrokerId)>,
     pub config: TopicConfig,
+    /// The partition's latest unclean election, if it chose this replica.
+    pub won_election: Option<UncleanElection>,
 }
 
 impl ReplicaSpec {
@@ -118,6 +122,7 @@ impl ReplicaSpec {
             peer: SOLE_PEER,
             members: Vec::new(),
             config,
+            won_election: None,
         }
     }
 }

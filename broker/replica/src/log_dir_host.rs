@@ -7,6 +7,7 @@ use super::handle::PartitionHandle;
 use super::metadata_host::MetadataHost;
 use super::network::WorkerTransport;
 use super::shared::{ReplicaLocation, SharedPartition};
+use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LOCK, LogDirStatus, ReplicaSpec};
 use bytes::Bytes;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
@@ -35,6 +36,9 @@ const STALLED_WRITE_THRESHOLD: Duration = Duration::from_secs(2);
 
 pub(super) type RaftWorker = Worker<Submitter, Partition, WorkerTransport>;
 pub(super) type RaftHandle = runtime::WorkerHandle<Submitter, Partition, WorkerTransport>;
+
+/// A replica's state machine, the index that it has applied, and its log.
+type LoadedReplica = (Partition, u64, storage::GroupLog);
 
 pub(super) struct LogDirHost {
     pub path: String,
@@ -237,6 +241,15 @@ impl LogDirHost {
         &self,
         new: Vec<(GroupId, ReplicaSpec)>,
     ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
+        self.start_with(new, |group, config| self.load(group, config))
+    }
+
+    /// Starts replicas from the state that `load` returns.
+    pub fn start_with(
+        &self,
+        new: Vec<(GroupId, ReplicaSpec)>,
+        mut load: impl FnMut(GroupId, TopicConfig) -> Result<LoadedReplica, Error>,
+    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
         let (sender, receiver) = channel();
         let mut views = BTreeMap::new();
         let mut failed = Vec::new();
@@ -245,8 +258,19 @@ impl LogDirHost {
                 peer,
                 members,
                 config,
+                won_election,
             } = spec;
-            match self.load(group, peer, config) {
+            let loaded = load(group, config).and_then(|(machine, applied, mut log)| {
+                let mut config = group_config(group, peer, applied);
+                if let Some(election) = won_election {
+                    let last_old_index = prepare_survivor(&self.log_dir, &mut log, election)
+                        .inspect_err(|reason| self.corrupt.insert(group, reason))
+                        .map_err(|reason| Error::Group { group, reason })?;
+                    config.membership_index = applied.max(last_old_index);
+                }
+                Ok((machine, config, log))
+            });
+            match loaded {
                 Ok((machine, group_config, log)) => {
                     let parts = (machine.view(), machine.config().clone(), peer);
                     views.insert(group, (parts, members.clone()));
@@ -305,12 +329,7 @@ impl LogDirHost {
         started
     }
 
-    fn load(
-        &self,
-        group: GroupId,
-        peer: PeerId,
-        config: TopicConfig,
-    ) -> Result<(Partition, GroupConfig, storage::GroupLog), Error> {
+    fn load(&self, group: GroupId, config: TopicConfig) -> Result<LoadedReplica, Error> {
         let start = self
             .log_dir
             .start_state(group)
@@ -326,8 +345,7 @@ impl LogDirHost {
                     })?
             }
         };
-        let applied = start.applied;
-        Ok((machine, group_config(group, peer, applied), start.log))
+        Ok((machine, start.applied, start.log))
     }
 
     /// Deletes replicas in one durable write. If there are several, all of them must be in this

@@ -46,6 +46,18 @@ impl LogDir {
         Ok((from < header.next_offset).then_some(from))
     }
 
+    /// Returns true if imported runs extend past the entries that the group's own log knows to be
+    /// committed, because a snapshot transfer was interrupted. Only a leader that has those records
+    /// may then continue the log.
+    pub fn has_unfinished_import(&self, group: GroupId) -> Result<bool, Error> {
+        let group = self.group(group)?;
+        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let (sealed_to, applied) = (sealed.sealed_end_offset(), sealed.row.applied);
+        drop(sealed);
+        let committed = group.log.hard_state().commit.max(applied);
+        Ok(sealed_to > group.log.next_offset_at(committed))
+    }
+
     /// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
     /// and returns false if all of them are.
     ///

@@ -33,6 +33,7 @@ pub(crate) const CHANGE_VOTERS: u16 = 6;
 pub(crate) const CHECK_REBUILD: u16 = 7;
 pub(crate) const RESTART_IMPACT: u16 = 8;
 pub(crate) const PING: u16 = 9;
+pub(crate) const SURVEY_REPLICA: u16 = 20;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -239,6 +240,13 @@ impl PeerHandler for Dispatcher {
                 RESTART_IMPACT => {
                     if let Some(brokers) = decode::<BTreeSet<BrokerId>>(from, &body) {
                         responder.send(encode(&cluster.impact.report(&brokers).await));
+                    }
+                }
+                SURVEY_REPLICA => {
+                    if let Some((group, peer)) = decode::<(GroupId, PeerId)>(from, &body) {
+                        responder.send(encode(
+                            &cluster.leadership.survey_replica(group, peer).await,
+                        ));
                     }
                 }
                 PING => responder.send(encode(&())),

@@ -415,6 +415,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             created: vec![4, 5],
         };
         let image = MetadataImage::with(Topic {

@@ -1,20 +1,23 @@
 //! Partition leadership: tracking and announcing leaders, failing over when a broker goes down,
-//! moving leadership off a stalled disk or a broker that is shutting down, and restoring preferred
-//! leaders.
+//! moving leadership off a stalled disk or a broker that is shutting down, restoring preferred
+//! leaders, and unclean elections.
 
 pub mod election_slots;
 mod failover;
 pub(crate) mod health;
 pub(crate) mod leaders;
 pub(crate) mod preferred_leader;
+mod unclean;
 
 pub use leaders::{LeaderAndIsr, LeaderCache};
 pub use preferred_leader::PreferredElectionError;
+pub use unclean::UncleanElectionError;
 
 use crate::context::Context;
 use health::DiskHealth;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::Semaphore;
 
 /// This broker's knowledge of partition leaders, and the tasks that move leadership.
 pub struct Leadership {
@@ -22,6 +25,8 @@ pub struct Leadership {
     pub(crate) leaders: LeaderCache,
     pub(crate) health: DiskHealth,
     elections_won: AtomicU64,
+    unclean_elections: AtomicU64,
+    unclean_election_permits: Semaphore,
 }
 
 impl Leadership {
@@ -31,6 +36,8 @@ impl Leadership {
             leaders: LeaderCache::default(),
             health: DiskHealth::default(),
             elections_won: AtomicU64::new(0),
+            unclean_elections: AtomicU64::new(0),
+            unclean_election_permits: Semaphore::new(unclean::MAX_CONCURRENT_ELECTIONS),
         }
     }
 

@@ -2,7 +2,7 @@
 //! disks. The reconciler carries out the action.
 
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, MetadataImage, Partition};
+use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};
 use std::collections::HashSet;
 
 /// The replicas stored on a broker's disks.
@@ -16,6 +16,11 @@ pub trait LocalReplicas {
     /// Returns true if the group's local data is corrupt, even if all that exists is an unreadable
     /// part.
     fn is_corrupt(&self, _group: GroupId) -> bool {
+        false
+    }
+
+    /// Returns true if the local replica belongs to the raft group from before `election`.
+    fn predates(&self, _group: GroupId, _election: UncleanElection) -> bool {
         false
     }
 
@@ -37,14 +42,16 @@ pub enum ReplicaAction {
     /// The replica is missing and stays offline, because its directory may come back or it was the
     /// only replica.
     StayOffline,
-    /// Delete the local data. It belongs to a raft peer that was replaced because it was corrupt or
-    /// while this broker was down.
+    /// Delete the local data. It belongs to a raft peer that was replaced because it was corrupt,
+    /// while this broker was down, or by an unclean election.
     DeleteStale,
     /// The replica is corrupt. The rebuild task decides whether a new peer replaces it.
     AwaitRebuild,
     /// Record in the metadata that the replica was created. It must not run before that, or a
     /// replica that voted and was then lost could be created again and vote twice.
     MarkCreated,
+    /// An unclean election chose this replica. Run it under its new peer id, as the only voter.
+    TakeOver,
     Run,
 }
 
@@ -53,7 +60,7 @@ impl ReplicaAction {
     /// recorded in the metadata.
     pub fn may_run(&self, is_marked: bool) -> bool {
         match self {
-            ReplicaAction::Run => true,
+            ReplicaAction::Run | ReplicaAction::TakeOver => true,
             ReplicaAction::MarkCreated => is_marked,
             _ => false,
         }
@@ -71,6 +78,16 @@ pub fn replica_action(
     };
     let group = partition.group;
     let is_corrupt = local.is_corrupt(group);
+    // This does not depend on `created`, which a late command from the old replica may have set.
+    if let Some(election) = partition.unclean_election
+        && local.predates(group, election)
+    {
+        return match (peer == election.peer, is_corrupt) {
+            (true, false) => ReplicaAction::TakeOver,
+            (true, true) => ReplicaAction::AwaitRebuild,
+            (false, _) => ReplicaAction::DeleteStale,
+        };
+    }
     match (
         local.has_replica(group),
         partition.created.contains(&broker),
@@ -127,6 +144,10 @@ mod tests {
             self.stored_peer != Some(peer)
         }
 
+        fn predates(&self, _: GroupId, election: UncleanElection) -> bool {
+            self.stored_peer.is_some_and(|peer| peer < election.peer)
+        }
+
         fn is_corrupt(&self, _: GroupId) -> bool {
             self.is_corrupt
         }
@@ -146,6 +167,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             created: created.to_vec(),
         }
     }
@@ -222,6 +244,19 @@ mod tests {
         partition.created = vec![7];
         assert_eq!(action_of(&partition, Some(2)), ReplicaAction::DeleteStale);
         assert_eq!(action_of(&partition, None), ReplicaAction::DeleteStale);
+    }
+
+    #[test]
+    fn only_the_survivor_keeps_its_data_after_an_unclean_election() {
+        let mut partition = partition(&[8]);
+        partition.unclean_election = Some(UncleanElection { peer: 4, term: 9 });
+        partition.peers = vec![5, 4, 6];
+        check(&partition, Some(2), true, ReplicaAction::TakeOver);
+        check(&partition, Some(4), true, ReplicaAction::Run);
+        // Broker 7 survived, and the old replica on broker 8 was marked as created too late.
+        (partition.peers, partition.created) = (vec![4, 5, 6], vec![7, 8]);
+        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
+        check(&partition, Some(5), true, ReplicaAction::Run);
     }
 
     #[test]

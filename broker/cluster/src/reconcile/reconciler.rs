@@ -133,7 +133,7 @@ impl Reconciler {
         replicas.contains(&self.broker)
     }
 
-    /// Returns true if the topic has an assigned replica that is not running and needs action.
+    /// Returns true if the topic has an assigned replica that still needs action.
     fn has_pending_replica(&self, hosted: &HostedTopic) -> bool {
         let needs_action = |partition: &metadata::Partition| {
             self.engine.has_replica(partition.group)
@@ -142,7 +142,11 @@ impl Reconciler {
         };
         let mut partitions = hosted.topic.partitions.iter().zip(&hosted.partitions);
         partitions.any(|(partition, handle)| {
-            handle.is_none() && self.is_mine(&partition.replicas) && needs_action(partition)
+            match handle {
+                // An unclean election has not been applied yet.
+                Some(handle) => partition.peer_of(self.broker) != Some(handle.peer()),
+                None => self.is_mine(&partition.replicas) && needs_action(partition),
+            }
         }) || hosted.partitions.len() < hosted.topic.partitions.len()
     }
 
@@ -177,8 +181,8 @@ impl Reconciler {
         is_complete
     }
 
-    /// Deletes the data of raft peers that were replaced because they were corrupt or while this
-    /// broker was down. The new peer cannot reuse that log, because its membership is obsolete.
+    /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,
+    /// because its membership is obsolete.
     fn delete_stale(&self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
         let partitions = changed.iter().flat_map(|(topic, _)| &topic.partitions);
         let mut is_complete = true;
@@ -223,6 +227,7 @@ impl Reconciler {
                     | ReplicaAction::DeleteStale
                     | ReplicaAction::AwaitRebuild
                     | ReplicaAction::MarkCreated
+                    | ReplicaAction::TakeOver
                     | ReplicaAction::Run => {}
                 }
             }
@@ -294,6 +299,7 @@ impl Reconciler {
     ) -> bool {
         let mut specs = Vec::new();
         let mut leaderless = Vec::new();
+        let mut is_complete = true;
         for (topic, config) in changed {
             for partition in &topic.partitions {
                 let group = partition.group;
@@ -304,8 +310,21 @@ impl Reconciler {
                     1 => Vec::new(),
                     _ => partition.members().collect(),
                 };
+                let spec = |members| ReplicaSpec {
+                    peer,
+                    members,
+                    config: self.engine_config(config, broker),
+                    won_election: partition.election_won_by(peer),
+                };
                 if let Some(handle) = self.engine.partition(group) {
-                    self.engine.set_members(group, members);
+                    self.engine.set_members(group, members.clone());
+                    if handle.peer() != peer && self.action(partition) == ReplicaAction::TakeOver {
+                        if let Err(error) = self.engine.restart_as_survivor(group, spec(members)) {
+                            tracing::warn!(%group, %error, "cannot apply an unclean election yet");
+                            is_complete = false;
+                        }
+                        continue;
+                    }
                     // The group may have had no quorum when the replica started.
                     if partition.has_quorum() && handle.positions().role == Role::Leaderless {
                         leaderless.push(handle);
@@ -314,19 +333,10 @@ impl Reconciler {
                     && !self.engine.is_corrupt(group)
                     && self.action(partition).may_run(is_marked)
                 {
-                    let config = self.engine_config(config, broker);
-                    specs.push((
-                        group,
-                        ReplicaSpec {
-                            peer,
-                            members,
-                            config,
-                        },
-                    ));
+                    specs.push((group, spec(members)));
                 }
             }
         }
-        let mut is_complete = true;
         for (group, started) in self.engine.start(specs) {
             match started {
                 Ok(handle) if handle.members().is_empty() => {}
@@ -410,6 +420,10 @@ impl LocalReplicas for Engine {
 
     fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool {
         Engine::belongs_to_another_peer(self, group, peer)
+    }
+
+    fn predates(&self, group: GroupId, election: metadata::UncleanElection) -> bool {
+        Engine::predates(self, group, election)
     }
 
     fn is_corrupt(&self, group: GroupId) -> bool {

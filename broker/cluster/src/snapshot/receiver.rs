@@ -6,7 +6,7 @@ use super::{Inner, MAX_INCOMING_TRANSFERS, SnapshotTransfer, TRANSFER_BATCH_BYTE
 use bytes::{Bytes, BytesMut};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
@@ -34,6 +34,8 @@ pub(super) struct IncomingTransfers {
 
 struct IncomingTransfer {
     from: BrokerId,
+    /// The replica that the records are for.
+    to: PeerId,
     transfer_id: u64,
     header: SnapshotHeader,
     /// The first missing offset.
@@ -54,6 +56,7 @@ struct PartialBatch {
 
 /// A fully received transfer batch.
 struct CompleteBatch {
+    to: PeerId,
     header: SnapshotHeader,
     base: Offset,
     next: Offset,
@@ -180,6 +183,7 @@ impl IncomingTransfer {
             return Ok(None);
         }
         let complete = self.batch.take().map(|batch| CompleteBatch {
+            to: self.to,
             header: self.header,
             base,
             next,
@@ -286,6 +290,7 @@ impl Inner {
         };
         let transfer = IncomingTransfer {
             from,
+            to: begin.to,
             transfer_id: begin.transfer_id,
             header,
             first_missing,
@@ -340,6 +345,7 @@ impl Inner {
         complete: CompleteBatch,
     ) -> Result<Option<Offset>, String> {
         let CompleteBatch {
+            to,
             header,
             base,
             next,
@@ -351,6 +357,7 @@ impl Inner {
             .map_err(|error| error.to_string())?;
         let handle = self
             .handle(group)
+            .filter(|handle| handle.peer() == to)
             .ok_or("the replica was removed from this broker")?;
         let imported = handle.import(header, import);
         // Drop the handle so that the directory can close during the wait.
@@ -377,6 +384,7 @@ mod tests {
     fn transfer(from: BrokerId, transfer_id: u64) -> IncomingTransfer {
         IncomingTransfer {
             from,
+            to: 2,
             transfer_id,
             header: SnapshotHeader {
                 next_offset: Offset(100),

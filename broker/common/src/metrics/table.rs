@@ -221,6 +221,10 @@ metrics! {
     LEADER_ELECTIONS: Counter "millrace_leader_elections" []
         "Times that a replica on this broker became its partition's leader."
         ; "kafka.controller:type=ControllerStats,name=LeaderElectionRateAndTimeMs",
+    UNCLEAN_LEADER_ELECTIONS: Counter "millrace_unclean_leader_elections" []
+        "Unclean elections that an administrator ran through this broker. Each may have lost \
+         records."
+        ; "kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec",
     METADATA_LEADER: Gauge "millrace_metadata_leader" []
         "1 on the active controller and 0 on other brokers. The sum over all brokers should be 1."
         ; "kafka.controller:type=KafkaController,name=ActiveControllerCount",

@@ -77,6 +77,7 @@ fn members() -> Vec<(PeerId, BrokerId)> {
 
 fn spec(broker: BrokerId) -> ReplicaSpec {
     ReplicaSpec {
+        won_election: None,
         peer: broker as PeerId + 1,
         members: members(),
         config: TopicConfig::default(),

@@ -111,6 +111,10 @@ pub fn cluster(
             &table::LEADER_ELECTIONS,
             cluster.leadership().elections_won(),
         ),
+        MetricFamily::single(
+            &table::UNCLEAN_LEADER_ELECTIONS,
+            cluster.leadership().unclean_elections(),
+        ),
     ]);
     metadata(families, quorum);
     families.push(by_state(
@@ -207,6 +211,7 @@ mod tests {
             adding: adding.to_vec(),
             removing: Vec::new(),
             is_original: adding.is_empty(),
+            unclean_election: None,
             created: replicas.to_vec(),
         }
     }

@@ -15,3 +15,4 @@ mod lost_directory;
 mod rebuild;
 mod recover;
 mod support;
+mod unclean_election;

@@ -9,10 +9,10 @@ settings! {
     "replica.lag.time.max.ms", Long, "30000", Any, High, ReadOnly, Supported,
         "How long a replica may lag behind the leader and still count as in sync.";
     "unclean.leader.election.enable", Boolean, "false", Any, High, ClusterWide,
-        Ignored("a replica that may lack acknowledged records is never elected"),
+        Ignored("unclean elections are never automatic: use kafka-leader-election.sh"),
         "Whether an out-of-sync replica may become leader when no in-sync replica is available.";
     "unclean.leader.election.interval.ms", Long, "300000", AtLeast(1), Medium, Internal,
-        Ignored("a replica that may lack acknowledged records is never elected"),
+        Ignored("unclean elections are never automatic: use kafka-leader-election.sh"),
         "How often the controller checks for partitions that need an unclean election.";
     "auto.leader.rebalance.enable", Boolean, "true", Any, High, ReadOnly, Supported,
         "Whether leadership automatically returns to each partition's preferred replica.";

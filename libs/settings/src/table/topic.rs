@@ -77,7 +77,7 @@ settings! {
     "segment.ms", Long, "604800000", AtLeast(1), Medium, Topic, Supported,
         "The longest time that a compacted partition's newest records are held back from compaction. It has no effect on other partitions, which have no segments." => ["log.roll.ms", "log.roll.hours" * 3_600_000];
     "unclean.leader.election.enable", Boolean, "false", Any, Medium, Topic,
-        Ignored("a replica that may lack acknowledged records is never elected"),
+        Ignored("unclean elections are never automatic: use kafka-leader-election.sh"),
         "Whether an out-of-sync replica may become leader when no in-sync replica is available." => ["unclean.leader.election.enable"];
     "errors.deadletterqueue.group.enable", Boolean, "false", Any, Medium, Topic, Ignored(SHARE_GROUPS),
         "Whether share groups may use this topic as a dead-letter topic (Kafka 4.4).";

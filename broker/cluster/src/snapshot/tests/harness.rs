@@ -243,6 +243,7 @@ pub fn peer_of(broker: BrokerId) -> PeerId {
 
 pub fn spec(broker: BrokerId) -> ReplicaSpec {
     ReplicaSpec {
+        won_election: None,
         peer: peer_of(broker),
         members: BROKERS.map(|broker| (peer_of(broker), broker)).into(),
         config: TopicConfig::default(),

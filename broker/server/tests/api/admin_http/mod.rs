@@ -122,6 +122,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_preferred_replica_imbalance_partitions gauge []
         millrace_leader_skew_ratio gauge []
         millrace_leader_elections counter []
+        millrace_unclean_leader_elections counter []
         millrace_metadata_leader gauge []
         millrace_metadata_term gauge []
         millrace_metadata_committed_index gauge []

@@ -110,10 +110,14 @@ millrace.min.free.bytes=0
         fs::read_to_string(&self.log).expect("read log file")
     }
 
+    pub fn signal(&self, signal: Signal) {
+        let id = i32::try_from(self.id()).ok().and_then(Pid::from_raw);
+        kill_process(id.expect("valid process ID"), signal).expect("send the signal");
+    }
+
     /// Shuts the broker down with SIGTERM and returns its exit status.
     pub fn terminate(mut self) -> ExitStatus {
-        let id = i32::try_from(self.id()).ok().and_then(Pid::from_raw);
-        kill_process(id.expect("valid process ID"), Signal::TERM).expect("send SIGTERM");
+        self.signal(Signal::TERM);
         let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Some(status) = self.child.try_wait().expect("poll child process") {

@@ -158,6 +158,7 @@ fn recreate(partition: &mut Partition, group: u64) {
         adding: Vec::new(),
         removing: Vec::new(),
         is_original: true,
+        unclean_election: None,
         created: Vec::new(),
     };
 }

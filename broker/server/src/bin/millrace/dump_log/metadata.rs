@@ -3,7 +3,7 @@
 use millrace_common::entry::SnapshotHeader;
 use millrace_metadata::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
-    PartitionRecord, ResourceRecord, TopicReplicas,
+    PartitionReassigned, PartitionRecord, ResourceRecord, TopicReplicas,
 };
 use millrace_metadata::{EntityQuotas, QuotaNameRecord};
 use millrace_wire::uuid::{self, Uuid};
@@ -70,6 +70,15 @@ pub fn to_json(change: &MetadataChange) -> Value {
                 "now": partitions(record.assignment.as_slice()),
             }),
         ),
+        ChangeKind::UncleanLeaderElected(record) => (
+            "UncleanLeaderElected",
+            json!({
+                "topicId": id(&record.id),
+                "partition": record.partition,
+                "term": election_term(record),
+                "now": partitions(record.assignment.as_slice()),
+            }),
+        ),
         ChangeKind::QuotasChanged(record) => (
             "QuotasChanged",
             json!({ "quotas": record.entities.iter().map(quotas).collect::<Vec<_>>() }),
@@ -103,6 +112,10 @@ fn broker(record: &BrokerRecord) -> Value {
 fn partitions(records: &[PartitionRecord]) -> Vec<Value> {
     let partition = |record: &PartitionRecord| json!({ "group": record.group, "replicas": record.replicas, "peers": record.peers, "adding": record.adding, "removing": record.removing, "made": record.created });
     records.iter().map(partition).collect()
+}
+
+fn election_term(record: &PartitionReassigned) -> Option<u64> {
+    Some(record.assignment.as_ref()?.unclean_election?.term)
 }
 
 fn configs(record: &ConfigsChanged) -> Value {

@@ -4,7 +4,8 @@ use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaRe
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
 use millrace_config::BrokerConfig;
-use millrace_metadata::{self as metadata, MetadataStateMachine};
+use millrace_metadata::{self as metadata, MetadataStateMachine, UncleanElection};
+use millrace_replica::survivor_membership;
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_rocksdb::directory::ReadOnlyLogDir;
 use millrace_storage::disk::OsDisk;
@@ -158,8 +159,8 @@ impl OfflineLogDirs {
                     .push(format!("{path}: group {group}: {error}"));
             }
         }
-        if let Some(state_machine) = self.metadata()? {
-            let image = state_machine.image();
+        let image = self.metadata()?.map(|state_machine| state_machine.image());
+        if let Some(image) = &image {
             let brokers = image.brokers.values();
             report.brokers = brokers
                 .map(|broker| (broker.id, broker.metadata_replica))
@@ -178,7 +179,7 @@ impl OfflineLogDirs {
             let (_, start) = self
                 .find(metadata::GROUP)
                 .ok_or("the metadata replica is missing")?;
-            report.metadata = Some(replica(report.metadata_replica, &start)?);
+            report.metadata = Some(replica(report.metadata_replica, &start, None)?);
         }
         for partition in &report.partitions {
             let mut members = partition.replicas.iter();
@@ -186,7 +187,11 @@ impl OfflineLogDirs {
             if let (Some((peer, _)), Some((_, start))) =
                 (local, self.find(GroupId(partition.group)))
             {
-                let found = replica(*peer, &start);
+                let known = image
+                    .as_ref()
+                    .and_then(|image| image.partition_of(start.log.id()));
+                let won_election = known.and_then(|known| known.election_won_by(*peer));
+                let found = replica(*peer, &start, won_election);
                 let found = found.map_err(|error| {
                     format!("{}-{}: {error}", partition.topic, partition.partition)
                 })?;
@@ -242,7 +247,11 @@ pub fn for_each_entry(
     Ok(())
 }
 
-fn replica(peer: PeerId, start: &GroupStartState) -> Result<ReplicaReport, String> {
+fn replica(
+    peer: PeerId,
+    start: &GroupStartState,
+    won_election: Option<UncleanElection>,
+) -> Result<ReplicaReport, String> {
     let log = &start.log;
     let (state, last_index) = (log.hard_state(), log.last_index());
     let committed_index = state.commit.max(start.applied).min(last_index);
@@ -256,18 +265,25 @@ fn replica(peer: PeerId, start: &GroupStartState) -> Result<ReplicaReport, Strin
         log_start: header.map_or(0, |header| header.log_start.0),
         committed: log.next_offset_at(committed_index).0,
         end: log.log_end().0,
-        memberships: memberships(start)?,
+        memberships: memberships(start, won_election)?,
     })
 }
 
 /// Returns the initial membership, and the membership after each configuration change in the log.
-fn memberships(start: &GroupStartState) -> Result<Vec<Membership>, String> {
-    let first = start.log.conf_state();
+/// The survivor of an unclean election ignores the memberships from before it.
+fn memberships(
+    start: &GroupStartState,
+    won_election: Option<UncleanElection>,
+) -> Result<Vec<Membership>, String> {
+    let (first, first_term) = match (start.log.conf_state(), won_election) {
+        (stored, Some(election)) => (survivor_membership(stored, election), election.term),
+        (stored, None) => (stored, 0),
+    };
     let mut found = vec![Membership::from_conf_state(&first)];
     let mut changes: Option<ConfChangeApplier> = None;
     for_each_entry(start, |entry| {
         let kind = entry.get_entry_type();
-        if kind == EntryType::EntryNormal {
+        if kind == EntryType::EntryNormal || entry.term < first_term {
             return Ok(());
         }
         let unreadable = |error: &dyn std::fmt::Display| {

@@ -1,0 +1,105 @@
+//! The metadata of unclean leader elections.
+
+use super::feature_levels::{register_upgraded, set_level};
+use super::*;
+use crate::UncleanElection;
+use crate::features::Direction;
+
+const TOPIC: Uuid = Uuid::from_u128(1);
+
+/// Returns a cluster at level 0 with one partition, created on brokers 0, 1 and 2.
+fn cluster() -> TestController {
+    let mut controller = TestController::new();
+    for broker in 0..3 {
+        controller.submit(register_upgraded(broker)).unwrap();
+    }
+    let topic = NewTopic {
+        name: "t".to_owned(),
+        id: TOPIC,
+        partitions: 1,
+        placement: Placement::Manual(vec![vec![0, 1, 2]]),
+        configs: BTreeMap::new(),
+    };
+    controller
+        .submit(MetadataCommand::CreateTopic(topic))
+        .unwrap();
+    for broker in 0..3 {
+        let topics = [(TOPIC, vec![0])].into();
+        controller
+            .submit(MetadataCommand::MarkCreated { broker, topics })
+            .unwrap();
+    }
+    controller
+}
+
+fn partition(image: &MetadataImage) -> Partition {
+    image.topic("t").unwrap().partitions[0].clone()
+}
+
+fn elect(controller: &TestController, survivor: BrokerId) -> MetadataCommand {
+    MetadataCommand::ElectUncleanLeader {
+        id: TOPIC,
+        partition: 0,
+        surveyed: Box::new(partition(&controller.image())),
+        survivor,
+        term: 500,
+    }
+}
+
+#[test]
+fn unclean_election_is_not_written_before_its_level_is_finalized() {
+    let mut controller = cluster();
+    let rejection = controller.submit(elect(&controller, 1)).unwrap_err();
+    let expected = MetadataRejection::FeatureNotFinalized {
+        required: 1,
+        finalized: 0,
+    };
+    assert_eq!(rejection, expected);
+}
+
+#[test]
+fn unclean_election_renumbers_every_replica_once() {
+    let mut controller = cluster();
+    controller.submit(set_level(1, Direction::Up)).unwrap();
+    let (command, rival) = (elect(&controller, 1), elect(&controller, 2));
+    controller.submit(command.clone()).unwrap();
+    let entries = controller.log.len();
+    controller.submit(command).unwrap();
+    assert_eq!(controller.log.len(), entries, "a retry changes nothing");
+    assert_eq!(
+        controller.submit(rival).unwrap_err(),
+        MetadataRejection::PartitionChanged
+    );
+    let reassign = MetadataCommand::Reassign {
+        id: TOPIC,
+        partition: 0,
+        replicas: Some(vec![2, 1, 0]),
+    };
+    controller.submit(reassign).unwrap();
+    let row = controller.machine.snapshot().unwrap();
+    let after = partition(
+        &MetadataStateMachine::from_snapshot_row(&row)
+            .unwrap()
+            .image(),
+    );
+    assert_eq!((after.peers, after.created), (vec![6, 4, 5], vec![1]));
+    assert_eq!(
+        after.unclean_election,
+        Some(UncleanElection { peer: 4, term: 500 })
+    );
+}
+
+#[test]
+fn unclean_election_is_rejected_if_a_replica_changed_since_the_survey() {
+    let mut controller = cluster();
+    controller.submit(set_level(1, Direction::Up)).unwrap();
+    let command = elect(&controller, 1);
+    let topics = [(TOPIC, vec![0])].into();
+    controller
+        .propose(MetadataCommand::ReplaceReplicas { broker: 2, topics })
+        .unwrap();
+    assert_eq!(
+        controller.submit(command).unwrap_err(),
+        MetadataRejection::PartitionChanged
+    );
+}
