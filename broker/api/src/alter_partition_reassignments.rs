@@ -182,6 +182,7 @@ mod tests {
                 peer: None,
                 metadata_replica: 1,
                 metadata_directory: uuid::Uuid::nil(),
+                features: Default::default(),
             };
             image.brokers.insert(id, broker.into());
         }
@@ -191,6 +192,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             group: GroupId(1),
             replicas: vec![1],
             created: vec![1],

@@ -135,6 +135,7 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::Producer(rejection) => producer_code(rejection),
         PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,
+        PartitionRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
     }
 }
 
@@ -145,7 +146,8 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::TopicCollides { .. } => ErrorCode::InvalidTopicException,
         metadata::MetadataRejection::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
         metadata::MetadataRejection::NoReassignment => ErrorCode::NoReassignmentInProgress,
-        metadata::MetadataRejection::NotCreated(_) => ErrorCode::EligibleLeadersNotAvailable,
+        metadata::MetadataRejection::NotCreated(_)
+        | metadata::MetadataRejection::PartitionChanged => ErrorCode::EligibleLeadersNotAvailable,
         metadata::MetadataRejection::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
         metadata::MetadataRejection::Placement(rejection) => match rejection {
             metadata::PlacementRejection::TooFewBrokers { .. }
@@ -154,6 +156,7 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         },
         metadata::MetadataRejection::UnknownBroker(_) => ErrorCode::BrokerIdNotRegistered,
         metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
+        metadata::MetadataRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
         metadata::MetadataRejection::ControllerTooOld
         | metadata::MetadataRejection::ProducerIdsExhausted => ErrorCode::UnknownServerError,
     }

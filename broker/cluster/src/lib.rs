@@ -32,7 +32,7 @@ pub mod reconcile;
 mod snapshot;
 
 pub use connections::discovery::Discovery;
-pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
+pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError, UncleanElectionError};
 pub use quorum::{
     BootstrapError, LocalQuorumStatus, QuorumDescription, QuorumReplica, VoterChange,
     VoterChangeError, VoterKey,
@@ -226,6 +226,9 @@ impl Cluster {
         self.leadership().spawn_leader_announcer();
         self.components.isr.spawn_isr_monitor();
         self.components.quorum.spawn_quorum_maintenance();
+        self.components
+            .quorum
+            .spawn_feature_registration(metadata.clone());
         self.leadership().spawn_disk_monitor();
         self.components.isr.spawn_corruption_monitor();
     }

@@ -125,6 +125,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
+            unclean_election: None,
             created: replicas.to_vec(),
         };
         let mut image = MetadataImage::with(Topic {
@@ -141,6 +142,7 @@ mod tests {
                 peer: None,
                 metadata_replica: 1,
                 metadata_directory: Uuid::nil(),
+                features: Default::default(),
             };
             (*id, Arc::new(broker))
         };

@@ -1,8 +1,9 @@
 //! The stored format of the metadata log's entries and snapshots. It uses protobuf so that later
 //! releases can add fields.
 
-use super::BrokerId;
+use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
+use super::{BrokerId, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,7 +12,10 @@ use std::collections::BTreeMap;
 /// rejected.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataChange {
-    #[prost(oneof = "ChangeKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22")]
+    #[prost(
+        oneof = "ChangeKind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23"
+    )]
     pub kind: Option<ChangeKind>,
 }
 
@@ -43,6 +47,40 @@ pub enum ChangeKind {
     FeaturesChanged(FeaturesChanged),
     #[prost(message, tag = "22")]
     BrokerUnregistered(BrokerUnregistered),
+    /// An unclean election replaced the partition's whole assignment, including its `created` list.
+    #[prost(message, tag = "23")]
+    UncleanLeaderElected(PartitionReassigned),
+}
+
+impl ChangeKind {
+    /// Returns the `millrace.version` that must be finalized before this record is written. A new
+    /// record needs a new level, and so does a new field that an older release must not ignore.
+    pub fn required_version(&self) -> MillraceVersion {
+        match self {
+            ChangeKind::ConfigsChanged(record) => match record.resource {
+                Some(
+                    ResourceRecord::Topic(_)
+                    | ResourceRecord::Broker(_)
+                    | ResourceRecord::AllBrokers(_)
+                    | ResourceRecord::Group(_)
+                    | ResourceRecord::ClientMetrics(_),
+                )
+                | None => MillraceVersion::Base,
+            },
+            ChangeKind::BrokerRegistered(_)
+            | ChangeKind::TopicCreated(_)
+            | ChangeKind::TopicDeleted(_)
+            | ChangeKind::PartitionsAdded(_)
+            | ChangeKind::ProducerIdsAllocated(_)
+            | ChangeKind::ReplicasCreated(_)
+            | ChangeKind::ReplicasReplaced(_)
+            | ChangeKind::PartitionReassigned(_)
+            | ChangeKind::QuotasChanged(_)
+            | ChangeKind::FeaturesChanged(_)
+            | ChangeKind::BrokerUnregistered(_) => MillraceVersion::Base,
+            ChangeKind::UncleanLeaderElected(_) => MillraceVersion::UncleanElection,
+        }
+    }
 }
 
 /// New feature levels by name. Features that are not listed are unchanged.
@@ -85,6 +123,9 @@ pub struct BrokerRecord {
     /// controller. It is piggybacked on a record type that older releases understand.
     #[prost(message, repeated, tag = "8")]
     pub replica_progress: Vec<ObservedProgress>,
+    /// The feature levels that the broker supports. Empty if written by an older release.
+    #[prost(btree_map = "string, message", tag = "9")]
+    pub features: BTreeMap<String, LevelRange>,
 }
 
 /// How much of the metadata log a replica was observed to have on disk.
@@ -149,6 +190,8 @@ pub struct PartitionRecord {
     /// Whether the partition still has its initial replicas.
     #[prost(bool, tag = "8")]
     pub is_original: bool,
+    #[prost(message, optional, tag = "9")]
+    pub unclean_election: Option<UncleanElection>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -165,7 +208,7 @@ pub struct PartitionReassigned {
     pub id: Vec<u8>,
     #[prost(uint32, tag = "2")]
     pub partition: u32,
-    /// The new assignment. Its `created` list is ignored in favor of the existing one.
+    /// The new assignment. A reassignment ignores its `created` list and keeps the existing one.
     #[prost(message, optional, tag = "3")]
     pub assignment: Option<PartitionRecord>,
 }

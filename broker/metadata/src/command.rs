@@ -1,8 +1,8 @@
 //! Metadata commands, their outputs and their rejections.
 
 use super::change::ObservedProgress;
-use super::features::FeatureUpdate;
-use super::image::{Broker, ConfigResource, Topic};
+use super::features::{FeatureUpdate, SupportedFeatures};
+use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::{BrokerId, placement};
 use millrace_common::ports::PeerId;
@@ -32,10 +32,18 @@ pub enum MetadataCommand {
         #[serde(rename = "held")]
         progress: Vec<ObservedProgress>,
     },
-    /// Records the initial feature levels if there are none. It must precede all other commands,
-    /// because a cluster is recognized as new by having no brokers.
+    /// Records the initial feature levels if there are none: these for a new cluster, and the
+    /// legacy levels for an existing one. It must precede all other commands, because a cluster is
+    /// recognized as new by having no brokers.
+    BootstrapFeatures(BTreeMap<String, i32>),
+    /// Records the legacy feature levels if there are none. Only older releases send this.
     #[serde(rename = "BeginFeatures")]
     InitFeatures,
+    /// Records the feature levels that an already registered broker supports.
+    RegisterFeatures {
+        broker: BrokerId,
+        features: SupportedFeatures,
+    },
     UpdateFeatures {
         /// The broker to name in error messages.
         controller: BrokerId,
@@ -79,6 +87,15 @@ pub enum MetadataCommand {
         id: Uuid,
         partition: u32,
         peers: Vec<PeerId>,
+    },
+    /// Makes the replica on `survivor` the partition's only voter from `term` on, and replaces all
+    /// other replicas. Rejected unless the partition is still as it was `surveyed`.
+    ElectUncleanLeader {
+        id: Uuid,
+        partition: u32,
+        surveyed: Box<Partition>,
+        survivor: BrokerId,
+        term: u64,
     },
     /// Allocates a block of [`super::PRODUCER_ID_BLOCK`] unique producer IDs.
     AllocateProducerIds,
@@ -146,6 +163,8 @@ pub enum MetadataRejection {
     UnknownTopic,
     #[error("the partition is not being reassigned")]
     NoReassignment,
+    #[error("the partition's replicas changed during the election: try again")]
+    PartitionChanged,
     /// Replicas created after a reassignment wait to be filled by the existing ones, so a majority
     /// must exist first.
     #[error("the partition has not been created on a majority of its brokers yet: {0:?}")]
@@ -159,6 +178,12 @@ pub enum MetadataRejection {
     UnknownBroker(BrokerId),
     #[error("{0}")]
     Feature(String),
+    #[error(
+        "this operation needs millrace.version level {required}, but the cluster is at level \
+         {finalized}: upgrade all brokers, then run kafka-features.sh upgrade --feature \
+         millrace.version={required}"
+    )]
+    FeatureNotFinalized { required: i16, finalized: i16 },
     #[error("the active controller runs an older release: upgrade it first")]
     #[serde(rename = "Later")]
     ControllerTooOld,

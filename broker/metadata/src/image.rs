@@ -1,14 +1,14 @@
 //! The metadata image: the cluster metadata as of one log index.
 
-use super::BrokerId;
 use super::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
     ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
     TopicRecord,
 };
-use super::features;
+use super::features::{self, SupportedFeatures};
 use super::machine::MetadataFault;
 use super::quotas::{self, Quotas};
+use super::{BrokerId, UncleanElection};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::topic_name::collision_key;
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,9 @@ pub struct Broker {
     /// it. Nil if an older release registered the broker or formatted the directory.
     #[serde(default)]
     pub metadata_directory: Uuid,
+    /// The feature levels that the broker supports.
+    #[serde(default)]
+    pub features: SupportedFeatures,
 }
 
 /// An advertised listener of a broker.
@@ -99,6 +102,8 @@ pub struct Partition {
     /// The brokers that have created their replica.
     #[serde(rename = "made")]
     pub created: Vec<BrokerId>,
+    #[serde(default)]
+    pub unclean_election: Option<UncleanElection>,
 }
 
 /// A resource that can have its own configs.
@@ -193,7 +198,10 @@ impl MetadataImage {
         !self.features.is_empty()
     }
 
+    /// Fails if this release does not support a level. The broker then stops here, before it
+    /// reaches any record of that level.
     fn change_features(&mut self, levels: &BTreeMap<String, i32>) -> Result<(), MetadataFault> {
+        features::check_release(levels).map_err(MetadataFault)?;
         for (feature, level) in levels {
             let level = i16::try_from(*level).map_err(|_| {
                 MetadataFault(format!(
@@ -268,7 +276,11 @@ impl MetadataImage {
             ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
             ChangeKind::ReplicasCreated(record) => self.mark_created(record)?,
             ChangeKind::ReplicasReplaced(record) => self.replace(record)?,
-            ChangeKind::PartitionReassigned(record) => self.reassign(record)?,
+            ChangeKind::PartitionReassigned(record) => self.assign(record, |before, next| {
+                next.created.clone_from(&before.created);
+                next.created.retain(|broker| next.replicas.contains(broker));
+            })?,
+            ChangeKind::UncleanLeaderElected(record) => self.assign(record, |_, _| ())?,
             ChangeKind::QuotasChanged(record) => quotas::apply(&mut self.quotas, &record.entities)?,
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
@@ -334,14 +346,18 @@ impl MetadataImage {
         })
     }
 
-    fn reassign(&mut self, record: &PartitionReassigned) -> Result<(), MetadataFault> {
+    /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
+    fn assign(
+        &mut self,
+        record: &PartitionReassigned,
+        carry_over: fn(&Partition, &mut Partition),
+    ) -> Result<(), MetadataFault> {
         let topic = self.topic_by_id(&id(&record.id)?).cloned();
         if let (Some(mut topic), Some(assignment)) = (topic, &record.assignment) {
             let partitions = &mut Arc::make_mut(&mut topic).partitions;
             if let Some(partition) = partitions.get_mut(record.partition as usize) {
                 let mut next = Partition::from_record(assignment);
-                next.created.clone_from(&partition.created);
-                next.created.retain(|broker| next.replicas.contains(broker));
+                carry_over(partition, &mut next);
                 *partition = next;
             }
             self.insert_shared(topic);
@@ -429,6 +445,9 @@ impl MetadataImage {
     pub(super) fn from_snapshot(
         snapshot: &MetadataSnapshot,
     ) -> Result<MetadataImage, MetadataFault> {
+        let mut image = MetadataImage::default();
+        // Check the levels first, because they explain why the rest may be unreadable.
+        image.change_features(&snapshot.features)?;
         if snapshot.format != MetadataSnapshot::FORMAT {
             return Err(MetadataFault(format!(
                 "the metadata snapshot has format {}, but this release only reads format {}",
@@ -436,7 +455,6 @@ impl MetadataImage {
                 MetadataSnapshot::FORMAT
             )));
         }
-        let mut image = MetadataImage::default();
         for record in &snapshot.brokers {
             image
                 .brokers
@@ -448,7 +466,6 @@ impl MetadataImage {
         for record in &snapshot.configs {
             image.change_configs(record)?;
         }
-        image.change_features(&snapshot.features)?;
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
@@ -488,6 +505,7 @@ impl Broker {
                 [] => Uuid::nil(),
                 bytes => id(bytes)?,
             },
+            features: record.features.clone(),
         })
     }
 
@@ -504,6 +522,7 @@ impl Broker {
             },
             is_excluded_from_voting: None,
             replica_progress: Vec::new(),
+            features: self.features.clone(),
         }
     }
 
@@ -603,6 +622,7 @@ impl Partition {
             removing: record.removing.clone(),
             is_original: record.is_original,
             created: record.created.clone(),
+            unclean_election: record.unclean_election,
         }
     }
 
@@ -706,6 +726,7 @@ impl Partition {
             adding: self.adding.clone(),
             removing: self.removing.clone(),
             is_original: self.is_original,
+            unclean_election: self.unclean_election,
         }
     }
 }

@@ -7,9 +7,9 @@ use super::change::{
     ReplicasCreated, TopicDeleted, TopicRecord, TopicReplicas,
 };
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
-use super::features;
-use super::image::{ConfigResource, MetadataImage, Partition, Topic};
-use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas};
+use super::features::{self, MILLRACE_VERSION};
+use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
+use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -92,13 +92,32 @@ pub fn preview(
 }
 
 /// Validates `command` and returns its change and output. The change is `None` if the image already
-/// reflects the command.
+/// reflects the command. A change is rejected until the cluster has finalized its level.
 fn decide(
+    image: &MetadataImage,
+    command: MetadataCommand,
+) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
+    let (change, output) = change_for(image, command)?;
+    if let Some(change) = &change {
+        let required = change.required_version().level();
+        let finalized = image.level(MILLRACE_VERSION.name);
+        if required > finalized {
+            return Err(MetadataRejection::FeatureNotFinalized {
+                required,
+                finalized,
+            });
+        }
+    }
+    Ok((change, output))
+}
+
+fn change_for(
     image: &MetadataImage,
     command: MetadataCommand,
 ) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
     match command {
         MetadataCommand::RegisterBroker(broker) => {
+            features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
             let known = image
                 .brokers
                 .get(&broker.id)
@@ -146,13 +165,33 @@ fn decide(
                 MetadataOutput::Done,
             ))
         }
-        MetadataCommand::InitFeatures => {
-            let levels = features::initial_levels(image.brokers.is_empty());
+        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures
+            if image.has_features() =>
+        {
+            Ok((None, MetadataOutput::Done))
+        }
+        MetadataCommand::BootstrapFeatures(levels) if image.brokers.is_empty() => {
+            features::check_release(&levels).map_err(MetadataRejection::Feature)?;
             let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
-            Ok((
-                (!image.has_features()).then_some(change),
-                MetadataOutput::Done,
-            ))
+            Ok((Some(change), MetadataOutput::Done))
+        }
+        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures => {
+            let levels = features::legacy_levels();
+            let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
+            Ok((Some(change), MetadataOutput::Done))
+        }
+        MetadataCommand::RegisterFeatures { broker, features } => {
+            let known = image.brokers.get(&broker);
+            let known = known.ok_or(MetadataRejection::UnknownBroker(broker))?;
+            let broker = Broker {
+                features,
+                ..Broker::clone(known)
+            };
+            features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
+            // Write the record even if this image has the ranges, because another broker's image
+            // may come from a snapshot of an older release, which drops them.
+            let change = ChangeKind::BrokerRegistered(broker.record());
+            Ok((Some(change), MetadataOutput::Done))
         }
         MetadataCommand::UpdateFeatures {
             controller,
@@ -259,6 +298,21 @@ fn decide(
                 MetadataOutput::Done,
             ))
         }
+        MetadataCommand::ElectUncleanLeader {
+            id,
+            partition,
+            surveyed,
+            survivor,
+            term,
+        } => {
+            let current = partition_of(image, &id, partition)?;
+            let next = unclean_election::decide(current, &surveyed, survivor, term)?;
+            let record = next.map(|next| assignment_record(id, partition, &next));
+            Ok((
+                record.map(ChangeKind::UncleanLeaderElected),
+                MetadataOutput::Done,
+            ))
+        }
         MetadataCommand::AllocateProducerIds => {
             let first = image.next_producer_id;
             let next = first
@@ -287,11 +341,15 @@ fn partition_of<'a>(
 }
 
 fn reassignment_change(id: Uuid, partition: u32, next: &Partition) -> ChangeKind {
-    ChangeKind::PartitionReassigned(PartitionReassigned {
+    ChangeKind::PartitionReassigned(assignment_record(id, partition, next))
+}
+
+fn assignment_record(id: Uuid, partition: u32, next: &Partition) -> PartitionReassigned {
+    PartitionReassigned {
         id: id.as_bytes().to_vec(),
         partition,
         assignment: Some(next.record()),
-    })
+    }
 }
 
 fn replicas_on(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
@@ -401,6 +459,7 @@ fn partition_records(image: &MetadataImage, replicas: Vec<Vec<BrokerId>>) -> Vec
             peers: (1..=replicas.len() as PeerId).collect(),
             last_peer: replicas.len() as PeerId,
             is_original: true,
+            unclean_election: None,
             adding: Vec::new(),
             removing: Vec::new(),
             replicas,

@@ -9,6 +9,7 @@ use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas, TopicSettings};
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage, Topic};
 use millrace_partition::{Role, TopicConfig};
 use millrace_replica::{self as replica, Engine, ReplicaSpec};
@@ -30,6 +31,8 @@ pub struct Reconciler {
     runtime: tokio::runtime::Handle,
     /// The configuration from which the hosted topics' settings were computed.
     config: EffectiveConfig,
+    /// The finalized level of `millrace.version` that the hosted partitions were given.
+    millrace_version: i16,
     cluster: Cluster,
     broker: BrokerId,
     metrics: Arc<Metrics>,
@@ -57,6 +60,7 @@ impl Reconciler {
             cluster,
             broker: config.node_id,
             config: EffectiveConfig::new(config),
+            millrace_version: MILLRACE_VERSION.min,
             metrics,
             hosted: HashMap::new(),
             in_flight: None,
@@ -65,7 +69,9 @@ impl Reconciler {
 
     /// Deletes, creates and starts replicas to match `image`, and returns the hosted topics.
     pub fn reconcile(&mut self, image: &MetadataImage) -> HostedTopics {
-        let is_same = !self.config.update(image);
+        let level = image.level(MILLRACE_VERSION.name);
+        let is_same = !self.config.update(image) && level == self.millrace_version;
+        self.millrace_version = level;
         let config = self.config.current().clone();
         let deferred = self.jobs.begin();
         let was_deferred = |topic: &Topic| {
@@ -139,7 +145,7 @@ impl Reconciler {
         replicas.contains(&self.broker)
     }
 
-    /// Returns true if the topic has an assigned replica that is not running and needs action.
+    /// Returns true if the topic has an assigned replica that still needs action.
     fn has_pending_replica(&self, hosted: &HostedTopic) -> bool {
         let needs_action = |partition: &metadata::Partition| {
             self.engine.has_replica(partition.group)
@@ -148,7 +154,11 @@ impl Reconciler {
         };
         let mut partitions = hosted.topic.partitions.iter().zip(&hosted.partitions);
         partitions.any(|(partition, handle)| {
-            handle.is_none() && self.is_mine(&partition.replicas) && needs_action(partition)
+            match handle {
+                // An unclean election has not been applied yet.
+                Some(handle) => partition.peer_of(self.broker) != Some(handle.peer()),
+                None => self.is_mine(&partition.replicas) && needs_action(partition),
+            }
         }) || hosted.partitions.len() < hosted.topic.partitions.len()
     }
 
@@ -173,8 +183,8 @@ impl Reconciler {
         !results.contains(&false)
     }
 
-    /// Deletes the data of raft peers that were replaced because they were corrupt or while this
-    /// broker was down. The new peer cannot reuse that log, because its membership is obsolete.
+    /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,
+    /// because its membership is obsolete.
     fn delete_stale(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
         let partitions = changed.iter().flat_map(|(topic, _)| &topic.partitions);
         let stale = partitions.filter(|it| self.action(it) == ReplicaAction::DeleteStale);
@@ -212,6 +222,7 @@ impl Reconciler {
                     | ReplicaAction::DeleteStale
                     | ReplicaAction::AwaitRebuild
                     | ReplicaAction::MarkCreated
+                    | ReplicaAction::TakeOver
                     | ReplicaAction::Run => {}
                 }
             }
@@ -291,6 +302,7 @@ impl Reconciler {
     ) -> bool {
         let mut specs = Vec::new();
         let mut leaderless = Vec::new();
+        let mut is_complete = true;
         for (topic, config) in changed {
             for partition in &topic.partitions {
                 let group = partition.group;
@@ -301,8 +313,21 @@ impl Reconciler {
                     1 => Vec::new(),
                     _ => partition.members().collect(),
                 };
+                let spec = |members| ReplicaSpec {
+                    peer,
+                    members,
+                    config: self.engine_config(config, broker),
+                    won_election: partition.election_won_by(peer),
+                };
                 if let Some(handle) = self.engine.partition(group) {
-                    self.engine.set_members(group, members);
+                    self.engine.set_members(group, members.clone());
+                    if handle.peer() != peer && self.action(partition) == ReplicaAction::TakeOver {
+                        if let Err(error) = self.engine.restart_as_survivor(group, spec(members)) {
+                            tracing::warn!(%group, %error, "cannot apply an unclean election yet");
+                            is_complete = false;
+                        }
+                        continue;
+                    }
                     // The group may have had no quorum when the replica started.
                     if partition.has_quorum() && handle.positions().role == Role::Leaderless {
                         leaderless.push(handle);
@@ -311,19 +336,10 @@ impl Reconciler {
                     && !self.engine.is_corrupt(group)
                     && self.action(partition).may_run(is_marked)
                 {
-                    let config = engine_config(config, broker);
-                    specs.push((
-                        group,
-                        ReplicaSpec {
-                            peer,
-                            members,
-                            config,
-                        },
-                    ));
+                    specs.push((group, spec(members)));
                 }
             }
         }
-        let mut is_complete = true;
         let started = self.jobs.run_by_directory(specs, Engine::start);
         for (group, started) in started.into_iter().flatten() {
             match started {
@@ -368,13 +384,21 @@ impl Reconciler {
         });
     }
 
+    /// Returns the part of a topic's configuration that the engine needs.
+    fn engine_config(&self, config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
+        TopicConfig {
+            millrace_version: self.millrace_version,
+            ..TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
+        }
+    }
+
     fn update_hosted_topic(
         &mut self,
         topic: Arc<Topic>,
         config: config::TopicConfig,
         broker: &BrokerConfig,
     ) {
-        let for_engine = engine_config(&config, broker);
+        let for_engine = self.engine_config(&config, broker);
         let partitions = topic.partitions.iter().map(|partition| {
             let handle = self.engine.partition(partition.group)?;
             if *handle.config() != for_engine {
@@ -422,6 +446,10 @@ impl LocalReplicas for Engine {
         Engine::belongs_to_another_peer(self, group, peer)
     }
 
+    fn predates(&self, group: GroupId, election: metadata::UncleanElection) -> bool {
+        Engine::predates(self, group, election)
+    }
+
     fn is_corrupt(&self, group: GroupId) -> bool {
         Engine::is_corrupt(self, group)
     }
@@ -445,9 +473,4 @@ fn settings(name: &str, configs: &BTreeMap<String, String>) -> TopicSettings {
         tracing::warn!(topic = name, %error, "skipping an invalid stored topic setting");
     }
     settings
-}
-
-/// Returns the part of a topic's configuration that the engine needs.
-fn engine_config(config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
-    TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
 }
