@@ -117,6 +117,9 @@ class Millrace(Kafka):
             "millrace.metrics.listener=",
             "--override",
             "millrace.control.listener=",
+            # The brokers' network namespaces are reachable only from this machine.
+            "--override",
+            "millrace.peer.allow.unauthenticated=true",
         ]
 
 

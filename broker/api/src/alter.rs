@@ -12,6 +12,9 @@ use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The longest string in Kafka's protocol. Clients could not describe a longer config value.
+const MAX_VALUE_BYTES: usize = i16::MAX as usize;
+
 /// `ConfigResource.Type`
 pub mod resource {
     pub const TOPIC: i8 = 2;
@@ -115,13 +118,36 @@ async fn alter_resource(
         }
     };
     let changes = difference(&before, &after, &alteration.changes);
-    if validate_only || changes.is_empty() {
+    if changes.is_empty() {
         return Ok(());
+    }
+    check_value_lengths(&before, &changes)?;
+    if validate_only {
+        let command = MetadataCommand::ChangeConfigs { resource, changes };
+        let image = ctx.broker.metadata.image();
+        return ctx.broker.preview_metadata(&image, command).map(drop);
     }
     let names: Vec<&String> = changes.keys().collect();
     tracing::info!(?resource, ?names, "altering configs");
     let command = MetadataCommand::ChangeConfigs { resource, changes };
     ctx.broker.metadata.submit(command).await?;
+    Ok(())
+}
+
+/// Rejects a value that grows beyond [`MAX_VALUE_BYTES`], as repeated APPEND operations could.
+fn check_value_lengths(
+    before: &ConfigMap,
+    changes: &BTreeMap<String, Option<String>>,
+) -> Result<(), ApiError> {
+    for (name, value) in changes {
+        let bytes = value.as_ref().map_or(0, String::len);
+        if bytes > MAX_VALUE_BYTES.max(before.get(name).map_or(0, String::len)) {
+            let reason = format!(
+                "The value of {name} would have {bytes} bytes; the maximum is {MAX_VALUE_BYTES}."
+            );
+            return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
+        }
+    }
     Ok(())
 }
 
@@ -189,6 +215,22 @@ fn plan_broker(
         .map_err(broker_config_error)?;
     altered
         .check(&ctx.broker.static_config)
+        .map_err(broker_config_error)?;
+    let stored = |resource: &ConfigResource, level| {
+        let pairs = image.configs(resource).into_iter().flat_map(pairs);
+        DynamicSettings::from_stored(pairs, level).0
+    };
+    let current = stored(&resource, level);
+    let cluster = stored(&ConfigResource::AllBrokers, DynamicLevel::Cluster);
+    // A cluster-wide default must also be safe for brokers that have no settings of their own.
+    let none = DynamicSettings::default();
+    let (old, new) = match level {
+        DynamicLevel::Broker => ([&current, &cluster], [&altered, &cluster]),
+        DynamicLevel::Cluster => ([&none, &current], [&none, &altered]),
+    };
+    ctx.broker
+        .static_config
+        .check_lockout(old, new, ctx.caller.address.ip())
         .map_err(broker_config_error)?;
     let after = owned(altered.iter());
     Ok((resource, before, after))
@@ -268,6 +310,7 @@ fn broker_config_error(error: DynamicConfigError) -> ApiError {
         | DynamicConfigError::Invalid(_)
         | DynamicConfigError::TooSmall { .. }
         | DynamicConfigError::TooLarge { .. }
+        | DynamicConfigError::Lockout { .. }
         | DynamicConfigError::Unsupported { .. } => ErrorCode::InvalidRequest,
     };
     ApiError::new(code, error.to_string())

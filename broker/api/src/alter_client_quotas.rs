@@ -19,14 +19,19 @@ pub async fn handle(
     request: AlterClientQuotasRequest,
 ) -> Reply<AlterClientQuotasResponse> {
     let (alterations, mut results) = validate(request.entries);
-    if !request.validate_only && !alterations.is_empty() {
+    if !alterations.is_empty() {
         let change = MetadataCommand::ChangeQuotas(alterations);
-        match ctx.broker.change_metadata(change, ctx.deadline(0)).await {
+        let broker = &ctx.broker;
+        let changed = match request.validate_only {
+            true => broker.preview_metadata(&broker.metadata.image(), change),
+            false => broker.change_metadata(change, ctx.deadline(0)).await,
+        };
+        match changed {
             // Apply the new quotas now instead of waiting for the metadata watcher.
-            Ok(_) => {
-                let quotas = ctx.broker.metadata.image().quotas.clone();
-                ctx.broker.quotas.limiter.update(&quotas);
-            }
+            Ok(_) => broker
+                .quotas
+                .limiter
+                .update(&broker.metadata.image().quotas),
             Err(api_error) => {
                 for (_, result) in results.iter_mut().filter(|(_, result)| result.is_ok()) {
                     *result = Err(api_error.clone());

@@ -146,6 +146,7 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
             metadata::PlacementRejection::Assignment(_) => ErrorCode::InvalidReplicaAssignment,
         },
         metadata::MetadataRejection::UnknownBroker(_) => ErrorCode::BrokerIdNotRegistered,
+        metadata::MetadataRejection::LimitExceeded(_) => ErrorCode::PolicyViolation,
         metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
         metadata::MetadataRejection::ControllerTooOld
         | metadata::MetadataRejection::ProducerIdsExhausted => ErrorCode::UnknownServerError,

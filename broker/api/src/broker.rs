@@ -125,6 +125,16 @@ impl Broker {
         }
     }
 
+    /// Returns the result that `command` would have against `image`, without changing anything.
+    pub fn preview_metadata(
+        &self,
+        image: &metadata::MetadataImage,
+        command: MetadataCommand,
+    ) -> Result<MetadataOutput, ApiError> {
+        let limits = metadata::MetadataLimits::from_config(&self.static_config);
+        Ok(metadata::preview(image, command, limits)?)
+    }
+
     /// Read barrier: waits until the local image includes all committed metadata, or times out.
     ///
     /// Each broker validates requests against its own image, so without the barrier it could miss a

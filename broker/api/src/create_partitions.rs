@@ -4,9 +4,7 @@ use super::api_error::ApiError;
 use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
-use millrace_metadata::{
-    self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataRejection, Placement,
-};
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage, MetadataRejection, Placement};
 use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::create_partitions_request::CreatePartitionsTopic;
@@ -107,16 +105,14 @@ async fn add(
     };
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
-        metadata::preview(image, command.clone())?;
+        ctx.broker.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(
             (total as usize).saturating_sub(current),
             FIRST_STRICT_QUOTA_VERSION,
         )?;
     }
     match validate_only {
-        true => metadata::preview(image, command)
-            .map(drop)
-            .map_err(ApiError::from),
+        true => ctx.broker.preview_metadata(image, command).map(drop),
         false => ctx
             .broker
             .change_metadata(command, deadline)

@@ -107,11 +107,11 @@ async fn create(
     let command = MetadataCommand::CreateTopic(new);
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
-        metadata::preview(image, command.clone())?;
+        ctx.broker.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     }
     let output = match validate_only {
-        true => metadata::preview(image, command).map_err(ApiError::from)?,
+        true => ctx.broker.preview_metadata(image, command)?,
         false => ctx.broker.change_metadata(command, deadline).await?,
     };
     match output {

@@ -3,8 +3,8 @@
 
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
+use millrace_metadata::MetadataCommand;
 use millrace_metadata::features::{Direction, FeatureUpdate};
-use millrace_metadata::{MetadataCommand, preview};
 use millrace_wire::messages::update_features_request::FeatureUpdateKey;
 use millrace_wire::messages::update_features_response::UpdatableFeatureResult;
 use millrace_wire::messages::{StrBytes, UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -76,7 +76,7 @@ async fn apply_updates(
         updates: updates.clone(),
     };
     if validate_only {
-        preview(&broker.metadata.image(), command)?;
+        broker.preview_metadata(&broker.metadata.image(), command)?;
         return Ok(());
     }
     broker

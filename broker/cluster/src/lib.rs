@@ -40,6 +40,7 @@ pub use quorum::{
 pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, ThrottleSpec};
 
 use connections::dispatcher::{self, Dispatcher};
+use connections::metadata_snapshot::MetadataSnapshots;
 use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
 use context::{Context, lock};
 use impact::ImpactReporter;
@@ -106,6 +107,7 @@ struct Components {
     isr: Arc<IsrManager>,
     impact: ImpactReporter,
     snapshot_transfer: SnapshotTransfer,
+    metadata_snapshots: Arc<MetadataSnapshots>,
 }
 
 impl Cluster {
@@ -149,6 +151,10 @@ impl Cluster {
                 stop.clone(),
                 tasks,
             ),
+            metadata_snapshots: Arc::new(MetadataSnapshots::new(
+                context.clone(),
+                settings.peers.max_frame_bytes,
+            )),
             context,
             discovery,
             leadership,
@@ -171,6 +177,7 @@ impl Cluster {
         Arc::new(ClusterNetwork {
             context: self.components.context.clone(),
             snapshot_transfer: self.components.snapshot_transfer.clone(),
+            metadata_snapshots: self.components.metadata_snapshots.clone(),
         })
     }
 

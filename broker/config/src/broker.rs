@@ -166,10 +166,14 @@ broker_config! {
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
+    metadata_max_bytes: usize = "millrace.metadata.max.bytes";
+    max_replicas_per_broker: usize = "millrace.max.replicas.per.broker";
+    ignore_dynamic_connection_limits: bool = "millrace.ignore.dynamic.connection.limits";
     raft_workers: usize = "millrace.raft.workers";
     raft_tick_ms: u64 = "millrace.raft.tick.ms";
     peer_keepalive_ms: u64 = "millrace.peer.keepalive.ms";
     peer_allow_plaintext: bool = "millrace.peer.allow.plaintext";
+    peer_allow_unauthenticated: bool = "millrace.peer.allow.unauthenticated";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
     catch_up_bytes_per_second: u64 = "millrace.catch.up.bytes.per.second";
 }
@@ -271,6 +275,11 @@ impl BrokerConfig {
         let row = table::broker_setting(name)?;
         let value = self.layers.effective(row)?;
         (!row.is_sensitive()).then(|| value.to_string())
+    }
+
+    /// Returns true if the file, the environment or `--override` sets `name`.
+    pub fn is_explicit(&self, name: &str) -> bool {
+        self.layers.static_values.contains_key(name)
     }
 
     /// Returns the configuration of a topic without overrides.

@@ -7,6 +7,7 @@ use super::setting::{Scope, Support};
 use super::suggest::similar_names;
 use super::table;
 use super::value::{InvalidValue, Value};
+use std::net::IpAddr;
 
 /// Dynamic settings with static bounds: the setting, then the settings for its minimum and maximum.
 const BOUNDED: &[(&str, &str, &str)] = &[(
@@ -47,6 +48,16 @@ pub enum DynamicConfigError {
          change; to use other files, change the broker's settings and restart it"
     )]
     TlsSetting { name: &'static str },
+    #[error(
+        "{name} would be {value}, so your address {requester} could not connect to undo this \
+         change; it must be at least {min}"
+    )]
+    Lockout {
+        name: &'static str,
+        value: i64,
+        min: i64,
+        requester: IpAddr,
+    },
     #[error("{name} is not supported: {reason}")]
     Unsupported {
         name: &'static str,
@@ -200,8 +211,19 @@ impl DynamicSettings {
 }
 
 impl BrokerConfig {
-    /// Returns this configuration with per-broker and cluster-wide dynamic settings applied.
+    /// Returns this configuration with per-broker and cluster-wide dynamic settings applied,
+    /// except for connection limits that would lock all clients out.
     pub fn with_dynamic(
+        &self,
+        broker: &DynamicSettings,
+        cluster: &DynamicSettings,
+    ) -> BrokerConfig {
+        let mut config = self.with_dynamic_unchecked(broker, cluster);
+        config.ignore_lockouts(self);
+        config
+    }
+
+    pub(super) fn with_dynamic_unchecked(
         &self,
         broker: &DynamicSettings,
         cluster: &DynamicSettings,

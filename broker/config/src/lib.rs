@@ -11,6 +11,7 @@
 
 mod broker;
 mod client_metrics;
+mod connection_limits;
 mod constraints;
 mod derived;
 mod describe;
@@ -39,7 +40,7 @@ pub use listeners::{HostPort, Listener, SecurityProtocol};
 pub use millrace_settings::{setting, table};
 pub use millrace_wire::properties::{self, Properties};
 pub use overrides::ConfigChange;
-pub use quorum::QuorumVoter;
+pub use quorum::{QuorumVoter, is_wildcard};
 pub use setting::{Importance, Scope, Setting, Support};
 pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
 pub use tls::{Password, Pem, TlsSettings};

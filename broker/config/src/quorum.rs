@@ -88,7 +88,8 @@ fn is_own_address(
     advertised == Some(address) || listeners.iter().any(is_listener)
 }
 
-pub(super) fn is_wildcard(host: &str) -> bool {
+/// Returns true if a listener with this host binds to all interfaces.
+pub fn is_wildcard(host: &str) -> bool {
     ["", "0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(&host)
 }
 

@@ -202,6 +202,15 @@ pub struct ConfigsChanged {
     pub removed: Vec<String>,
 }
 
+impl ConfigsChanged {
+    pub(super) fn apply_to(&self, configs: &mut BTreeMap<String, String>) {
+        for name in &self.removed {
+            configs.remove(name);
+        }
+        configs.extend(self.set.clone());
+    }
+}
+
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum ResourceRecord {
     /// The id of a topic.

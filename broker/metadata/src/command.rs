@@ -164,4 +164,7 @@ pub enum MetadataRejection {
     ControllerTooOld,
     #[error("all producer IDs have been allocated")]
     ProducerIdsExhausted,
+    /// The command is too large, or would grow the image beyond its limits.
+    #[error("{0}")]
+    LimitExceeded(String),
 }

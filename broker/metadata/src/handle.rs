@@ -3,6 +3,7 @@
 
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
 use super::image::MetadataImage;
+use super::limits;
 use millrace_common::ports::PeerId;
 use millrace_raft::{RaftError, RaftStatus, Reply};
 use serde::{Deserialize, Serialize};
@@ -99,6 +100,18 @@ impl MetadataHandle {
     /// image. Waits up to `SUBMIT_TIMEOUT` for an active controller, and retries on the next one if
     /// the controller fails.
     pub async fn submit(&self, command: MetadataCommand) -> Result<MetadataOutput, MetadataError> {
+        let mut output = MetadataOutput::Done;
+        for part in limits::split(command) {
+            limits::check_command(&part).map_err(RaftError::Rejected)?;
+            output = self.submit_with_retries(part).await?;
+        }
+        Ok(output)
+    }
+
+    async fn submit_with_retries(
+        &self,
+        command: MetadataCommand,
+    ) -> Result<MetadataOutput, MetadataError> {
         let deadline = Instant::now() + SUBMIT_TIMEOUT;
         // Whether an earlier attempt may have succeeded although its response was lost.
         let mut maybe_applied = false;

@@ -8,7 +8,8 @@ use super::change::{
 };
 use super::features;
 use super::machine::MetadataFault;
-use super::quotas::{self, Quotas};
+use super::quotas::{self, EntityQuotas, Quotas};
+use super::usage::{self, ImageUsage};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::topic_name::collision_key;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,8 @@ pub struct MetadataImage {
     pub next_group: u64,
     /// Quotas of users, client IDs and IP addresses.
     pub quotas: Quotas,
+    /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
+    pub usage: ImageUsage,
     /// Metadata replicas abandoned by a cluster recovery. They may hold entries that the recovery
     /// discarded, so they may never rejoin.
     pub fenced_replicas: BTreeSet<PeerId>,
@@ -126,6 +129,7 @@ impl Default for MetadataImage {
             next_producer_id: 0,
             next_group: super::GROUP.0 + 1,
             quotas: Quotas::default(),
+            usage: ImageUsage::default(),
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
             replica_progress: BTreeMap::new(),
@@ -251,6 +255,7 @@ impl MetadataImage {
             ChangeKind::TopicDeleted(record) => {
                 let name = self.by_id.remove(&id(&record.id)?);
                 if let Some(topic) = name.and_then(|name| self.topics.remove(&name)) {
+                    self.usage.remove_topic(&topic);
                     for (group, _) in topic.group_ranges() {
                         self.by_group.remove(&group);
                     }
@@ -269,7 +274,7 @@ impl MetadataImage {
             ChangeKind::ReplicasCreated(record) => self.mark_created(record)?,
             ChangeKind::ReplicasReplaced(record) => self.replace(record)?,
             ChangeKind::PartitionReassigned(record) => self.reassign(record)?,
-            ChangeKind::QuotasChanged(record) => quotas::apply(&mut self.quotas, &record.entities)?,
+            ChangeKind::QuotasChanged(record) => self.change_quotas(&record.entities)?,
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
                 if let Some(removed) = self.brokers.remove(&record.id) {
@@ -311,7 +316,10 @@ impl MetadataImage {
         let ranges = topic.group_ranges();
         self.by_group
             .extend(ranges.map(|(group, at)| (group, (topic.id, at))));
-        self.topics.insert(topic.name.clone(), topic);
+        self.usage.add_topic(&topic);
+        if let Some(previous) = self.topics.insert(topic.name.clone(), topic) {
+            self.usage.remove_topic(&previous);
+        }
     }
 
     fn mark_created(&mut self, record: &ReplicasCreated) -> Result<(), MetadataFault> {
@@ -371,26 +379,29 @@ impl MetadataImage {
     }
 
     fn change_configs(&mut self, record: &ConfigsChanged) -> Result<(), MetadataFault> {
-        let change = |configs: &mut BTreeMap<String, String>| {
-            for name in &record.removed {
-                configs.remove(name);
-            }
-            configs.extend(record.set.clone());
-        };
         let resource = ConfigResource::from_record(record.resource.as_ref())?;
         if let ConfigResource::Topic(id) = &resource {
             if let Some(mut topic) = self.topic_by_id(id).cloned() {
-                change(&mut Arc::make_mut(&mut topic).configs);
+                record.apply_to(&mut Arc::make_mut(&mut topic).configs);
                 self.insert_shared(topic);
             }
             return Ok(());
         }
         let configs = self.configs.entry(resource.clone()).or_default();
-        change(Arc::make_mut(configs));
+        let before = usage::resource_bytes(&resource, configs);
+        record.apply_to(Arc::make_mut(configs));
+        let after = usage::resource_bytes(&resource, configs);
+        self.usage.resize(before, after);
         if configs.is_empty() {
             self.configs.remove(&resource);
         }
         Ok(())
+    }
+
+    fn change_quotas(&mut self, changed: &[EntityQuotas]) -> Result<(), MetadataFault> {
+        let (before, after) = quotas::bytes_before_and_after(&self.quotas, changed);
+        self.usage.resize(before, after);
+        quotas::apply(&mut self.quotas, changed)
     }
 
     pub(super) fn to_snapshot(&self) -> MetadataSnapshot {
@@ -452,7 +463,7 @@ impl MetadataImage {
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
-        quotas::apply(&mut image.quotas, &snapshot.quotas)?;
+        image.change_quotas(&snapshot.quotas)?;
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image
             .excluded_from_voting
@@ -711,7 +722,9 @@ impl Partition {
 }
 
 impl ConfigResource {
-    fn from_record(record: Option<&ResourceRecord>) -> Result<ConfigResource, MetadataFault> {
+    pub(super) fn from_record(
+        record: Option<&ResourceRecord>,
+    ) -> Result<ConfigResource, MetadataFault> {
         match record {
             Some(ResourceRecord::Topic(bytes)) => Ok(ConfigResource::Topic(id(bytes)?)),
             Some(ResourceRecord::Broker(id)) => Ok(ConfigResource::Broker(*id)),

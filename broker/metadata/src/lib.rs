@@ -13,20 +13,24 @@ mod command;
 pub mod features;
 mod handle;
 mod image;
+mod limits;
 mod machine;
 mod placement;
 mod quotas;
+mod usage;
 
 pub use change::ObservedProgress;
 pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 pub use handle::{CommandResponse, ForwardFn, MetadataError, MetadataHandle, StatusFn, SubmitFn};
 pub use image::is_internal;
 pub use image::{Broker, ConfigResource, Endpoint, MetadataImage, Partition, Topic};
+pub use limits::{MAX_COMMAND_BYTES, MetadataLimits};
 pub use machine::{MetadataFault, MetadataStateMachine, preview};
 pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
+pub use usage::ImageUsage;
 
 use millrace_common::ports::GroupId;
 

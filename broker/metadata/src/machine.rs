@@ -9,6 +9,7 @@ use super::change::{
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features;
 use super::image::{ConfigResource, MetadataImage, Partition, Topic};
+use super::limits::{self, MetadataLimits};
 use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
@@ -32,6 +33,7 @@ pub struct MetadataStateMachine {
     /// The image including uncommitted changes. Only set while this replica is the leader.
     uncommitted: Option<UncommittedState>,
     pending: Option<MetadataChange>,
+    limits: MetadataLimits,
 }
 
 #[derive(Debug)]
@@ -56,7 +58,13 @@ impl MetadataStateMachine {
             image: watch::Sender::new(Arc::new(image)),
             uncommitted: None,
             pending: None,
+            limits: MetadataLimits::UNLIMITED,
         }
+    }
+
+    /// Sets the limits that this replica enforces while it is the active controller.
+    pub fn with_limits(self, limits: MetadataLimits) -> MetadataStateMachine {
+        MetadataStateMachine { limits, ..self }
     }
 
     /// Returns the current committed image.
@@ -87,8 +95,23 @@ impl Default for MetadataStateMachine {
 pub fn preview(
     image: &MetadataImage,
     command: MetadataCommand,
+    limits: MetadataLimits,
 ) -> Result<MetadataOutput, MetadataRejection> {
-    decide(image, command).map(|(_, output)| output)
+    limits::check_command(&command)?;
+    decide_within(image, command, limits).map(|(_, output)| output)
+}
+
+/// Like [`decide`], but rejects a change that exceeds the limits.
+fn decide_within(
+    image: &MetadataImage,
+    command: MetadataCommand,
+    limits: MetadataLimits,
+) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
+    let (change, output) = decide(image, command)?;
+    if let Some(change) = &change {
+        limits.check(image, change)?;
+    }
+    Ok((change, output))
 }
 
 /// Validates `command` and returns its change and output. The change is `None` if the image already
@@ -479,7 +502,7 @@ impl StateMachine for MetadataStateMachine {
             .as_ref()
             .filter(|uncommitted| uncommitted.term == term)
             .ok_or(MetadataRejection::NotLeader { term })?;
-        let (kind, output) = decide(&uncommitted.image, command)?;
+        let (kind, output) = decide_within(&uncommitted.image, command, self.limits)?;
         let Some(kind) = kind else {
             // The no-op may depend on an uncommitted change, so wait for that to commit.
             let index = uncommitted.image.version;

@@ -3,6 +3,7 @@
 //! Callers validate the keys and values. This module stores them as plain names and numbers.
 
 use super::machine::MetadataFault;
+use super::usage::quota_bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,6 +63,15 @@ pub struct NameRecord {
     /// `None` means the default entity.
     #[prost(string, optional, tag = "1")]
     pub name: Option<String>,
+}
+
+impl EntityQuotas {
+    fn apply_to(&self, values: &mut QuotaValues) {
+        for key in &self.removed {
+            values.remove(key);
+        }
+        values.extend(self.set.clone());
+    }
 }
 
 impl QuotaName {
@@ -144,15 +154,33 @@ pub(super) fn apply(quotas: &mut Quotas, changed: &[EntityQuotas]) -> Result<(),
     for record in changed {
         let entity = QuotaEntity::from_record(record)?;
         let values = quotas.entry(entity.clone()).or_default();
-        for key in &record.removed {
-            values.remove(key);
-        }
-        values.extend(record.set.clone());
+        record.apply_to(values);
         if values.is_empty() {
             quotas.remove(&entity);
         }
     }
     Ok(())
+}
+
+/// Returns the estimated size of the entities in `changed`, without and with the change.
+pub(super) fn bytes_before_and_after(quotas: &Quotas, changed: &[EntityQuotas]) -> (usize, usize) {
+    let mut before = 0;
+    let mut affected: BTreeMap<QuotaEntity, QuotaValues> = BTreeMap::new();
+    for record in changed {
+        let Ok(entity) = QuotaEntity::from_record(record) else {
+            continue;
+        };
+        let values = affected.entry(entity).or_insert_with_key(|entity| {
+            let current = quotas.get(entity).cloned().unwrap_or_default();
+            before += quota_bytes(entity, &current);
+            current
+        });
+        record.apply_to(values);
+    }
+    let after = affected
+        .iter()
+        .map(|(entity, values)| quota_bytes(entity, values));
+    (before, after.sum())
 }
 
 /// Encodes all quotas for a snapshot.

@@ -5,6 +5,9 @@ use millrace_common::ports::GroupId;
 use proptest::prelude::*;
 use uuid::Uuid;
 
+#[path = "limits_tests.rs"]
+mod limits_tests;
+
 /// A single-replica controller. `submit` commits immediately, and `propose` leaves the change
 /// uncommitted.
 struct TestController {

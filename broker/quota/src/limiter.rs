@@ -11,6 +11,10 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+/// How many connections an address may open within the windows, whatever its quota. An admin client
+/// opens one to bootstrap and a second one for its requests.
+const MIN_CONNECTIONS: f64 = 2.0;
+
 /// Holds the configured quotas and tracks usage against them. Methods that charge usage return the
 /// throttle time in milliseconds.
 #[derive(Debug)]
@@ -210,7 +214,13 @@ impl QuotaLimiter {
         };
         let mut addresses = lock(&self.addresses);
         let rate = addresses.get(ip, now_ms, Rate::default);
+        // Always admit the first connections, which an administrator needs to change the quota.
+        // With a single short window, even one connection would exceed the rate.
+        let is_first = rate.total(self.windows, now_ms) < MIN_CONNECTIONS;
         rate.record(self.windows, 1.0, now_ms);
+        if is_first {
+            return 0;
+        }
         let excess_ms = rate.excess_ms(self.windows, bound, now_ms);
         if excess_ms > 0 {
             rate.record(self.windows, -1.0, now_ms);
@@ -324,6 +334,22 @@ mod tests {
             limiter.charge_mutations_strict(client("a"), 1.0, 3_000),
             Ok(())
         );
+    }
+
+    #[test]
+    fn no_connection_quota_locks_an_admin_client_out() {
+        let windows = QuotaWindows::new(1, 1);
+        let limiter = QuotaLimiter::new(windows, windows);
+        let entity = QuotaEntity {
+            ip: Some(QuotaName::Default),
+            ..Default::default()
+        };
+        // Older releases accepted this value as an integer.
+        let values = BTreeMap::from([(QuotaKind::ConnectionCreation.key().to_owned(), 1e-7)]);
+        limiter.update(&Quotas::new(BTreeMap::from([(entity, values)])));
+        let throttled =
+            [0, 0, 0, 5_000].map(|ms| limiter.record_connection([10, 0, 0, 1].into(), ms));
+        assert_eq!(throttled, [0, 0, 1_000, 0]);
     }
 
     #[test]

@@ -71,15 +71,20 @@ impl Rate {
         sample.last_ms = now_ms;
     }
 
-    /// Returns the rate per second and the period it was measured over, in milliseconds. A new rate
-    /// is measured over all windows but one, as if there had been no earlier usage.
-    pub fn measure(&mut self, windows: QuotaWindows, now_ms: u64) -> (f64, u64) {
+    /// Discards expired samples and returns the usage in the others.
+    pub fn total(&mut self, windows: QuotaWindows, now_ms: u64) -> f64 {
         for sample in &mut self.samples {
             if now_ms.saturating_sub(sample.last_ms) >= windows.span_ms() {
                 *sample = Sample::new(now_ms);
             }
         }
-        let total: f64 = self.samples.iter().map(|sample| sample.amount).sum();
+        self.samples.iter().map(|sample| sample.amount).sum()
+    }
+
+    /// Returns the rate per second and the period it was measured over, in milliseconds. A new rate
+    /// is measured over all windows but one, as if there had been no earlier usage.
+    pub fn measure(&mut self, windows: QuotaWindows, now_ms: u64) -> (f64, u64) {
+        let total = self.total(windows, now_ms);
         let oldest = self.samples.iter().map(|sample| sample.start_ms).min();
         let elapsed_ms = now_ms.saturating_sub(oldest.unwrap_or(now_ms));
         let full_windows = elapsed_ms / windows.length_ms;

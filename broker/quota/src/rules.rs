@@ -75,7 +75,7 @@ pub fn validate_value(entity: &QuotaEntity, key: &str, validate_value: f64) -> R
     if validate_value > max {
         return Err(format!("The value of {key} does not fit in {name}."));
     }
-    if (validate_value % 1.0).abs() > INTEGER_TOLERANCE {
+    if validate_value < 1.0 || (validate_value % 1.0).abs() > INTEGER_TOLERANCE {
         return Err(format!("{key} cannot be a fractional value."));
     }
     Ok(())

@@ -72,6 +72,7 @@ pub struct EngineOptions {
     /// Whether an empty metadata directory bootstraps a single-node cluster. Otherwise it waits for
     /// [`Engine::bootstrap_metadata`].
     pub bootstraps_metadata: bool,
+    pub metadata_limits: millrace_metadata::MetadataLimits,
     pub network: SharedNetwork,
     pub log_dir: LogDirOptions,
     pub column_families: millrace_rocksdb::RocksSettings,
@@ -90,6 +91,7 @@ impl EngineOptions {
             metadata_directory: None,
             metadata_peer: SOLE_PEER,
             bootstraps_metadata: true,
+            metadata_limits: millrace_metadata::MetadataLimits::UNLIMITED,
             network: SharedNetwork(Arc::new(NoNetwork)),
             log_dir: LogDirOptions::default(),
             column_families: millrace_rocksdb::RocksSettings::default(),

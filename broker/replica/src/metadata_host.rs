@@ -63,6 +63,7 @@ impl MetadataHost {
             true => MetadataStateMachine::new(),
             false => read_machine(path, log_dir)?,
         };
+        let machine = machine.with_limits(options.metadata_limits);
         let image = machine.watch();
         let settings = RuntimeSettings {
             name: format!("metadata {path}"),

@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod identity;
+mod peer_listener;
 pub mod recovery;
 pub mod server;
 #[cfg(feature = "test-util")]

@@ -3,15 +3,16 @@
 
 use crate::admin::{self, Admin, AdminPorts};
 use crate::identity::{self, BrokerIdentity};
+use crate::peer_listener::{self, PeerListener};
 use crate::recovery::{self, Recovery, RecoveryStage};
-use millrace_api::net::{self, BoundListener, ConnectionLimits};
+use millrace_api::net::{ConnectionLimits, ReservedPort};
 use millrace_api::{self as api, Broker, BrokerParts};
 use millrace_cluster::reconcile::Replicas;
 use millrace_cluster::{self as cluster, Cluster, InitialController};
 use millrace_common::budget::MemoryBudget;
 use millrace_common::log_filter::LogFilter;
 use millrace_common::metrics::Metrics;
-use millrace_config::{BrokerConfig, Listener, SecurityProtocol, TlsSettings};
+use millrace_config::{BrokerConfig, Listener, TlsSettings};
 use millrace_coordinator::GroupCoordinators;
 use millrace_metadata::{self as metadata, Endpoint, MetadataCommand};
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
@@ -21,7 +22,6 @@ use millrace_wire::uuid;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -59,6 +59,13 @@ pub enum ServerError {
     Register(metadata::MetadataError),
     #[error("{path}: {reason}")]
     Secret { path: String, reason: String },
+    #[error(
+        "the inter-broker listener {address} is reachable from other machines, and any process \
+         could join the cluster through it: set millrace.peer.secret.files, use TLS without \
+         millrace.peer.allow.plaintext, or set millrace.peer.allow.unauthenticated=true on a \
+         trusted network"
+    )]
+    UnauthenticatedPeers { address: SocketAddr },
     #[error("cannot load the certificates of listener {listener}: {error}")]
     Tls {
         listener: String,
@@ -97,8 +104,7 @@ impl Server {
         let started = Instant::now();
         let config = Arc::new(config);
         // Bind first, so that a second broker on the same port fails before it opens any directory.
-        let listening = bind_all(&config).await?;
-        let peer_listener = bind_for_peers(&config).await?;
+        let reserved = reserve_all(&config).await?;
         let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
         let admin_state = Arc::new(Admin::new(metrics.clone()));
         let admin = AdminPorts::bind(&config)
@@ -107,6 +113,8 @@ impl Server {
         admin_state.set_starting("opening the directories");
         let new_cluster_id = || uuid::to_text(uuid::random());
         let identity = identity::establish(&config, new_cluster_id)?;
+        let peer_listener = peer_listener::bind(&config, &identity).await?;
+        let peer_address = peer_listener.as_ref().map(|listener| listener.address);
         let recovery = load_recovery(&config, &identity)?;
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -118,14 +126,14 @@ impl Server {
         };
         let metadata = engine.metadata().ok_or_else(no_metadata)?;
         admin_state.set_starting("joining the cluster");
-        let peer_listeners = Vec::from_iter(peer_listener.map(|(_, socket)| socket));
+        let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
         cluster
             .join(peer_listeners, engine.clone(), &metadata)
             .await?;
         admin_state.set_starting("registering with the metadata");
         let broker = metadata::Broker {
             id: config.node_id,
-            endpoints: endpoints(&config, &listening).await,
+            endpoints: endpoints(&config, &reserved).await,
             rack: config.broker_rack.clone(),
             peer: peer_endpoint,
             metadata_replica: identity.metadata_replica,
@@ -133,6 +141,9 @@ impl Server {
         };
         submit_with_retry(&metadata, MetadataCommand::InitFeatures).await?;
         submit_with_retry(&metadata, MetadataCommand::RegisterBroker(broker)).await?;
+        // The settings of a cluster's first broker need not name the brokers that joined it.
+        let has_other_brokers = metadata.image().brokers.len() > 1;
+        peer_listener::check_authentication(&config, peer_address, has_other_brokers)?;
         if let Some(recovery) = recovery {
             record_recovery(recovery, &metadata, &config).await?;
         }
@@ -178,7 +189,9 @@ impl Server {
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
         let mut addresses = Vec::new();
-        for (listener, bound) in listening {
+        for (listener, port) in reserved {
+            let bound = port.listen(&listener.name, limits.backlog);
+            let bound = bound.map_err(listen_error(&listener))?;
             tracing::info!(listener = listener.name, address = %bound.address, "listening");
             addresses.push((listener.name, bound.address));
             tasks.spawn(bound.serve(broker.clone(), limits.clone(), stop.clone(), tasks.clone()));
@@ -310,6 +323,7 @@ async fn open_engine(
 fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let mut options = EngineOptions::new(config.log_dirs.clone());
     options.metadata_directory = config.log_dirs.first().cloned();
+    options.metadata_limits = metadata::MetadataLimits::from_config(config);
     options.workers = match config.raft_workers {
         // Leave cores for the log writers, connections and background work.
         0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4)),
@@ -355,83 +369,37 @@ fn limits(config: &BrokerConfig) -> ConnectionLimits {
     }
 }
 
-async fn bind_all(config: &BrokerConfig) -> Result<Vec<(Listener, BoundListener)>, ServerError> {
-    let mut bound = Vec::new();
+async fn reserve_all(config: &BrokerConfig) -> Result<Vec<(Listener, ReservedPort)>, ServerError> {
+    let mut reserved = Vec::new();
     for listener in &config.listeners {
-        let failed = |error| ServerError::Listen {
-            listener: listener.to_string(),
-            error,
-        };
-        let listening = bind(config, listener).await.map_err(failed)?;
-        bound.push((listener.clone(), listening));
+        let port = reserve(listener).await.map_err(listen_error(listener))?;
+        reserved.push((listener.clone(), port));
     }
-    Ok(bound)
+    Ok(reserved)
 }
 
-async fn bind(config: &BrokerConfig, listener: &Listener) -> std::io::Result<BoundListener> {
-    let backlog = u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024);
+fn listen_error(listener: &Listener) -> impl FnOnce(std::io::Error) -> ServerError {
+    move |error| ServerError::Listen {
+        listener: listener.to_string(),
+        error,
+    }
+}
+
+async fn reserve(listener: &Listener) -> std::io::Result<ReservedPort> {
     let port = listener.port;
     if listener.host.is_empty() {
-        // Listen on all interfaces: dual-stack if IPv6 is available, and IPv4 otherwise.
-        let both = net::listen(
-            &listener.name,
-            (Ipv6Addr::UNSPECIFIED, port).into(),
-            backlog,
-        );
-        return both.or_else(|_| {
-            net::listen(
-                &listener.name,
-                (Ipv4Addr::UNSPECIFIED, port).into(),
-                backlog,
-            )
-        });
+        // Bind all interfaces: dual-stack if IPv6 is available, and IPv4 otherwise.
+        return ReservedPort::bind((Ipv6Addr::UNSPECIFIED, port).into())
+            .or_else(|_| ReservedPort::bind((Ipv4Addr::UNSPECIFIED, port).into()));
     }
     let mut last = None;
     for address in tokio::net::lookup_host((listener.host.as_str(), port)).await? {
-        match net::listen(&listener.name, address, backlog) {
-            Ok(listening) => return Ok(listening),
+        match ReservedPort::bind(address) {
+            Ok(reserved) => return Ok(reserved),
             Err(error) => last = Some(error),
         }
     }
     Err(last.unwrap_or_else(|| std::io::Error::other("the host name resolved to no addresses")))
-}
-
-/// Binds the inter-broker listener. If the settings name none, it uses an ephemeral port. A
-/// standalone broker needs no such listener.
-async fn bind_for_peers(
-    config: &BrokerConfig,
-) -> Result<Option<(Listener, TcpListener)>, ServerError> {
-    let listener = match config.peer_listeners.first() {
-        Some(listener) => listener.clone(),
-        None if config.has_other_controllers() => {
-            let clients = config.listeners.iter();
-            let mut clients = clients.filter(|one| one.name == config.inter_broker_listener);
-            let host = clients
-                .next()
-                .map_or_else(String::new, |one| one.host.clone());
-            let tls = config.peer_tls.as_ref();
-            Listener {
-                name: tls.map_or("CONTROLLER", |tls| &tls.listener).to_owned(),
-                protocol: tls.map_or(SecurityProtocol::Plaintext, |_| SecurityProtocol::Ssl),
-                host,
-                port: 0,
-            }
-        }
-        None => return Ok(None),
-    };
-    let failed = |error| ServerError::Listen {
-        listener: listener.to_string(),
-        error,
-    };
-    let bound = match listener.host.as_str() {
-        "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, listener.port)).await {
-            Ok(bound) => Ok(bound),
-            Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, listener.port)).await,
-        },
-        host => TcpListener::bind((host, listener.port)).await,
-    };
-    let bound = bound.map_err(failed)?;
-    Ok(Some((listener, bound)))
 }
 
 /// Starts inter-broker communication. Also returns the endpoint at which other brokers reach this
@@ -439,7 +407,7 @@ async fn bind_for_peers(
 async fn start_cluster(
     config: &BrokerConfig,
     identity: &BrokerIdentity,
-    listener: Option<&(Listener, TcpListener)>,
+    listener: Option<&PeerListener>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
 ) -> Result<(Cluster, Option<Endpoint>), ServerError> {
@@ -461,6 +429,8 @@ async fn start_cluster(
     let bootstrap: Vec<PeerAddress> = bootstrap.collect();
     let is_standalone =
         bootstrap.is_empty() && controllers.iter().all(|one| one.id == config.node_id);
+    let address = listener.map(|listener| listener.address);
+    peer_listener::check_authentication(config, address, !is_standalone)?;
     let secrets = secrets(config, identity, is_standalone)?;
     let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
     peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
@@ -480,14 +450,22 @@ async fn start_cluster(
         });
     }
     let mut endpoint = None;
-    if let Some((listener, bound)) = listener {
-        let address = bound.local_addr().map_err(|error| ServerError::Listen {
-            listener: listener.to_string(),
-            error,
-        })?;
+    if let Some(PeerListener {
+        listener, address, ..
+    }) = listener
+    {
         tracing::info!(listener = listener.name, %address, "listening for brokers");
+        if peer_listener::is_exposed(config, *address) {
+            tracing::warn!(
+                "millrace.peer.secret.files is not set: any process that can reach the \
+                 inter-broker listener and knows the cluster ID can join as a broker"
+            );
+        }
         let advertised = config.peer_advertised.as_ref();
-        let host = advertised.map_or(&listener.host, |one| &one.host);
+        let host = advertised
+            .map(|one| &one.host)
+            .filter(|host| !host.is_empty());
+        let host = host.unwrap_or(&listener.host);
         let advertised_address = PeerAddress {
             host: match host.as_str() {
                 "" | "0.0.0.0" | "::" => local_host_name().await,
@@ -553,11 +531,6 @@ fn secrets(
                 "millrace.peer.secret.files is not set: any process with a broker certificate from \
                  a CA in ssl.truststore can join as a broker"
             );
-        } else if !is_standalone {
-            tracing::warn!(
-                "millrace.peer.secret.files is not set: any process that can reach the \
-                 inter-broker listener and knows the cluster ID can join as a broker"
-            );
         }
         secrets.push(format!("millrace cluster {}", identity.cluster_id).into_bytes());
     }
@@ -568,13 +541,10 @@ fn secrets(
 }
 
 /// Returns the endpoints that are advertised to clients.
-async fn endpoints(
-    config: &BrokerConfig,
-    listening: &[(Listener, BoundListener)],
-) -> Vec<Endpoint> {
+async fn endpoints(config: &BrokerConfig, reserved: &[(Listener, ReservedPort)]) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for advertised in &config.advertised_listeners {
-        let bound = listening
+        let bound = reserved
             .iter()
             .find(|(listener, _)| listener.name == advertised.name);
         let port = match (advertised.port, bound) {

@@ -69,10 +69,7 @@ impl ConnectionLimits {
                 "the broker already has {total} connections (max.connections)"
             ));
         }
-        let by_address = &config.max_connections_by_address;
-        let address_override = by_address.get(&address.to_string());
-        let max =
-            address_override.map_or(count(config.max_connections_per_ip), |max| *max as usize);
+        let max = usize::try_from(config.max_connections_from(address)).unwrap_or(0);
         let address_count = open.entry(address).or_default();
         if *address_count >= max {
             let reason = format!(
@@ -108,28 +105,45 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// A bound listener. Clients may already be waiting in its backlog.
+/// A client port that is bound but does not listen yet. Connections to it are refused, so clients
+/// try another broker instead of waiting for this one to start.
+pub struct ReservedPort {
+    socket: TcpSocket,
+    pub address: SocketAddr,
+}
+
+impl ReservedPort {
+    /// With port 0, the operating system picks the port.
+    pub fn bind(address: SocketAddr) -> io::Result<ReservedPort> {
+        let socket = match address {
+            SocketAddr::V4(_) => TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        // Allow a restarted broker to bind while its port is in TIME_WAIT.
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        // Linux lets sockets that do not listen share a port if all of them have SO_REUSEADDR.
+        socket.set_reuseaddr(false)?;
+        let address = socket.local_addr()?;
+        Ok(ReservedPort { socket, address })
+    }
+
+    pub fn listen(self, name: &str, backlog: u32) -> io::Result<BoundListener> {
+        // `listen` checks for connections in TIME_WAIT again.
+        self.socket.set_reuseaddr(true)?;
+        Ok(BoundListener {
+            listener: self.socket.listen(backlog)?,
+            name: name.into(),
+            address: self.address,
+        })
+    }
+}
+
+/// A listening client port. Clients may already be waiting in its backlog.
 pub struct BoundListener {
     listener: TcpListener,
     name: Arc<str>,
     pub address: SocketAddr,
-}
-
-/// Binds a listener. With port 0, the operating system picks the port.
-pub fn listen(name: &str, address: SocketAddr, backlog: u32) -> io::Result<BoundListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    // Allow a restarted broker to bind while its port is in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    let listener = socket.listen(backlog)?;
-    Ok(BoundListener {
-        address: listener.local_addr()?,
-        listener,
-        name: name.into(),
-    })
 }
 
 impl BoundListener {

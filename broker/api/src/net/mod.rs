@@ -9,4 +9,4 @@ mod frame;
 mod listen;
 mod throttle;
 
-pub use listen::{BoundListener, ConnectionLimits, listen};
+pub use listen::{BoundListener, ConnectionLimits, ReservedPort};

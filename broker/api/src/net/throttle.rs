@@ -55,6 +55,9 @@ impl ConnectionThrottle {
     /// If `ip` exceeds its rate, returns how long to keep the connection open, unserved, before
     /// closing it.
     pub fn close_delay(&self, broker: &Broker, ip: IpAddr) -> Option<Duration> {
+        if broker.static_config.ignore_dynamic_connection_limits {
+            return None;
+        }
         let quotas = &broker.quotas;
         let ms = quotas.limiter.record_connection(ip, quotas.now_ms());
         (ms > 0).then(|| Duration::from_millis(ms))

@@ -33,6 +33,7 @@ pub(crate) const CHANGE_VOTERS: u16 = 6;
 pub(crate) const CHECK_REBUILD: u16 = 7;
 pub(crate) const RESTART_IMPACT: u16 = 8;
 pub(crate) const PING: u16 = 9;
+pub(crate) const METADATA_SNAPSHOT: u16 = 20;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -132,6 +133,7 @@ impl PeerHandler for Dispatcher {
             self.cluster.leadership.health.on_broker_down(broker);
             self.cluster.leadership.on_broker_down(broker);
             self.cluster.snapshot_transfer.on_broker_down(broker);
+            self.cluster.metadata_snapshots.on_broker_down(broker);
         }
     }
 
@@ -230,6 +232,9 @@ impl PeerHandler for Dispatcher {
                 }
                 SNAPSHOT_TRANSFER => {
                     responder.send(cluster.snapshot_transfer.handle_request(from, body).await);
+                }
+                METADATA_SNAPSHOT => {
+                    responder.send(cluster.metadata_snapshots.handle_chunk(from, body));
                 }
                 CHECK_REBUILD => {
                     if let Some(replicas) = decode::<Vec<(GroupId, PeerId)>>(from, &body) {

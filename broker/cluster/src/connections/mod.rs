@@ -3,4 +3,5 @@
 
 pub(crate) mod discovery;
 pub(crate) mod dispatcher;
+pub(crate) mod metadata_snapshot;
 pub(crate) mod transport;

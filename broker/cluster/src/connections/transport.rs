@@ -1,6 +1,7 @@
 //! Carries raft messages and snapshot transfers over the peer connections.
 
 use super::dispatcher;
+use super::metadata_snapshot::MetadataSnapshots;
 use crate::context::Context;
 use crate::snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use std::time::Duration;
 pub(crate) struct ClusterNetwork {
     pub context: Arc<Context>,
     pub snapshot_transfer: SnapshotTransfer,
+    pub metadata_snapshots: Arc<MetadataSnapshots>,
 }
 
 impl Network for ClusterNetwork {
@@ -23,6 +25,7 @@ impl Network for ClusterNetwork {
         Box::new(ClusterTransport {
             transport: self.context.peers().transport(Lane::Bulk),
             snapshot_transfer: Some(self.snapshot_transfer.clone()),
+            metadata_snapshots: None,
             liveness: Some(self.context.clone()),
         })
     }
@@ -32,6 +35,7 @@ impl Network for ClusterNetwork {
             transport: self.context.peers().transport(Lane::Urgent),
             // A metadata snapshot is self-contained and needs no record transfer.
             snapshot_transfer: None,
+            metadata_snapshots: Some(self.metadata_snapshots.clone()),
             // The metadata group never quiesces: it is a single group, and everything depends on
             // it.
             liveness: None,
@@ -43,6 +47,8 @@ struct ClusterTransport {
     transport: rpc::PeerTransport,
     /// Handles partition snapshots, which refer to records instead of containing them.
     snapshot_transfer: Option<SnapshotTransfer>,
+    /// Handles metadata snapshots that do not fit in a frame.
+    metadata_snapshots: Option<Arc<MetadataSnapshots>>,
     /// The source of broker liveness. Groups can quiesce only if it is set.
     liveness: Option<Arc<Context>>,
 }
@@ -55,6 +61,10 @@ impl Transport for ClusterTransport {
             let snapshots =
                 messages.extract_if(.., |message| SnapshotTransfer::is_snapshot(message));
             snapshots.for_each(|message| snapshot_transfer.enqueue(group, message));
+        }
+        if let Some(snapshots) = &self.metadata_snapshots {
+            let large = messages.extract_if(.., |message| snapshots.needs_chunks(message));
+            large.for_each(|message| snapshots.send(message));
         }
         self.transport.send(group, messages);
     }

@@ -1,5 +1,5 @@
 //! Periodic maintenance of the metadata quorum. The active controller replaces voters that stay
-//! down and promotes learners that have caught up.
+//! down, promotes learners that have caught up, and spreads the voters across racks.
 
 use super::{Quorum, voters};
 use crate::isr::members;
@@ -92,10 +92,22 @@ impl Quorum {
             !progress.is_voter
                 && is_alive(progress)
                 && self.may_vote(progress.peer)
+                && progress.matched > 0
                 && members::is_caught_up(progress, &status)
         });
         let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
-        let changes = voters::plan_voter_changes(&status.membership.voters, &lost, &ready);
+        let image = metadata.image();
+        let racks: voters::Racks<'_> = image
+            .brokers
+            .values()
+            .filter_map(|broker| Some((broker.metadata_replica, broker.rack.as_deref()?)))
+            .collect();
+        let current = &status.membership.voters;
+        let mut changes = voters::plan_voter_changes(current, &lost, &ready, &racks);
+        // While a voter is down, demoting another one could leave the quorum without a margin.
+        if changes.is_empty() && !current.iter().any(|voter| down_since.contains_key(voter)) {
+            changes = voters::plan_rack_swap(current, status.peer, &ready, &racks);
+        }
         if changes.is_empty() {
             return;
         }

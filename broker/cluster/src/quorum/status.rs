@@ -43,6 +43,8 @@ pub struct LocalQuorumStatus {
     pub voters: usize,
     /// The number of voters whose brokers are up.
     pub voters_up: usize,
+    /// The estimate that `millrace.metadata.max.bytes` limits.
+    pub image_bytes: usize,
 }
 
 impl Quorum {
@@ -60,6 +62,7 @@ impl Quorum {
             applied: status.applied,
             voters: status.membership.voters.len(),
             voters_up: alive.count(),
+            image_bytes: metadata.image().usage.bytes(),
         })
     }
 

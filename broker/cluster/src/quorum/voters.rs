@@ -69,36 +69,105 @@ pub fn admit(
     changes
 }
 
+/// The rack of each metadata replica whose broker is registered with one.
+pub type Racks<'a> = BTreeMap<PeerId, &'a str>;
+
 /// Returns the changes that grow the voters to the largest possible odd number and replace `lost`
-/// voters with `ready` learners. Replaced voters are demoted instead of removed. A voter that
-/// returns with its data still considers itself a member and does not ask to join, so it would
-/// never be contacted again.
+/// voters with `ready` learners, preferring racks that have few voters. Replaced voters are demoted
+/// instead of removed. A voter that returns with its data still considers itself a member and does
+/// not ask to join, so it would never be contacted again.
 pub fn plan_voter_changes(
     voters: &[PeerId],
     lost: &[PeerId],
     ready: &[PeerId],
+    racks: &Racks<'_>,
 ) -> Vec<ConfChangeSingle> {
-    let replaced = lost.len().min(ready.len());
-    let mut changes = Vec::new();
-    for (old, new) in lost.iter().zip(ready) {
-        changes.push(single(ConfChangeType::AddLearnerNode, *old));
-        changes.push(single(ConfChangeType::AddNode, *new));
-    }
-    let left = &ready[replaced..];
+    let replaced = &lost[..lost.len().min(ready.len())];
     let more = match voters.len() % 2 {
         0 => 1,
         _ => 2,
     };
-    if left.len() >= more && voters.len() + more <= MAX_VOTERS {
-        let new = left[..more].iter();
-        changes.extend(new.map(|peer| single(ConfChangeType::AddNode, *peer)));
+    let can_grow = ready.len() >= replaced.len() + more && voters.len() + more <= MAX_VOTERS;
+    let promotions = replaced.len() + if can_grow { more } else { 0 };
+    let demote = |old: &PeerId| single(ConfChangeType::AddLearnerNode, *old);
+    let mut changes: Vec<ConfChangeSingle> = replaced.iter().map(demote).collect();
+    let mut chosen = voters.to_vec();
+    chosen.retain(|voter| !lost.contains(voter));
+    for _ in 0..promotions {
+        let candidates = ready.iter().filter(|peer| !chosen.contains(peer));
+        if let Some(new) = candidates.min_by_key(|peer| voters_in_rack(&chosen, **peer, racks)) {
+            changes.push(single(ConfChangeType::AddNode, *new));
+            chosen.push(*new);
+        }
     }
     changes
+}
+
+/// Returns the changes that replace one voter with a `ready` learner, if that spreads the voters
+/// more evenly across racks. The `leader` and replicas without a rack keep their roles.
+pub fn plan_rack_swap(
+    voters: &[PeerId],
+    leader: PeerId,
+    ready: &[PeerId],
+    racks: &Racks<'_>,
+) -> Vec<ConfChangeSingle> {
+    let with_count = |peer: &PeerId| {
+        let has_rack = racks.contains_key(peer);
+        has_rack.then(|| (voters_in_rack(voters, *peer, racks), *peer))
+    };
+    let followers = voters.iter().filter(|voter| **voter != leader);
+    let old = followers.filter_map(with_count).max();
+    let new = ready.iter().filter_map(with_count).min();
+    match old.zip(new) {
+        Some(((most, old), (fewest, new))) if most >= fewest + 2 => vec![
+            single(ConfChangeType::AddLearnerNode, old),
+            single(ConfChangeType::AddNode, new),
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// Counts the voters in the rack of `peer`.
+fn voters_in_rack(voters: &[PeerId], peer: PeerId, racks: &Racks<'_>) -> usize {
+    let is_same = |voter: &&PeerId| racks.get(*voter) == racks.get(&peer);
+    voters.iter().filter(is_same).count()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Plans for a cluster without racks.
+    fn plan_voter_changes(
+        voters: &[PeerId],
+        lost: &[PeerId],
+        ready: &[PeerId],
+    ) -> Vec<ConfChangeSingle> {
+        super::plan_voter_changes(voters, lost, ready, &Racks::new())
+    }
+
+    /// Replicas 1 to 3 are in rack a, 4 to 6 in rack b, and 7 to 9 in rack c.
+    fn racks() -> Racks<'static> {
+        (1..)
+            .zip(["a", "a", "a", "b", "b", "b", "c", "c", "c"])
+            .collect()
+    }
+
+    #[test]
+    fn new_voters_come_from_the_racks_with_the_fewest_voters() {
+        let grown = super::plan_voter_changes(&[1], &[], &[2, 3, 4, 5, 7], &racks());
+        assert_eq!(kinds(&grown), [(true, 4), (true, 7)]);
+        let replaced = super::plan_voter_changes(&[1, 4, 7], &[7], &[2, 8], &racks());
+        assert_eq!(kinds(&replaced), [(false, 7), (true, 8)]);
+    }
+
+    #[test]
+    fn voters_are_swapped_until_racks_are_even() {
+        let swap = |voters, ready| kinds(&plan_rack_swap(voters, 3, ready, &racks()));
+        assert_eq!(swap(&[1, 2, 3, 4, 5], &[6, 7]), [(false, 2), (true, 7)]);
+        assert_eq!(swap(&[1, 3, 4, 5, 7], &[2, 6, 8]), []);
+        assert_eq!(swap(&[1, 2, 3], &[10]), [], "replica 10 has no rack");
+    }
 
     fn kinds(changes: &[ConfChangeSingle]) -> Vec<(bool, PeerId)> {
         let adds = |change: &ConfChangeSingle| change.get_change_type() == ConfChangeType::AddNode;

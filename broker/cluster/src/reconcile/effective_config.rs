@@ -45,6 +45,12 @@ impl EffectiveConfig {
             &read(own, DynamicLevel::Broker),
             &read(all, DynamicLevel::Cluster),
         );
+        if current.ignores_connection_limits() {
+            tracing::warn!(
+                "ignoring a dynamic connection limit, because it would lock all clients out or \
+                 millrace.ignore.dynamic.connection.limits is set"
+            );
+        }
         self.current = Arc::new(current);
         self.overrides = Some([own.clone(), all.clone()]);
         true

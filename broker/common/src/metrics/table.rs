@@ -234,6 +234,9 @@ metrics! {
     METADATA_APPLIED: Gauge "millrace_metadata_applied_index" []
         "Index of the last metadata log entry applied on this broker."
         ; "kafka.server:type=broker-metadata-metrics,name=last-applied-record-offset",
+    METADATA_IMAGE_BYTES: Gauge "millrace_metadata_image_bytes" []
+        "Estimated memory for topics, configs and quotas. At `millrace.metadata.max.bytes`, changes \
+         that grow them are rejected.",
     METADATA_VOTERS: Gauge "millrace_metadata_voters" ["state"]
         "Voters in the metadata quorum as seen by this broker, by state: up or down. With a \
          majority down, the metadata cannot be changed."

@@ -14,7 +14,7 @@ use millrace_metadata::MetadataImage;
 use otlp::{MalformedPayload, Sample};
 use regex::Regex;
 use series::{Series, SeriesStore};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -22,6 +22,9 @@ use uuid::Uuid;
 /// Maximum tracked client instances, as in Kafka. At the limit, the least recently seen instance is
 /// evicted.
 const MAX_INSTANCES: usize = 16_384;
+
+/// The memory limit for the distinct lists of metric names that instances refer to.
+const MAX_METRIC_LIST_BYTES: usize = 8 << 20;
 
 /// An instance and its metrics expire after three push intervals of inactivity, but no sooner than
 /// this.
@@ -137,6 +140,9 @@ pub struct TelemetryState {
     generation: u64,
     subscriptions: BTreeMap<String, CompiledSubscription>,
     instances: HashMap<Uuid, ClientInstance>,
+    /// Instances share equal lists of metric names, because a list can be large.
+    metric_lists: HashSet<Arc<[String]>>,
+    metric_list_bytes: usize,
     store: SeriesStore,
     next_sweep: Option<Instant>,
 }
@@ -148,6 +154,8 @@ impl TelemetryState {
             generation: 0,
             subscriptions: BTreeMap::new(),
             instances: HashMap::new(),
+            metric_lists: HashSet::new(),
+            metric_list_bytes: 0,
             store: SeriesStore::default(),
             next_sweep: None,
         }
@@ -218,9 +226,11 @@ impl TelemetryState {
             if known.is_none() && self.instances.len() >= MAX_INSTANCES {
                 self.evict_oldest();
             }
+            let mut subscription = self.subscription(client);
+            subscription.metrics = self.share(subscription.metrics);
             let instance = ClientInstance {
                 generation: self.generation,
-                subscription: self.subscription(client),
+                subscription,
                 subscribed_at: None,
                 pushed_at: None,
                 last_seen: now,
@@ -233,6 +243,25 @@ impl TelemetryState {
         let instance = instance.expect("the instance exists or was just inserted");
         instance.last_seen = now;
         instance
+    }
+
+    /// Returns the shared copy of a list. At the memory limit, all instances are evicted first.
+    /// They are recreated with the same subscription on their next request.
+    fn share(&mut self, metrics: Arc<[String]>) -> Arc<[String]> {
+        if let Some(shared) = self.metric_lists.get(&metrics) {
+            return shared.clone();
+        }
+        if self.metric_list_bytes > MAX_METRIC_LIST_BYTES {
+            for (id, _) in self.instances.drain() {
+                self.store.remove(&id);
+            }
+            self.metric_lists.clear();
+            self.metric_list_bytes = 0;
+        }
+        let bytes = metrics.iter().map(|name| size_of::<String>() + name.len());
+        self.metric_list_bytes += bytes.sum::<usize>();
+        self.metric_lists.insert(metrics.clone());
+        metrics
     }
 
     fn evict_oldest(&mut self) {

@@ -219,3 +219,11 @@ fn subscription_change_bypasses_push_interval() {
     state.generation += 1;
     assert!(state.get_subscription(start + ms(6), &sender).is_ok());
 }
+
+#[test]
+fn instances_share_their_list_of_metrics() {
+    let mut state = state(&[("a", &[("metrics", "x,y")])]);
+    let [first, second] =
+        [1, 2].map(|id| state.get_subscription(Instant::now(), &client(id)).unwrap());
+    assert!(Arc::ptr_eq(&first.metrics, &second.metrics));
+}

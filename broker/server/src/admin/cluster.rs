@@ -138,6 +138,9 @@ fn metadata(families: &mut Vec<MetricFamily>, quorum: Option<&LocalQuorumStatus>
         each(&table::METADATA_TERM, |quorum| quorum.term),
         each(&table::METADATA_COMMITTED, |quorum| quorum.commit),
         each(&table::METADATA_APPLIED, |quorum| quorum.applied),
+        each(&table::METADATA_IMAGE_BYTES, |quorum| {
+            quorum.image_bytes as u64
+        }),
         by_state(
             &table::METADATA_VOTERS,
             quorum.map(|quorum| (quorum.voters_up, quorum.voters)),

@@ -152,8 +152,18 @@ pub struct AdminServers {
 impl AdminPorts {
     pub async fn bind(config: &BrokerConfig) -> Result<AdminPorts, AdminBindError> {
         Ok(AdminPorts {
-            metrics: bind("millrace.metrics.listener", &config.metrics_listener).await?,
-            control: bind("millrace.control.listener", &config.control_listener).await?,
+            metrics: bind(
+                config,
+                "millrace.metrics.listener",
+                &config.metrics_listener,
+            )
+            .await?,
+            control: bind(
+                config,
+                "millrace.control.listener",
+                &config.control_listener,
+            )
+            .await?,
         })
     }
 
@@ -190,19 +200,26 @@ impl AdminServers {
     }
 }
 
+/// Binds the port of `setting`. If its default port is in use, typically by another broker on the
+/// same machine, a free port is used instead. A port that was set explicitly is never replaced.
 async fn bind(
+    config: &BrokerConfig,
     setting: &'static str,
     address: &Option<HostPort>,
 ) -> Result<Option<HttpPort>, AdminBindError> {
-    match address {
-        None => Ok(None),
-        Some(address) => match HttpPort::bind(address).await {
-            Ok(port) => Ok(Some(port)),
-            Err(error) => Err(AdminBindError {
-                setting,
-                address: address.clone(),
-                error,
-            }),
-        },
+    let Some(mut address) = address.clone() else {
+        return Ok(None);
+    };
+    let mut bound = HttpPort::bind(&address).await;
+    let is_in_use = matches!(&bound, Err(error) if error.kind() == std::io::ErrorKind::AddrInUse);
+    if is_in_use && !config.is_explicit(setting) {
+        tracing::warn!(setting, %address, "the default port is in use; choosing a free port");
+        address.port = 0;
+        bound = HttpPort::bind(&address).await;
     }
+    bound.map(Some).map_err(|error| AdminBindError {
+        setting,
+        address,
+        error,
+    })
 }

@@ -14,6 +14,7 @@ mod epochs;
 mod group_configs;
 mod groups;
 mod harness;
+mod lockout;
 mod produce;
 mod producers;
 mod quotas;

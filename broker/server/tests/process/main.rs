@@ -11,6 +11,8 @@ mod joining;
 mod kill;
 mod kill_socket;
 mod lost_directory;
+mod metadata_limits;
 mod rebuild;
 mod recover;
+mod safe_defaults;
 mod support;

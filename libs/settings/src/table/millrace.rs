@@ -25,6 +25,16 @@ settings! {
          from the shared log.";
     "millrace.pack.threshold.bytes", Long, "1048576", AtLeast(0), Low, ReadOnly, Supported,
         "Partitions with fewer bytes than this to seal are packed together into a shared file.";
+    "millrace.metadata.max.bytes", Long, "33554432", Between(1_048_576, 1_073_741_824), Medium, ReadOnly, Supported,
+        "The limit on the estimated memory for topics, configs and quotas, which every broker \
+         holds. Changes that would grow them further are rejected. The active controller's value \
+         applies.";
+    "millrace.max.replicas.per.broker", Int, "15000", AtLeast(1), Medium, ReadOnly, Supported,
+        "How many partition replicas may be assigned to one broker. An idle replica takes about 13 \
+         KiB of memory. The active controller's value applies.";
+    "millrace.ignore.dynamic.connection.limits", Boolean, "false", Any, Low, ReadOnly, Supported,
+        "Whether to ignore the connection limits and connection rate quotas that were set at \
+         runtime. Enable it temporarily if they keep administrators from connecting.";
     "millrace.raft.workers", Int, "0", Between(0, 64), Medium, ReadOnly, Supported,
         "How many raft worker threads each log directory has. With 0, there is one for every four \
          cores.";
@@ -37,6 +47,10 @@ settings! {
     "millrace.peer.allow.plaintext", Boolean, "false", Any, Medium, ReadOnly, Supported,
         "Whether brokers that use TLS also connect to and accept brokers that do not. Enable it \
          while switching inter-broker TLS on or off.";
+    "millrace.peer.allow.unauthenticated", Boolean, "false", Any, Medium, ReadOnly, Supported,
+        "Whether a broker in a cluster of several may start with neither a shared secret nor TLS, \
+         although its inter-broker listener is not on loopback. Any process that can reach the \
+         listener can then join as a broker.";
     "millrace.peer.keepalive.ms", Int, "100", Between(10, 10_000), Low, ReadOnly, Supported,
         "How often brokers send keepalives to each other.";
     "millrace.peer.timeout.ms", Int, "2000", Between(100, 60_000), Medium, ReadOnly, Supported,

@@ -8,10 +8,11 @@ settings! {
     "millrace.metrics.listener", String, ":9644", Any, Medium, ReadOnly, Supported,
         "The host:port of the HTTP server for /metrics, /healthz, /readyz, /version and \
          /restart-impact. An empty host means all interfaces, and an empty value disables the \
-         server.";
+         server. If this is unset and the default port is in use, a free port is chosen.";
     "millrace.control.listener", String, "127.0.0.1:9645", Any, Medium, ReadOnly, Supported,
         "The host:port of the HTTP server for admin commands such as /log-level. It has no \
-         authentication. An empty value disables the server.";
+         authentication. An empty value disables the server. If this is unset and the default port \
+         is in use, a free port is chosen.";
     "millrace.metrics.max.topics", Int, "200", Between(0, 100_000), Low, ReadOnly, Supported,
         "How many topics get their own label in metrics. The remaining topics are aggregated as \
          _other.";

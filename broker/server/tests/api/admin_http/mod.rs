@@ -126,6 +126,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_metadata_term gauge []
         millrace_metadata_committed_index gauge []
         millrace_metadata_applied_index gauge []
+        millrace_metadata_image_bytes gauge []
         millrace_metadata_voters gauge [state]
         millrace_bootstrap_servers gauge [state]
         millrace_peer_up gauge [broker]

@@ -28,9 +28,15 @@ pub struct Brokers {
 
 impl Brokers {
     pub fn new(count: usize) -> Brokers {
+        Brokers::with_voters(count, count)
+    }
+
+    /// Creates `count` brokers, of which the first `initial_voters` bootstrap the cluster. The
+    /// others join it by address.
+    pub fn with_voters(count: usize, initial_voters: usize) -> Brokers {
         let client_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let peer_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
-        let voters = peer_ports.iter().enumerate();
+        let voters = peer_ports.iter().enumerate().take(initial_voters);
         let voters = voters.map(|(n, port)| format!("{n}@127.0.0.1:{port}"));
         let voters = voters.collect::<Vec<_>>().join(",");
         let dirs: Vec<TempDir> = (0..count)
@@ -40,8 +46,12 @@ impl Brokers {
         std::fs::write(&secret, "no more than a test's secret").expect("write peer secret");
         let settings = client_ports.iter().zip(&peer_ports).enumerate();
         let settings = settings.map(|(n, (client, peer))| {
+            let quorum = match n < initial_voters {
+                true => format!("controller.quorum.voters={voters}"),
+                false => format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", peer_ports[0]),
+            };
             format!(
-                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\ncontroller.quorum.voters={voters}\nmillrace.peer.secret.files={}\n",
+                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n{quorum}\nmillrace.peer.secret.files={}\n",
                 secret.display()
             )
         });
@@ -67,6 +77,15 @@ impl Brokers {
         let log_dirs = format!("log.dirs={}\n", both.join(","));
         brokers.settings[0].push_str(&log_dirs);
         brokers
+    }
+
+    /// Adds lines to the settings of broker `n`.
+    pub fn add_settings(&mut self, n: usize, lines: &str) {
+        self.settings[n].push_str(lines);
+    }
+
+    pub fn client_port(&self, n: usize) -> u16 {
+        self.client_ports[n]
     }
 
     pub fn data(&self, n: usize) -> PathBuf {

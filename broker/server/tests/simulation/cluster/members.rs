@@ -91,7 +91,7 @@ impl World {
         let ready = alive.iter();
         let ready = ready.filter(|replica| !replica.is_voter && is_caught_up(replica, &status));
         let ready: Vec<PeerId> = ready.map(|replica| replica.peer).collect();
-        let changes = plan_voter_changes(voters, &lost, &ready);
+        let changes = plan_voter_changes(voters, &lost, &ready, &Default::default());
         if changes.is_empty() {
             return Ok(());
         }

@@ -1,0 +1,209 @@
+//! Sends a metadata snapshot that does not fit in an RPC frame as a series of requests.
+//!
+//! ```text
+//! request  = transfer id u64, total length u64, position u64, part of the encoded raft message
+//! response = 1 if the chunk was accepted, otherwise 0
+//! ```
+//!
+//! A snapshot that fits is sent as an ordinary raft message, which every release understands. The
+//! frames are authenticated, so chunks need no checksum. Raft retries a failed transfer from the
+//! start.
+
+use super::dispatcher::METADATA_SNAPSHOT;
+use crate::context::{Context, lock};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use millrace_metadata::{BrokerId, GROUP};
+use millrace_rpc::messages;
+use raft::eraftpb::Message;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// The size of one request. A transfer has one chunk in flight at a time.
+const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_HEADER_BYTES: usize = 3 * 8;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The space in a frame that is reserved for everything but the snapshot's data.
+const FRAME_RESERVE_BYTES: usize = 64 << 10;
+
+/// The largest snapshot that is accepted, which is the maximum of `millrace.metadata.max.bytes`.
+const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
+
+/// Each outgoing transfer holds a copy of the snapshot. Raft retries for the other followers.
+const MAX_OUTGOING_TRANSFERS: usize = 2;
+
+/// The delay before a failure is reported, because raft then creates a new snapshot at once.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+const ACCEPTED: &[u8] = &[1];
+const REJECTED: &[u8] = &[0];
+
+pub(crate) struct MetadataSnapshots {
+    context: Arc<Context>,
+    runtime: tokio::runtime::Handle,
+    max_inline_bytes: usize,
+    outgoing: Semaphore,
+    incoming: Mutex<Reassembly>,
+}
+
+impl MetadataSnapshots {
+    /// Must be called within a Tokio runtime.
+    pub fn new(context: Arc<Context>, max_frame_bytes: usize) -> MetadataSnapshots {
+        MetadataSnapshots {
+            context,
+            runtime: tokio::runtime::Handle::current(),
+            max_inline_bytes: max_frame_bytes.saturating_sub(FRAME_RESERVE_BYTES),
+            outgoing: Semaphore::new(MAX_OUTGOING_TRANSFERS),
+            incoming: Mutex::default(),
+        }
+    }
+
+    pub fn needs_chunks(&self, message: &Message) -> bool {
+        message.get_snapshot().data.len() > self.max_inline_bytes
+    }
+
+    /// Sends `message` in the background and reports the outcome to raft.
+    pub fn send(self: &Arc<Self>, message: Message) {
+        let this = self.clone();
+        let transfer = async move {
+            let peer = message.to;
+            let result = this.send_chunks(message).await;
+            if let Err(reason) = &result {
+                tracing::warn!(peer, reason, "cannot send the metadata snapshot; retrying");
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+            if let Some(engine) = this.context.engine() {
+                engine.snapshot_sent(GROUP, peer, result.is_ok());
+            }
+        };
+        let transfer = self
+            .context
+            .stop
+            .clone()
+            .run_until_cancelled_owned(transfer);
+        self.context.tasks.spawn_on(transfer, &self.runtime);
+    }
+
+    async fn send_chunks(&self, message: Message) -> Result<(), String> {
+        let permit = self.outgoing.try_acquire();
+        let _permit = permit.map_err(|_| "other transfers are in progress")?;
+        let broker = self.context.broker_of(message.to);
+        let broker = broker.ok_or("no known broker hosts the replica")?;
+        let encoded = messages::encode(&[(GROUP, message)]);
+        for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {
+            let peers = self.context.peers();
+            let response = peers.bulk_request(broker, METADATA_SNAPSHOT, chunk, CHUNK_TIMEOUT);
+            let response = response.await.map_err(|error| {
+                format!("broker {broker} is unreachable or runs an older release: {error}")
+            })?;
+            if response != ACCEPTED {
+                return Err(format!("broker {broker} rejected a chunk"));
+            }
+        }
+        let bytes = encoded.len();
+        tracing::info!(broker, bytes, "sent the metadata snapshot in chunks");
+        Ok(())
+    }
+
+    /// Handles one chunk, and delivers the snapshot to raft after the last one.
+    pub fn handle_chunk(&self, from: BrokerId, chunk: Bytes) -> Bytes {
+        let added = lock(&self.incoming).add(from, chunk);
+        let is_accepted = match added {
+            ChunkOutcome::Rejected => false,
+            ChunkOutcome::Incomplete => true,
+            ChunkOutcome::Complete(encoded) => self.deliver(&encoded).is_some(),
+        };
+        Bytes::from_static(if is_accepted { ACCEPTED } else { REJECTED })
+    }
+
+    fn deliver(&self, encoded: &Bytes) -> Option<()> {
+        let (_, message) = messages::decode(encoded).ok()?.pop()?;
+        self.context.engine()?.deliver(GROUP, message);
+        Some(())
+    }
+
+    /// Frees the partial snapshot that `broker` was sending, if any.
+    pub fn on_broker_down(&self, broker: BrokerId) {
+        let mut incoming = lock(&self.incoming);
+        if incoming.transfer.is_some_and(|(from, ..)| from == broker) {
+            *incoming = Reassembly::default();
+        }
+    }
+}
+
+fn chunks(transfer_id: u64, encoded: &[u8]) -> impl Iterator<Item = Bytes> {
+    let parts = encoded.chunks(CHUNK_BYTES).enumerate();
+    parts.map(move |(number, part)| {
+        let mut chunk = BytesMut::with_capacity(CHUNK_HEADER_BYTES + part.len());
+        chunk.put_u64(transfer_id);
+        chunk.put_u64(encoded.len() as u64);
+        chunk.put_u64((number * CHUNK_BYTES) as u64);
+        chunk.put_slice(part);
+        chunk.freeze()
+    })
+}
+
+/// The one snapshot that is being received. The first chunk of another transfer replaces it.
+#[derive(Default)]
+struct Reassembly {
+    /// The sender, the transfer id and the total length.
+    transfer: Option<(BrokerId, u64, u64)>,
+    received: Vec<u8>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum ChunkOutcome {
+    Rejected,
+    Incomplete,
+    Complete(Bytes),
+}
+
+impl Reassembly {
+    fn add(&mut self, from: BrokerId, mut chunk: Bytes) -> ChunkOutcome {
+        if chunk.len() < CHUNK_HEADER_BYTES {
+            return ChunkOutcome::Rejected;
+        }
+        let (transfer_id, total, position) = (chunk.get_u64(), chunk.get_u64(), chunk.get_u64());
+        let transfer = Some((from, transfer_id, total));
+        if position == 0 && total <= MAX_SNAPSHOT_BYTES {
+            let received = Vec::with_capacity(total as usize);
+            *self = Reassembly { transfer, received };
+        }
+        if self.transfer != transfer
+            || position != self.received.len() as u64
+            || position + chunk.len() as u64 > total
+        {
+            return ChunkOutcome::Rejected;
+        }
+        self.received.extend_from_slice(&chunk);
+        match self.received.len() as u64 == total {
+            true => ChunkOutcome::Complete(std::mem::take(self).received.into()),
+            false => ChunkOutcome::Incomplete,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ChunkOutcome::{Complete, Incomplete, Rejected};
+    use super::*;
+
+    #[test]
+    fn only_consecutive_chunks_of_the_latest_transfer_are_reassembled() {
+        let data: Bytes = (0..2 * CHUNK_BYTES + 5).map(|n| (n % 251) as u8).collect();
+        let [old, new] = [1, 2].map(|id| chunks(id, &data).collect::<Vec<_>>());
+        let mut incoming = Reassembly::default();
+        let mut add = |from, chunk: &Bytes| incoming.add(from, chunk.clone());
+        assert_eq!(add(7, &old[1]), Rejected, "the start is missing");
+        assert_eq!(add(7, &old[0]), Incomplete);
+        assert_eq!(add(7, &new[0]), Incomplete);
+        assert_eq!(add(7, &old[1]), Rejected, "the transfer was replaced");
+        assert_eq!(add(8, &new[1]), Rejected, "another sender");
+        assert_eq!(add(7, &new[2]), Rejected, "a gap");
+        assert_eq!(add(7, &new[1]), Incomplete);
+        assert!(add(7, &new[2]) == Complete(data));
+        let oversized = [3, MAX_SNAPSHOT_BYTES + 1, 0].map(u64::to_be_bytes);
+        assert_eq!(add(7, &oversized.concat().into()), Rejected);
+    }
+}

@@ -1,0 +1,114 @@
+//! Estimates the memory that an image costs a broker, and counts the replicas of each broker.
+//!
+//! The estimate includes what other components derive from the image, such as the quota table. Text
+//! counts at least twice, so a snapshot is at most about half as large as the estimate.
+
+use super::BrokerId;
+use super::image::{ConfigResource, Topic};
+use super::quotas::{QuotaEntity, QuotaName, QuotaValues};
+use std::collections::BTreeMap;
+
+/// The fixed cost of a topic, config resource or quota entity: its map nodes and index entries.
+const OBJECT_BYTES: usize = 1024;
+pub(super) const PARTITION_BYTES: usize = 256;
+/// The fixed cost of a config value, of an item in a list, or of a quota value.
+const VALUE_BYTES: usize = 64;
+/// The largest compiled regular expression in a client metrics subscription.
+const PATTERN_BYTES: usize = 1 << 20;
+
+/// Running totals, which the image updates with each change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImageUsage {
+    bytes: usize,
+    replicas: BTreeMap<BrokerId, usize>,
+}
+
+impl ImageUsage {
+    /// Returns the estimate that `millrace.metadata.max.bytes` limits.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the number of replicas that are assigned to `broker`.
+    pub fn replicas(&self, broker: BrokerId) -> usize {
+        self.replicas.get(&broker).copied().unwrap_or(0)
+    }
+
+    /// Records that a part of the image changed its size.
+    pub(super) fn resize(&mut self, before: usize, after: usize) {
+        self.bytes = (self.bytes + after).saturating_sub(before);
+    }
+
+    pub(super) fn add_topic(&mut self, topic: &Topic) {
+        self.resize(0, bytes_of(topic));
+        for broker in brokers_of(topic) {
+            *self.replicas.entry(broker).or_default() += 1;
+        }
+    }
+
+    pub(super) fn remove_topic(&mut self, topic: &Topic) {
+        self.resize(bytes_of(topic), 0);
+        for broker in brokers_of(topic) {
+            match self.replicas(broker) {
+                0 | 1 => self.replicas.remove(&broker),
+                count => self.replicas.insert(broker, count - 1),
+            };
+        }
+    }
+}
+
+fn brokers_of(topic: &Topic) -> impl Iterator<Item = BrokerId> {
+    let partitions = topic.partitions.iter();
+    partitions.flat_map(|partition| partition.replicas.iter().copied())
+}
+
+fn bytes_of(topic: &Topic) -> usize {
+    topic_bytes(&topic.name, topic.partitions.len(), &topic.configs)
+}
+
+pub(super) fn topic_bytes(
+    name: &str,
+    partitions: usize,
+    configs: &BTreeMap<String, String>,
+) -> usize {
+    OBJECT_BYTES + 2 * name.len() + partitions * PARTITION_BYTES + config_bytes(configs)
+}
+
+fn config_bytes(configs: &BTreeMap<String, String>) -> usize {
+    let bytes = |(name, value): (&String, &String)| {
+        2 * (name.len() + value.len()) + value.split(',').count() * VALUE_BYTES
+    };
+    configs.iter().map(bytes).sum()
+}
+
+/// Returns the size of a resource's configs. A resource without configs is not stored.
+pub(super) fn resource_bytes(
+    resource: &ConfigResource,
+    configs: &BTreeMap<String, String>,
+) -> usize {
+    if configs.is_empty() {
+        return 0;
+    }
+    let own = match resource {
+        ConfigResource::Topic(_) => 0,
+        ConfigResource::Broker(_) | ConfigResource::AllBrokers => OBJECT_BYTES,
+        ConfigResource::Group(name) => OBJECT_BYTES + 2 * name.len(),
+        ConfigResource::ClientMetrics(name) => {
+            let patterns = configs.get("match");
+            let patterns = patterns.map_or(0, |list| list.matches('=').count());
+            OBJECT_BYTES + 2 * name.len() + patterns * PATTERN_BYTES
+        }
+    };
+    own + config_bytes(configs)
+}
+
+/// Returns the size of an entity's quotas. The quota table copies the names once per value.
+pub(super) fn quota_bytes(entity: &QuotaEntity, values: &QuotaValues) -> usize {
+    if values.is_empty() {
+        return 0;
+    }
+    let names = [&entity.user, &entity.client_id, &entity.ip].into_iter();
+    let names = names.flatten().filter_map(QuotaName::name);
+    let name_bytes: usize = names.map(str::len).sum();
+    OBJECT_BYTES + name_bytes + values.len() * (name_bytes + VALUE_BYTES)
+}

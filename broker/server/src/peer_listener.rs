@@ -1,0 +1,115 @@
+//! Binds the inter-broker listener, and rejects one that any host could use to join the cluster.
+
+use crate::identity::BrokerIdentity;
+use crate::server::ServerError;
+use millrace_config::{BrokerConfig, Listener, SecurityProtocol, is_wildcard};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use tokio::net::TcpListener;
+
+pub struct PeerListener {
+    /// The configured listener, with the host that was actually bound.
+    pub listener: Listener,
+    pub socket: TcpListener,
+    pub address: SocketAddr,
+}
+
+/// Binds the inter-broker listener. If the settings name none, it uses an ephemeral port. A
+/// standalone broker needs no such listener.
+pub async fn bind(
+    config: &BrokerConfig,
+    identity: &BrokerIdentity,
+) -> Result<Option<PeerListener>, ServerError> {
+    let mut listener = match config.peer_listeners.first() {
+        Some(listener) => listener.clone(),
+        None if config.has_other_controllers() => implicit_listener(config),
+        None => return Ok(None),
+    };
+    if (is_wildcard(&listener.host) || config.peer_listeners.is_empty())
+        && let Some(host) = loopback_host(config, identity)
+    {
+        tracing::info!(
+            host,
+            "all voter addresses are loopback, so the inter-broker listener binds to loopback"
+        );
+        listener.host = host.to_owned();
+    }
+    let failed = |error| ServerError::Listen {
+        listener: listener.to_string(),
+        error,
+    };
+    let socket = match listener.host.as_str() {
+        "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, listener.port)).await {
+            Ok(bound) => Ok(bound),
+            Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, listener.port)).await,
+        },
+        host => TcpListener::bind((host, listener.port)).await,
+    };
+    let socket = socket.map_err(failed)?;
+    let address = socket.local_addr().map_err(failed)?;
+    Ok(Some(PeerListener {
+        listener,
+        socket,
+        address,
+    }))
+}
+
+/// Returns a listener on an ephemeral port, on the host of `inter.broker.listener.name`.
+fn implicit_listener(config: &BrokerConfig) -> Listener {
+    let mut clients = config.listeners.iter();
+    let client = clients.find(|one| one.name == config.inter_broker_listener);
+    let tls = config.peer_tls.as_ref();
+    Listener {
+        name: tls.map_or("CONTROLLER", |tls| &tls.listener).to_owned(),
+        protocol: tls.map_or(SecurityProtocol::Plaintext, |_| SecurityProtocol::Ssl),
+        host: client.map_or_else(String::new, |one| one.host.clone()),
+        port: 0,
+    }
+}
+
+/// If every known voter address is loopback, the whole cluster is on this machine. Returns the host
+/// at which the other brokers then expect this one.
+fn loopback_host<'a>(config: &'a BrokerConfig, identity: &'a BrokerIdentity) -> Option<&'a str> {
+    let voters = identity.initial_controllers.iter();
+    let own = voters.clone().filter(|voter| voter.id == config.node_id);
+    let advertised = config.peer_advertised.iter().map(|one| one.host.as_str());
+    // This broker's own addresses come first. An empty host names no address.
+    let hosts: Vec<&str> = own
+        .map(|voter| voter.host.as_str())
+        .chain(advertised)
+        .chain(voters.map(|voter| voter.host.as_str()))
+        .chain(config.quorum_bootstrap.iter().map(|one| one.host.as_str()))
+        .filter(|host| !host.is_empty())
+        .collect();
+    let is_local = hosts.iter().all(|host| is_loopback(host));
+    hosts.first().copied().filter(|_| is_local)
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+}
+
+/// Returns true if a process on another machine needs only the cluster ID, which any client can
+/// read, to join as a broker through the listener at `address`.
+pub fn is_exposed(config: &BrokerConfig, address: SocketAddr) -> bool {
+    let requires_tls = config.peer_tls.is_some() && !config.peer_allow_plaintext;
+    config.peer_secret_files.is_empty()
+        && !requires_tls
+        && !address.ip().to_canonical().is_loopback()
+}
+
+/// Rejects an exposed listener in a cluster of several brokers, unless the settings allow it.
+pub fn check_authentication(
+    config: &BrokerConfig,
+    address: Option<SocketAddr>,
+    has_other_brokers: bool,
+) -> Result<(), ServerError> {
+    match address.filter(|address| is_exposed(config, *address)) {
+        Some(address) if has_other_brokers && !config.peer_allow_unauthenticated => {
+            Err(ServerError::UnauthenticatedPeers { address })
+        }
+        _ => Ok(()),
+    }
+}
