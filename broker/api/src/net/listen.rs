@@ -119,17 +119,18 @@ impl ReservedPort {
             SocketAddr::V4(_) => TcpSocket::new_v4()?,
             SocketAddr::V6(_) => TcpSocket::new_v6()?,
         };
-        // Allow a restarted broker to bind while its port is in TIME_WAIT.
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        // Linux lets sockets that do not listen share a port if all of them have SO_REUSEADDR.
-        socket.set_reuseaddr(false)?;
+        // Linux lets sockets that do not listen share a port if all of them have SO_REUSEADDR, so
+        // use it only if needed, as after a restart that left connections in TIME_WAIT.
+        if socket.bind(address).is_err() {
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
+        }
         let address = socket.local_addr()?;
         Ok(ReservedPort { socket, address })
     }
 
     pub fn listen(self, name: &str, backlog: u32) -> io::Result<BoundListener> {
-        // `listen` checks for connections in TIME_WAIT again.
+        // Connections inherit this, so that they do not block the port after a restart.
         self.socket.set_reuseaddr(true)?;
         Ok(BoundListener {
             listener: self.socket.listen(backlog)?,

@@ -43,7 +43,7 @@ async fn alter(
         .await;
     let response = connection.expect("connect").send(&request).await;
     let entry = &response.expect("AlterClientQuotas response").entries[0];
-    match ErrorCode::from_code(entry.error_code) {
+    match ErrorCode::from(entry.error_code) {
         ErrorCode::None => Ok(()),
         ErrorCode::PolicyViolation => Err(entry.error_message.as_deref().unwrap_or("").to_owned()),
         other => panic!("unexpected error {other:?}: {:?}", entry.error_message),
