@@ -10,6 +10,9 @@ mod feature_levels;
 #[path = "tests/unclean.rs"]
 mod unclean;
 
+#[path = "limits_tests.rs"]
+mod limits_tests;
+
 /// A single-replica controller. `submit` commits immediately, and `propose` leaves the change
 /// uncommitted.
 struct TestController {

@@ -7,6 +7,7 @@ pub mod admin;
 pub mod identity;
 mod memory;
 pub mod panic;
+mod peer_listener;
 pub mod recovery;
 pub mod server;
 #[cfg(feature = "test-util")]
