@@ -76,7 +76,7 @@ mod enabled {
         };
         let found = ALL
             .into_iter()
-            .find(|one| name == format!("{one:?}").as_str());
+            .find(|bug| name == format!("{bug:?}").as_str());
         let bug = found.ok_or_else(|| {
             format!("MILLRACE_INJECTED_BUG={name:?} is not a known bug; expected one of {ALL:?}")
         })?;

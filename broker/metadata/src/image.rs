@@ -302,7 +302,7 @@ impl MetadataImage {
     fn record_progress(&mut self, replica_progress: &[ObservedProgress]) {
         let replica_progress = replica_progress
             .iter()
-            .map(|one| (one.replica, one.clone()));
+            .map(|progress| (progress.replica, progress.clone()));
         self.replica_progress.extend(replica_progress);
     }
 

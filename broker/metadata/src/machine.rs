@@ -9,8 +9,8 @@ use super::change::{
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
-use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
 use super::limits::{self, MetadataLimits};
+use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -176,11 +176,11 @@ fn change_for(
             let mut record = known
                 .ok_or(MetadataRejection::UnknownBroker(controller))?
                 .record();
-            for one in &mut progress {
-                let before = image.replica_progress.get(&one.replica);
-                one.index = one.index.max(before.map_or(0, |before| before.index));
+            for entry in &mut progress {
+                let before = image.replica_progress.get(&entry.replica);
+                entry.index = entry.index.max(before.map_or(0, |before| before.index));
             }
-            progress.retain(|one| image.replica_progress.get(&one.replica) != Some(one));
+            progress.retain(|entry| image.replica_progress.get(&entry.replica) != Some(entry));
             let is_change = !progress.is_empty();
             record.replica_progress = progress;
             Ok((

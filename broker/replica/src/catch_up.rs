@@ -99,7 +99,7 @@ impl PartitionHandle {
     ) -> Result<Option<ImportBatch>, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|shard| shard.export(group, from, upto, max_bytes))
+            .with_log_dir(|log_dir| log_dir.export(group, from, upto, max_bytes))
             .inspect_err(|error| self.shared.check_corruption(error))
     }
 
@@ -111,7 +111,7 @@ impl PartitionHandle {
     ) -> Result<Option<Offset>, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|shard| shard.import_start_offset(group, header))
+            .with_log_dir(|log_dir| log_dir.import_start_offset(group, header))
     }
 
     /// Imports records covered by the snapshot with `header` as a sealed run. The run is durable

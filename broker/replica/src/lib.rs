@@ -34,8 +34,8 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod throttle;
-mod unpin;
 mod unclean_election;
+mod unpin;
 
 pub use catch_up::ImportError;
 pub use handle::{AppendError, PartitionHandle, ReadError};

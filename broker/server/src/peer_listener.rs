@@ -56,12 +56,12 @@ pub async fn bind(
 /// Returns a listener on an ephemeral port, on the host of `inter.broker.listener.name`.
 fn implicit_listener(config: &BrokerConfig) -> Listener {
     let mut clients = config.listeners.iter();
-    let client = clients.find(|one| one.name == config.inter_broker_listener);
+    let client = clients.find(|listener| listener.name == config.inter_broker_listener);
     let tls = config.peer_tls.as_ref();
     Listener {
         name: tls.map_or("CONTROLLER", |tls| &tls.listener).to_owned(),
         protocol: tls.map_or(SecurityProtocol::Plaintext, |_| SecurityProtocol::Ssl),
-        host: client.map_or_else(String::new, |one| one.host.clone()),
+        host: client.map_or_else(String::new, |listener| listener.host.clone()),
         port: 0,
     }
 }
@@ -71,13 +71,21 @@ fn implicit_listener(config: &BrokerConfig) -> Listener {
 fn loopback_host<'a>(config: &'a BrokerConfig, identity: &'a BrokerIdentity) -> Option<&'a str> {
     let voters = identity.initial_controllers.iter();
     let own = voters.clone().filter(|voter| voter.id == config.node_id);
-    let advertised = config.peer_advertised.iter().map(|one| one.host.as_str());
+    let advertised = config
+        .peer_advertised
+        .iter()
+        .map(|address| address.host.as_str());
     // This broker's own addresses come first. An empty host names no address.
     let hosts: Vec<&str> = own
         .map(|voter| voter.host.as_str())
         .chain(advertised)
         .chain(voters.map(|voter| voter.host.as_str()))
-        .chain(config.quorum_bootstrap.iter().map(|one| one.host.as_str()))
+        .chain(
+            config
+                .quorum_bootstrap
+                .iter()
+                .map(|address| address.host.as_str()),
+        )
         .filter(|host| !host.is_empty())
         .collect();
     let is_local = hosts.iter().all(|host| is_loopback(host));

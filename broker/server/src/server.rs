@@ -7,7 +7,7 @@ use crate::memory;
 use crate::peer_listener::{self, PeerListener};
 use crate::recovery::{self, Recovery, RecoveryStage};
 use millrace_api::MemoryPools;
-use millrace_api::net::{ConnectionLimits, ReservedPort};
+use millrace_api::net::{self, ConnectionLimits, ReservedPort};
 use millrace_api::{self as api, Broker, BrokerParts};
 use millrace_cluster::reconcile::Replicas;
 use millrace_cluster::{self as cluster, Cluster, InitialController};
@@ -427,11 +427,11 @@ async fn start_cluster(
     let controllers = identity
         .initial_controllers
         .iter()
-        .map(|one| InitialController {
-            id: one.id,
+        .map(|controller| InitialController {
+            id: controller.id,
             address: PeerAddress {
-                host: one.host.clone(),
-                port: one.port,
+                host: controller.host.clone(),
+                port: controller.port,
             },
         });
     let controllers: Vec<InitialController> = controllers.collect();
@@ -440,8 +440,10 @@ async fn start_cluster(
         port: server.port,
     });
     let bootstrap: Vec<PeerAddress> = bootstrap.collect();
-    let is_standalone =
-        bootstrap.is_empty() && controllers.iter().all(|one| one.id == config.node_id);
+    let is_standalone = bootstrap.is_empty()
+        && controllers
+            .iter()
+            .all(|controller| controller.id == config.node_id);
     let address = listener.map(|listener| listener.address);
     peer_listener::check_authentication(config, address, !is_standalone)?;
     let secrets = secrets(config, identity, is_standalone)?;
@@ -476,7 +478,7 @@ async fn start_cluster(
         }
         let advertised = config.peer_advertised.as_ref();
         let host = advertised
-            .map(|one| &one.host)
+            .map(|advertised| &advertised.host)
             .filter(|host| !host.is_empty());
         let host = host.unwrap_or(&listener.host);
         let advertised_address = PeerAddress {
@@ -484,7 +486,7 @@ async fn start_cluster(
                 "" | "0.0.0.0" | "::" => local_host_name().await,
                 host => host.to_owned(),
             },
-            port: match advertised.map_or(0, |one| one.port) {
+            port: match advertised.map_or(0, |advertised| advertised.port) {
                 0 => address.port(),
                 port => port,
             },

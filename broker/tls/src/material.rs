@@ -137,7 +137,7 @@ impl TlsIdentity {
             Some(key) => key,
         };
         let validities: Result<Vec<Validity>, _> =
-            chain.iter().map(|one| Validity::from_der(one)).collect();
+            chain.iter().map(|der| Validity::from_der(der)).collect();
         let validities = validities.map_err(LoadFailure::Validity)?.into_iter();
         let validity = validities.reduce(Validity::intersect);
         Ok(TlsIdentity {

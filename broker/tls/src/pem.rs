@@ -53,7 +53,9 @@ mod tests {
 
     fn found(text: &str) -> Result<Vec<(String, Vec<u8>)>, PemError> {
         let sections = sections(text)?.into_iter();
-        Ok(sections.map(|one| (one.label, one.der)).collect())
+        Ok(sections
+            .map(|section| (section.label, section.der))
+            .collect())
     }
 
     #[test]

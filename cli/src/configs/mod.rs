@@ -172,7 +172,11 @@ async fn describe_all(
         EntityType::Groups => group_names(client).await?.into_iter().collect(),
         EntityType::ClientMetrics => {
             let listed = client.list_config_resources(&[ResourceType::ClientMetrics]);
-            listed.await?.into_iter().map(|one| one.name).collect()
+            listed
+                .await?
+                .into_iter()
+                .map(|resource| resource.name)
+                .collect()
         }
         EntityType::Users | EntityType::Clients | EntityType::Ips => Vec::new(),
     };

@@ -435,10 +435,10 @@ mod tests {
 
     #[test]
     fn rejection_takes_precedence_in_the_ready_condition() {
-        let rejections = ["pool broker has 3 brokers and is to have 1"];
+        let rejections = ["pool broker has 3 brokers and cannot shrink to 1"];
         let expected = expect![[r#"
-            Ready=False Refused: pool broker has 3 brokers and is to have 1
-            Stalled=True Refused: pool broker has 3 brokers and is to have 1"#]];
+            Ready=False Refused: pool broker has 3 brokers and cannot shrink to 1
+            Stalled=True Refused: pool broker has 3 brokers and cannot shrink to 1"#]];
         check(ALL_READY, &[], RollAction::Idle, &rejections, expected);
     }
 }

@@ -238,22 +238,18 @@ impl Discovery {
         self.book.record_probe(server, is_reachable);
         let mut errors = Vec::new();
         let mut knows_a_cluster = false;
-        for ProbeResult {
-            address: at,
-            outcome: who,
-        } in probes
-        {
-            match who {
+        for ProbeResult { address, outcome } in probes {
+            match outcome {
                 Ok(ProbedBroker { is_self: true, .. }) => {}
                 Ok(ProbedBroker {
                     broker,
-                    addresses: at,
+                    addresses,
                     broker_info: info,
                     ..
                 }) => {
                     let info = decode::<BrokerInfo>(broker, &info);
                     knows_a_cluster |= info.is_some_and(|info| info.knows_a_cluster);
-                    if self.book.record(broker, at) {
+                    if self.book.record(broker, addresses) {
                         tracing::info!(
                             %server,
                             broker,
@@ -262,7 +258,7 @@ impl Discovery {
                         self.dial_known_brokers();
                     }
                 }
-                Err(error) => errors.push(format!("{at}: {error}")),
+                Err(error) => errors.push(format!("{address}: {error}")),
             }
         }
         ProbeOutcome {

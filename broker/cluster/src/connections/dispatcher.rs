@@ -33,8 +33,8 @@ pub(crate) const CHANGE_VOTERS: u16 = 6;
 pub(crate) const CHECK_REBUILD: u16 = 7;
 pub(crate) const RESTART_IMPACT: u16 = 8;
 pub(crate) const PING: u16 = 9;
-pub(crate) const SURVEY_REPLICA: u16 = 20;
-pub(crate) const METADATA_SNAPSHOT: u16 = 20;
+pub(crate) const SURVEY_REPLICA: u16 = 10;
+pub(crate) const METADATA_SNAPSHOT: u16 = 11;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.

@@ -288,10 +288,10 @@ mod tests {
             let encoded = request.encode(&data);
             let decoded = TransferRequest::decode(encoded.clone());
             prop_assert_eq!(decoded, Ok((request, Bytes::from(data))));
-            let mut damaged = encoded.to_vec();
-            let at = flip.index(damaged.len());
-            damaged[at] ^= 1;
-            prop_assert_eq!(TransferRequest::decode(damaged.into()), Err(MalformedRequest::Checksum));
+            let mut corrupt = encoded.to_vec();
+            let at = flip.index(corrupt.len());
+            corrupt[at] ^= 1;
+            prop_assert_eq!(TransferRequest::decode(corrupt.into()), Err(MalformedRequest::Checksum));
         }
     }
 

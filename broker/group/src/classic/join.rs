@@ -54,8 +54,9 @@ impl ClassicGroup {
                 let waiting = self
                     .members
                     .values()
-                    .filter(|one| one.awaiting_join.is_some());
-                member.is_some_and(|one| one.awaiting_join.is_some()) || waiting.count() < max_size
+                    .filter(|member| member.awaiting_join.is_some());
+                member.is_some_and(|member| member.awaiting_join.is_some())
+                    || waiting.count() < max_size
             }
             ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 member.is_some() || self.members.len() < max_size

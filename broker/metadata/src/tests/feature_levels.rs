@@ -79,7 +79,12 @@ fn level_is_finalized_only_if_every_registered_broker_supports_it() {
         .unwrap();
     let row = controller.machine.snapshot().unwrap();
     let restored = MetadataStateMachine::from_snapshot_row(&row).unwrap();
-    preview(&restored.image(), set_level(1, Direction::Up)).unwrap();
+    preview(
+        &restored.image(),
+        set_level(1, Direction::Up),
+        crate::MetadataLimits::UNLIMITED,
+    )
+    .unwrap();
     controller.submit(set_level(1, Direction::Up)).unwrap();
     assert_eq!(controller.image().level(NAME), 1);
     assert_rejected(

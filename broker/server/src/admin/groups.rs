@@ -62,7 +62,8 @@ fn add_lag(
         };
         for (index, committed) in partitions {
             let positions = topic.partition(*index).map(|handle| handle.positions());
-            let Some(positions) = positions.filter(|one| one.is_serving_leader()) else {
+            let Some(positions) = positions.filter(|positions| positions.is_serving_leader())
+            else {
                 continue;
             };
             // Records that were deleted before being read do not count as lag.

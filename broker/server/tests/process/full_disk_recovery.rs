@@ -155,6 +155,7 @@ fn replication_does_not_use_up_the_reserve_of_a_follower() {
             let created = engine.create_replicas(&[(group, vec![1, 2, 3])]);
             created.expect("the replica is created");
             let spec = ReplicaSpec {
+                won_election: None,
                 peer,
                 members: vec![(1, 1), (2, 2), (3, 3)],
                 config: config(),

@@ -92,8 +92,8 @@ fn presence(log_dirs: &[&LogDir]) -> Result<BTreeMap<GroupId, GroupPresence>, (u
         for (id, marker) in read_markers(keys::all_arriving())? {
             found.entry(id).or_default().arriving.insert(at, marker);
         }
-        let damaged = log_dir.corrupt_groups().into_keys();
-        for id in log_dir.group_ids().into_iter().chain(damaged) {
+        let corrupt = log_dir.corrupt_groups().into_keys();
+        for id in log_dir.group_ids().into_iter().chain(corrupt) {
             let marker = leaving.get(&id).copied();
             found
                 .entry(id)

@@ -96,7 +96,7 @@ fn pools<'a>(members: &[&Subscriber<'_>], catalog: &'a TopicCatalog) -> Vec<Topi
     for (topic, subscribers) in by_topic {
         if let Some(topic) = catalog
             .topic_by_id(&topic)
-            .filter(|one| !one.racks.is_empty())
+            .filter(|topic| !topic.racks.is_empty())
         {
             pools.entry(subscribers).or_default().push(topic);
         }
