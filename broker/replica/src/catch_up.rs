@@ -13,14 +13,18 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::Sender;
 use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// The maximum number of queued imports per directory. Further imports are rejected, and the sender
 /// retries.
 const MAX_QUEUED_IMPORTS: usize = 16;
+
+/// How long a candidate in an unclean election rejects imports. It is longer than an election takes.
+const ELECTION_HOLD: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ImportError {
@@ -54,6 +58,8 @@ pub(super) struct ImportQueue {
     wake: OnceLock<Sender<MaintenanceRequest>>,
     /// Held while an import is checked and written.
     running: Mutex<()>,
+    /// The replicas that reject imports, and since when.
+    held: Mutex<BTreeMap<(GroupId, PeerId), Instant>>,
 }
 
 impl ImportQueue {
@@ -66,6 +72,29 @@ impl ImportQueue {
     /// Holds back imports until the guard is dropped. Returns `None` if one is being written.
     pub fn try_pause(&self) -> Option<MutexGuard<'_, ()>> {
         self.running.try_lock().ok()
+    }
+
+    /// Rejects imports into a candidate of an unclean election for a while, because a replica with
+    /// an unfinished import cannot continue the log. `is_candidate` runs while no import does.
+    pub fn hold_for_election(
+        &self,
+        group: GroupId,
+        peer: PeerId,
+        is_candidate: impl FnOnce() -> bool,
+    ) {
+        let _running = self.running.lock().expect(LOCK);
+        if is_candidate() {
+            self.held
+                .lock()
+                .expect(LOCK)
+                .insert((group, peer), Instant::now());
+        }
+    }
+
+    fn is_held(&self, group: GroupId, peer: PeerId) -> bool {
+        let mut held = self.held.lock().expect(LOCK);
+        held.retain(|_, since| since.elapsed() < ELECTION_HOLD);
+        held.contains_key(&(group, peer))
     }
 
     fn add(&self, queued: QueuedImport) {
@@ -165,6 +194,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         // After an unclean election, the old leader's records may not belong in the new log.
         let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
             true => Err(ImportError::Replaced),
+            false if host.imports.is_held(group, peer) => Err(ImportError::Busy),
             false => import_one(host, group, &header, import),
         };
         // Report only local storage failures. A deleted or moving replica is not a fault, and

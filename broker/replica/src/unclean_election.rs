@@ -29,9 +29,14 @@ pub struct LogSummary {
 }
 
 impl Engine {
-    /// Describes the log of a running replica. May block on the directory's locks.
+    /// Describes the log of a running replica for an unclean election, and keeps the replica from
+    /// starting a snapshot transfer meanwhile. May block on the directory's locks.
     pub fn log_summary(&self, group: GroupId) -> Option<LogSummary> {
         let handle = self.partition(group)?;
+        let host = handle.shared.host().ok()?;
+        let is_candidate = || matches!(host.log_dir.has_unfinished_import(group), Ok(false));
+        host.imports
+            .hold_for_election(group, handle.peer(), is_candidate);
         handle.shared.with_log_dir(|log_dir| {
             let start = log_dir.start_state(group).ok()?;
             let (log, last_index) = (&start.log, start.log.last_index());

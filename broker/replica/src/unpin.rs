@@ -49,6 +49,10 @@ impl LogDirHost {
         }
         let mut quarantined = 0;
         for (group, error) in report.corrupt {
+            // The replica may have been deleted or rebuilt while other tails were copied.
+            if !self.log_dir.has_unreadable_tail(group) {
+                continue;
+            }
             if let (metadata::GROUP, Some(metadata)) = (group, &self.metadata) {
                 metadata.failure().signal(&error.to_string());
                 continue;

@@ -301,6 +301,7 @@ impl Reconciler {
         is_marked: bool,
     ) -> bool {
         let mut specs = Vec::new();
+        let mut survivors = Vec::new();
         let mut leaderless = Vec::new();
         let mut is_complete = true;
         for (topic, config) in changed {
@@ -322,10 +323,7 @@ impl Reconciler {
                 if let Some(handle) = self.engine.partition(group) {
                     self.engine.set_members(group, members.clone());
                     if handle.peer() != peer && self.action(partition) == ReplicaAction::TakeOver {
-                        if let Err(error) = self.engine.restart_as_survivor(group, spec(members)) {
-                            tracing::warn!(%group, %error, "cannot apply an unclean election yet");
-                            is_complete = false;
-                        }
+                        survivors.push((group, spec(members)));
                         continue;
                     }
                     // The group may have had no quorum when the replica started.
@@ -340,6 +338,8 @@ impl Reconciler {
                 }
             }
         }
+        let restarted = self.jobs.run_by_directory(survivors, restart_survivors);
+        is_complete &= restarted.into_iter().all(|is_done| is_done);
         let started = self.jobs.run_by_directory(specs, Engine::start);
         for (group, started) in started.into_iter().flatten() {
             match started {
@@ -473,4 +473,16 @@ fn settings(name: &str, configs: &BTreeMap<String, String>) -> TopicSettings {
         tracing::warn!(topic = name, %error, "skipping an invalid stored topic setting");
     }
     settings
+}
+
+/// Restarts the winners of unclean elections. Returns false if any must be retried.
+fn restart_survivors(engine: &Engine, survivors: Vec<(GroupId, ReplicaSpec)>) -> bool {
+    let mut is_done = true;
+    for (group, spec) in survivors {
+        if let Err(error) = engine.restart_as_survivor(group, spec) {
+            tracing::warn!(%group, %error, "cannot apply an unclean election yet");
+            is_done = false;
+        }
+    }
+    is_done
 }

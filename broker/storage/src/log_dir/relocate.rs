@@ -16,9 +16,12 @@
 //! **Invariant:** copies do not count against the log's budget. A tail is therefore copied at most
 //! once for each budget of new writes, however large it is.
 
+use super::opening::RELOCATION_FORMAT_VERSION;
 use super::{GroupStorage, LOCK_POISONED, LogDir};
+use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::TailVersion;
+use crate::keys;
 use crate::log::{self, RecordLocation, RecordRef};
 use crate::seal::{Checkpoint, RowUpdate, SealReport};
 use millrace_common::ports::GroupId;
@@ -69,13 +72,23 @@ impl LogDir {
         let Some(oldest) = self.segment_to_vacate() else {
             return Ok(report);
         };
-        let mut copied = Vec::new();
-        for group in ids.iter().filter_map(|id| self.group(*id).ok()) {
+        let mut groups: Vec<_> = ids.iter().filter_map(|id| self.group(*id).ok()).collect();
+        groups.retain(|group| {
             let first = group.log.location_of(group.log.first_index());
-            if first.is_none_or(|first| first.position.segment > oldest) {
-                continue;
-            }
-            match self.copy_tail(&group, throttle) {
+            first.is_some_and(|first| first.position.segment <= oldest)
+        });
+        // The segment is freed only after all of its tails have moved. Small tails free more than
+        // they take. Large ones must leave raft its reserve.
+        let bytes: u64 = groups
+            .iter()
+            .filter_map(|group| self.tail_bytes(group.log.id()))
+            .sum();
+        let needed = bytes.saturating_add(self.options.min_free_bytes);
+        let has_space = bytes <= self.options.log.segment_bytes / 4
+            || self.free_bytes().is_some_and(|free| free >= needed);
+        let mut copied = Vec::new();
+        for group in groups {
+            match self.copy_tail(&group, has_space, throttle) {
                 Ok(Some((version, copies))) => copied.push((group, version, copies)),
                 Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
                 Err(error) if error.is_corruption() => {
@@ -103,6 +116,35 @@ impl LogDir {
         Ok(report)
     }
 
+    /// Returns true if an earlier relocation found an unreadable entry in this group. A replica that
+    /// has since been deleted or rebuilt has none.
+    pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
+        let group = self.group(id);
+        group.is_ok_and(|group| {
+            group
+                .sealed
+                .lock()
+                .expect(LOCK_POISONED)
+                .unreadable
+                .is_some()
+        })
+    }
+
+    /// Durably raises the directory's format version before its first relocated entry is written.
+    fn require_relocation_format(&self) -> Result<(), Error> {
+        let (key, version) = (keys::FORMAT_VERSION_KEY, [RELOCATION_FORMAT_VERSION]);
+        let mut rows = self.lock_rows()?;
+        if self
+            .column_families
+            .get(ColumnFamily::Rows, key)?
+            .as_deref()
+            != Some(&version)
+        {
+            self.commit_rows(&mut rows, &[(key.to_vec(), Some(version.to_vec()))])?;
+        }
+        Ok(())
+    }
+
     /// Returns the oldest segment, unless relocating its entries is useless or premature.
     fn segment_to_vacate(&self) -> Option<u64> {
         // At startup no replica is running or knows its commit index, so every tail looks stuck.
@@ -118,6 +160,7 @@ impl LogDir {
     fn copy_tail(
         &self,
         group: &GroupStorage,
+        has_space: bool,
         throttle: &mut dyn FnMut(u64),
     ) -> Result<Option<(TailVersion, Vec<RecordLocation>)>, Error> {
         let sealed = group.sealed.lock().expect(LOCK_POISONED);
@@ -127,17 +170,13 @@ impl LogDir {
         if let Some(error) = &sealed.unreadable {
             return Err(error.clone());
         }
-        let Some((version, bytes)) = group.log.settled_tail(&sealed.row) else {
+        let Some((version, _)) = group.log.settled_tail(&sealed.row).filter(|_| has_space) else {
             return Ok(None);
         };
         let first = sealed.row.truncated_index + 1;
         drop(sealed);
         let segment_bytes = self.options.log.segment_bytes;
-        // A small tail frees more than it takes. A large one must leave raft its reserve.
-        let needed = bytes.saturating_add(self.options.min_free_bytes);
-        if bytes > segment_bytes / 4 && self.free_bytes().is_none_or(|free| free < needed) {
-            return Ok(None);
-        }
+        self.require_relocation_format()?;
         let (id, mut copies) = (group.log.id(), Vec::new());
         loop {
             let next = first + copies.len() as u64;
