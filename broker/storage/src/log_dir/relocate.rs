@@ -81,7 +81,7 @@ impl LogDir {
         // they take. Large ones must leave raft its reserve.
         let bytes: u64 = groups
             .iter()
-            .filter_map(|group| self.tail_bytes(group.log.id()))
+            .filter_map(|group| self.tail_bytes(group.log.id()).ok())
             .sum();
         let needed = bytes.saturating_add(self.options.min_free_bytes);
         let has_space = bytes <= self.options.log.segment_bytes / 4
