@@ -58,16 +58,17 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: Brokers that are one Kafka. An empty `spec` gives three of them.
+        description: KafkaCluster is a cluster of Kafka-compatible brokers. An empty
+          `spec` creates three brokers.
         properties:
           spec:
             default: {}
-            description: Brokers that are one Kafka. An empty `spec` gives three of
-              them.
+            description: Desired state of the Kafka cluster.
             properties:
               allowedNamespaces:
-                description: Namespaces besides its own whose KafkaTopics may belong
-                  to this cluster; `*` is all.
+                description: |-
+                  Other namespaces whose KafkaTopics may refer to this cluster. `*` allows all namespaces. The
+                  cluster's own namespace is always allowed.
                 items:
                   maxLength: 63
                   type: string
@@ -82,623 +83,663 @@ spec:
                 additionalProperties:
                   maxLength: 1000
                   x-kubernetes-int-or-string: true
-                description: The brokers' settings by Kafka's names, such as `log.retention.hours`.
-                  Those that the operator sets itself are refused by name. Quote true
-                  and false.
+                description: |-
+                  Broker settings, keyed by their Kafka names, such as `log.retention.hours`. Settings that
+                  the operator manages are rejected. Boolean values must be quoted.
                 maxProperties: 200
                 type: object
                 x-kubernetes-validations:
-                - message: no setting of brokers has such a name; docs/reference/settings.md
-                    has them all
-                  messageExpression: '''%s: no setting of brokers has such a name;
-                    docs/reference/settings.md has them all''.format([self.filter(n,
-                    !(n in [''add.partitions.to.txn.retry.backoff.max.ms'',''add.partitions.to.txn.retry.backoff.ms'',''advertised.host.name'',''advertised.listeners'',''advertised.port'',''alter.config.policy.class.name'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''authorizer.class.name'',''auto.create.topics.enable'',''auto.include.jmx.reporter'',''auto.leader.rebalance.enable'',''background.threads'',''broker.heartbeat.interval.ms'',''broker.id'',''broker.id.generation.enable'',''broker.rack'',''broker.session.timeout.ms'',''cleanup.policy'',''client.quota.callback.class'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''config.providers'',''connection.failed.authentication.delay.ms'',''connections.max.idle.ms'',''connections.max.reauth.ms'',''control.plane.listener.name'',''controlled.shutdown.enable'',''controlled.shutdown.max.retries'',''controlled.shutdown.retry.backoff.ms'',''controller.listener.names'',''controller.performance.always.log.threshold.ms'',''controller.performance.sample.period.ms'',''controller.quorum.append.linger.ms'',''controller.quorum.auto.join.enable'',''controller.quorum.bootstrap.servers'',''controller.quorum.election.backoff.max.ms'',''controller.quorum.election.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''controller.quorum.fetch.timeout.ms'',''controller.quorum.request.timeout.ms'',''controller.quorum.retry.backoff.ms'',''controller.quorum.voters'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''controller.socket.timeout.ms'',''cordoned.log.dirs'',''create.topic.policy.class.name'',''default.replication.factor'',''delegation.token.expiry.check.interval.ms'',''delegation.token.expiry.time.ms'',''delegation.token.master.key'',''delegation.token.max.lifetime.ms'',''delegation.token.secret.key'',''delete.records.purgatory.purge.interval.requests'',''delete.retention.ms'',''delete.topic.enable'',''early.start.listeners'',''errors.deadletterqueue.auto.create.topics.enable'',''errors.deadletterqueue.topic.name.prefix'',''fetch.max.bytes'',''fetch.purgatory.purge.interval.requests'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.fetch.last.tiered.offset.enable'',''follower.replication.throttled.rate'',''group.consumer.assignment.interval.ms'',''group.consumer.assignors'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.assignment.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.migration.policy'',''group.consumer.min.assignment.interval.ms'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.regex.refresh.interval.ms'',''group.consumer.session.timeout.ms'',''group.coordinator.append.linger.ms'',''group.coordinator.background.threads'',''group.coordinator.cached.buffer.max.bytes'',''group.coordinator.new.enable'',''group.coordinator.rebalance.protocols'',''group.coordinator.threads'',''group.initial.rebalance.delay.ms'',''group.max.session.timeout.ms'',''group.max.size'',''group.min.session.timeout.ms'',''group.share.assignment.interval.ms'',''group.share.assignors'',''group.share.delivery.count.limit'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.assignment.interval.ms'',''group.share.max.delivery.count.limit'',''group.share.max.heartbeat.interval.ms'',''group.share.max.partition.max.record.locks'',''group.share.max.record.lock.duration.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.max.size'',''group.share.min.assignment.interval.ms'',''group.share.min.delivery.count.limit'',''group.share.min.heartbeat.interval.ms'',''group.share.min.partition.max.record.locks'',''group.share.min.record.lock.duration.ms'',''group.share.min.session.timeout.ms'',''group.share.partition.max.record.locks'',''group.share.persister.class.name'',''group.share.record.lock.duration.ms'',''group.share.session.timeout.ms'',''group.streams.assignment.interval.ms'',''group.streams.assignors'',''group.streams.heartbeat.interval.ms'',''group.streams.initial.rebalance.delay.ms'',''group.streams.max.assignment.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.max.standby.replicas'',''group.streams.min.assignment.interval.ms'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.num.standby.replicas'',''group.streams.rack.aware.assignment.tags'',''group.streams.session.timeout.ms'',''group.streams.topology.description.plugin.class'',''host.name'',''index.interval.bytes'',''initial.broker.registration.timeout.ms'',''inter.broker.listener.name'',''inter.broker.protocol.version'',''internal.metadata.delete.delay.millis'',''internal.metadata.log.segment.bytes'',''internal.metadata.max.batch.size.in.bytes'',''kafka.metrics.polling.interval.secs'',''kafka.metrics.reporters'',''leader.imbalance.check.interval.seconds'',''leader.replication.throttled.rate'',''listener.security.protocol.map'',''listeners'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.backoff.ms'',''log.cleaner.dedupe.buffer.size'',''log.cleaner.delete.retention.ms'',''log.cleaner.enable'',''log.cleaner.hash.algorithm'',''log.cleaner.io.buffer.load.factor'',''log.cleaner.io.buffer.size'',''log.cleaner.io.max.bytes.per.second'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.threads'',''log.cleanup.policy'',''log.dir'',''log.dir.failure.timeout.ms'',''log.dirs'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.offset.checkpoint.interval.ms'',''log.flush.scheduler.interval.ms'',''log.flush.start.offset.checkpoint.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.initial.task.delay.ms'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.downconversion.enable'',''log.message.format.version'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.difference.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.check.interval.ms'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.connection.creation.rate'',''max.connections'',''max.connections.per.ip'',''max.connections.per.ip.overrides'',''max.incremental.fetch.session.cache.slots'',''max.message.bytes'',''max.request.partition.size.limit'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''metadata.log.dir'',''metadata.log.max.record.bytes.between.snapshots'',''metadata.log.max.snapshot.interval.ms'',''metadata.log.segment.bytes'',''metadata.log.segment.ms'',''metadata.max.idle.interval.ms'',''metadata.max.retention.bytes'',''metadata.max.retention.ms'',''metric.reporters'',''metrics.num.samples'',''metrics.recording.level'',''metrics.sample.window.ms'',''millrace.block.cache.bytes'',''millrace.cache.bytes'',''millrace.catch.up.bytes.per.second'',''millrace.control.listener'',''millrace.log.budget.bytes'',''millrace.log.limit.bytes'',''millrace.max.open.files'',''millrace.metrics.listener'',''millrace.metrics.max.group.topics'',''millrace.metrics.max.topics'',''millrace.min.free.bytes'',''millrace.pack.threshold.bytes'',''millrace.peer.allow.plaintext'',''millrace.peer.keepalive.ms'',''millrace.peer.secret.files'',''millrace.peer.timeout.ms'',''millrace.raft.tick.ms'',''millrace.raft.workers'',''millrace.sealed.run.bytes'',''millrace.slow.request.ms'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''node.id'',''num.io.threads'',''num.network.threads'',''num.partitions'',''num.recovery.threads.per.data.dir'',''num.replica.alter.log.dirs.threads'',''num.replica.fetchers'',''offset.metadata.max.bytes'',''offsets.commit.required.acks'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.retention.check.interval.ms'',''offsets.retention.minutes'',''offsets.topic.compression.codec'',''offsets.topic.num.partitions'',''offsets.topic.replication.factor'',''offsets.topic.segment.bytes'',''password.encoder.secret'',''port'',''preallocate'',''principal.builder.class'',''process.roles'',''producer.id.expiration.check.interval.ms'',''producer.id.expiration.ms'',''producer.purgatory.purge.interval.requests'',''queued.max.request.bytes'',''queued.max.requests'',''quota.consumer.default'',''quota.producer.default'',''quota.window.num'',''quota.window.size.seconds'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.fetch.max.wait.ms'',''remote.list.offsets.request.timeout.ms'',''remote.log.index.file.cache.total.size.bytes'',''remote.log.index.file.cache.ttl.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.max.bytes.per.second'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.max.bytes.per.second'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.task.interval.ms'',''remote.log.manager.task.retry.backoff.max.ms'',''remote.log.manager.task.retry.backoff.ms'',''remote.log.manager.task.retry.jitter'',''remote.log.manager.thread.pool.size'',''remote.log.metadata.custom.metadata.max.bytes'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.metadata.manager.impl.prefix'',''remote.log.metadata.manager.listener.name'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path'',''remote.log.storage.manager.impl.prefix'',''remote.log.storage.system.enable'',''replica.alter.log.dirs.io.max.bytes.per.second'',''replica.fetch.backoff.ms'',''replica.fetch.max.bytes'',''replica.fetch.min.bytes'',''replica.fetch.response.max.bytes'',''replica.fetch.wait.max.ms'',''replica.high.watermark.checkpoint.interval.ms'',''replica.lag.time.max.ms'',''replica.selector.class'',''replica.socket.receive.buffer.bytes'',''replica.socket.timeout.ms'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''request.timeout.ms'',''reserved.broker.max.id'',''retention.bytes'',''retention.ms'',''sasl.client.callback.handler.class'',''sasl.enabled.mechanisms'',''sasl.jaas.config'',''sasl.kerberos.kinit.cmd'',''sasl.kerberos.min.time.before.relogin'',''sasl.kerberos.principal.to.local.rules'',''sasl.kerberos.service.name'',''sasl.kerberos.ticket.renew.jitter'',''sasl.kerberos.ticket.renew.window.factor'',''sasl.login.callback.handler.class'',''sasl.login.class'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''sasl.login.refresh.window.factor'',''sasl.login.refresh.window.jitter'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.mechanism.controller.protocol'',''sasl.mechanism.inter.broker.protocol'',''sasl.oauthbearer.assertion.algorithm'',''sasl.oauthbearer.assertion.claim.aud'',''sasl.oauthbearer.assertion.claim.exp.seconds'',''sasl.oauthbearer.assertion.claim.iss'',''sasl.oauthbearer.assertion.claim.jti.include'',''sasl.oauthbearer.assertion.claim.nbf.seconds'',''sasl.oauthbearer.assertion.claim.sub'',''sasl.oauthbearer.assertion.file'',''sasl.oauthbearer.assertion.private.key.file'',''sasl.oauthbearer.assertion.private.key.passphrase'',''sasl.oauthbearer.assertion.template.file'',''sasl.oauthbearer.client.credentials.client.id'',''sasl.oauthbearer.client.credentials.client.secret'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.oauthbearer.expected.audience'',''sasl.oauthbearer.expected.issuer'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.url'',''sasl.oauthbearer.jwt.retriever.class'',''sasl.oauthbearer.jwt.validator.class'',''sasl.oauthbearer.scope'',''sasl.oauthbearer.scope.claim.name'',''sasl.oauthbearer.sub.claim.name'',''sasl.oauthbearer.token.endpoint.url'',''sasl.server.callback.handler.class'',''sasl.server.max.receive.size'',''security.inter.broker.protocol'',''security.providers'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''server.max.startup.time.ms'',''share.coordinator.append.linger.ms'',''share.coordinator.cached.buffer.max.bytes'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.snapshot.update.records.per.snapshot'',''share.coordinator.state.topic.compression.codec'',''share.coordinator.state.topic.min.isr'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.replication.factor'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''share.fetch.purgatory.purge.interval.requests'',''socket.connection.setup.timeout.max.ms'',''socket.connection.setup.timeout.ms'',''socket.listen.backlog.size'',''socket.receive.buffer.bytes'',''socket.request.max.bytes'',''socket.send.buffer.bytes'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''ssl.cipher.suites'',''ssl.client.auth'',''ssl.enabled.protocols'',''ssl.endpoint.identification.algorithm'',''ssl.engine.factory.class'',''ssl.key.password'',''ssl.keymanager.algorithm'',''ssl.keystore.certificate.chain'',''ssl.keystore.key'',''ssl.keystore.location'',''ssl.keystore.password'',''ssl.keystore.type'',''ssl.principal.mapping.rules'',''ssl.protocol'',''ssl.provider'',''ssl.secure.random.implementation'',''ssl.trustmanager.algorithm'',''ssl.truststore.certificates'',''ssl.truststore.location'',''ssl.truststore.password'',''ssl.truststore.type'',''telemetry.max.bytes'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.max.timeout.ms'',''transaction.partition.verification.enable'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.load.buffer.size'',''transaction.state.log.min.isr'',''transaction.state.log.num.partitions'',''transaction.state.log.replication.factor'',''transaction.state.log.segment.bytes'',''transaction.two.phase.commit.enable'',''transactional.id.expiration.ms'',''unclean.leader.election.enable'',''unclean.leader.election.interval.ms'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''zookeeper.clientCnxnSocket'',''zookeeper.connect'',''zookeeper.connection.timeout.ms'',''zookeeper.max.in.flight.requests'',''zookeeper.metadata.migration.enable'',''zookeeper.session.timeout.ms'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.sync.time.ms'']))])'
+                - message: is not a known setting for brokers; see docs/reference/settings.md
+                    for the full list
+                  messageExpression: '''%s: is not a known setting for brokers; see
+                    docs/reference/settings.md for the full list''.format([self.filter(n,
+                    !(n in [''add.partitions.to.txn.retry.backoff.max.ms'',''add.partitions.to.txn.retry.backoff.ms'',''advertised.host.name'',''advertised.listeners'',''advertised.port'',''alter.config.policy.class.name'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''authorizer.class.name'',''auto.create.topics.enable'',''auto.include.jmx.reporter'',''auto.leader.rebalance.enable'',''background.threads'',''broker.heartbeat.interval.ms'',''broker.id'',''broker.id.generation.enable'',''broker.rack'',''broker.session.timeout.ms'',''cleanup.policy'',''client.quota.callback.class'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''config.providers'',''connection.failed.authentication.delay.ms'',''connections.max.idle.ms'',''connections.max.reauth.ms'',''control.plane.listener.name'',''controlled.shutdown.enable'',''controlled.shutdown.max.retries'',''controlled.shutdown.retry.backoff.ms'',''controller.listener.names'',''controller.performance.always.log.threshold.ms'',''controller.performance.sample.period.ms'',''controller.quorum.append.linger.ms'',''controller.quorum.auto.join.enable'',''controller.quorum.bootstrap.servers'',''controller.quorum.election.backoff.max.ms'',''controller.quorum.election.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''controller.quorum.fetch.timeout.ms'',''controller.quorum.request.timeout.ms'',''controller.quorum.retry.backoff.ms'',''controller.quorum.voters'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''controller.socket.timeout.ms'',''cordoned.log.dirs'',''create.topic.policy.class.name'',''default.replication.factor'',''delegation.token.expiry.check.interval.ms'',''delegation.token.expiry.time.ms'',''delegation.token.master.key'',''delegation.token.max.lifetime.ms'',''delegation.token.secret.key'',''delete.records.purgatory.purge.interval.requests'',''delete.retention.ms'',''delete.topic.enable'',''early.start.listeners'',''errors.deadletterqueue.auto.create.topics.enable'',''errors.deadletterqueue.topic.name.prefix'',''fetch.max.bytes'',''fetch.purgatory.purge.interval.requests'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.fetch.last.tiered.offset.enable'',''follower.replication.throttled.rate'',''group.consumer.assignment.interval.ms'',''group.consumer.assignors'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.assignment.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.migration.policy'',''group.consumer.min.assignment.interval.ms'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.regex.refresh.interval.ms'',''group.consumer.session.timeout.ms'',''group.coordinator.append.linger.ms'',''group.coordinator.background.threads'',''group.coordinator.cached.buffer.max.bytes'',''group.coordinator.new.enable'',''group.coordinator.rebalance.protocols'',''group.coordinator.threads'',''group.initial.rebalance.delay.ms'',''group.max.session.timeout.ms'',''group.max.size'',''group.min.session.timeout.ms'',''group.share.assignment.interval.ms'',''group.share.assignors'',''group.share.delivery.count.limit'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.assignment.interval.ms'',''group.share.max.delivery.count.limit'',''group.share.max.heartbeat.interval.ms'',''group.share.max.partition.max.record.locks'',''group.share.max.record.lock.duration.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.max.size'',''group.share.min.assignment.interval.ms'',''group.share.min.delivery.count.limit'',''group.share.min.heartbeat.interval.ms'',''group.share.min.partition.max.record.locks'',''group.share.min.record.lock.duration.ms'',''group.share.min.session.timeout.ms'',''group.share.partition.max.record.locks'',''group.share.persister.class.name'',''group.share.record.lock.duration.ms'',''group.share.session.timeout.ms'',''group.streams.assignment.interval.ms'',''group.streams.assignors'',''group.streams.heartbeat.interval.ms'',''group.streams.initial.rebalance.delay.ms'',''group.streams.max.assignment.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.max.standby.replicas'',''group.streams.min.assignment.interval.ms'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.num.standby.replicas'',''group.streams.rack.aware.assignment.tags'',''group.streams.session.timeout.ms'',''group.streams.topology.description.plugin.class'',''host.name'',''index.interval.bytes'',''initial.broker.registration.timeout.ms'',''inter.broker.listener.name'',''inter.broker.protocol.version'',''internal.metadata.delete.delay.millis'',''internal.metadata.log.segment.bytes'',''internal.metadata.max.batch.size.in.bytes'',''kafka.metrics.polling.interval.secs'',''kafka.metrics.reporters'',''leader.imbalance.check.interval.seconds'',''leader.replication.throttled.rate'',''listener.security.protocol.map'',''listeners'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.backoff.ms'',''log.cleaner.dedupe.buffer.size'',''log.cleaner.delete.retention.ms'',''log.cleaner.enable'',''log.cleaner.hash.algorithm'',''log.cleaner.io.buffer.load.factor'',''log.cleaner.io.buffer.size'',''log.cleaner.io.max.bytes.per.second'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.threads'',''log.cleanup.policy'',''log.dir'',''log.dir.failure.timeout.ms'',''log.dirs'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.offset.checkpoint.interval.ms'',''log.flush.scheduler.interval.ms'',''log.flush.start.offset.checkpoint.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.initial.task.delay.ms'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.downconversion.enable'',''log.message.format.version'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.difference.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.check.interval.ms'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.connection.creation.rate'',''max.connections'',''max.connections.per.ip'',''max.connections.per.ip.overrides'',''max.incremental.fetch.session.cache.slots'',''max.message.bytes'',''max.request.partition.size.limit'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''metadata.log.dir'',''metadata.log.max.record.bytes.between.snapshots'',''metadata.log.max.snapshot.interval.ms'',''metadata.log.segment.bytes'',''metadata.log.segment.ms'',''metadata.max.idle.interval.ms'',''metadata.max.retention.bytes'',''metadata.max.retention.ms'',''metric.reporters'',''metrics.num.samples'',''metrics.recording.level'',''metrics.sample.window.ms'',''millrace.catch.up.bytes.per.second'',''millrace.control.listener'',''millrace.ignore.dynamic.connection.limits'',''millrace.liveness.timeout.ms'',''millrace.log.budget.bytes'',''millrace.log.limit.bytes'',''millrace.max.open.files'',''millrace.max.replicas.per.broker'',''millrace.memory.bytes'',''millrace.metadata.max.bytes'',''millrace.metrics.listener'',''millrace.metrics.max.group.topics'',''millrace.metrics.max.topics'',''millrace.min.free.bytes'',''millrace.pack.threshold.bytes'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''millrace.peer.keepalive.ms'',''millrace.peer.secret.files'',''millrace.peer.timeout.ms'',''millrace.raft.tick.ms'',''millrace.raft.workers'',''millrace.sealed.run.bytes'',''millrace.slow.request.ms'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''node.id'',''num.io.threads'',''num.network.threads'',''num.partitions'',''num.recovery.threads.per.data.dir'',''num.replica.alter.log.dirs.threads'',''num.replica.fetchers'',''offset.metadata.max.bytes'',''offsets.commit.required.acks'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.retention.check.interval.ms'',''offsets.retention.minutes'',''offsets.topic.compression.codec'',''offsets.topic.num.partitions'',''offsets.topic.replication.factor'',''offsets.topic.segment.bytes'',''password.encoder.secret'',''port'',''preallocate'',''principal.builder.class'',''process.roles'',''producer.id.expiration.check.interval.ms'',''producer.id.expiration.ms'',''producer.purgatory.purge.interval.requests'',''queued.max.request.bytes'',''queued.max.requests'',''quota.consumer.default'',''quota.producer.default'',''quota.window.num'',''quota.window.size.seconds'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.fetch.max.wait.ms'',''remote.list.offsets.request.timeout.ms'',''remote.log.index.file.cache.total.size.bytes'',''remote.log.index.file.cache.ttl.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.max.bytes.per.second'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.max.bytes.per.second'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.task.interval.ms'',''remote.log.manager.task.retry.backoff.max.ms'',''remote.log.manager.task.retry.backoff.ms'',''remote.log.manager.task.retry.jitter'',''remote.log.manager.thread.pool.size'',''remote.log.metadata.custom.metadata.max.bytes'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.metadata.manager.impl.prefix'',''remote.log.metadata.manager.listener.name'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path'',''remote.log.storage.manager.impl.prefix'',''remote.log.storage.system.enable'',''replica.alter.log.dirs.io.max.bytes.per.second'',''replica.fetch.backoff.ms'',''replica.fetch.max.bytes'',''replica.fetch.min.bytes'',''replica.fetch.response.max.bytes'',''replica.fetch.wait.max.ms'',''replica.high.watermark.checkpoint.interval.ms'',''replica.lag.time.max.ms'',''replica.selector.class'',''replica.socket.receive.buffer.bytes'',''replica.socket.timeout.ms'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''request.timeout.ms'',''reserved.broker.max.id'',''retention.bytes'',''retention.ms'',''sasl.client.callback.handler.class'',''sasl.enabled.mechanisms'',''sasl.jaas.config'',''sasl.kerberos.kinit.cmd'',''sasl.kerberos.min.time.before.relogin'',''sasl.kerberos.principal.to.local.rules'',''sasl.kerberos.service.name'',''sasl.kerberos.ticket.renew.jitter'',''sasl.kerberos.ticket.renew.window.factor'',''sasl.login.callback.handler.class'',''sasl.login.class'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''sasl.login.refresh.window.factor'',''sasl.login.refresh.window.jitter'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.mechanism.controller.protocol'',''sasl.mechanism.inter.broker.protocol'',''sasl.oauthbearer.assertion.algorithm'',''sasl.oauthbearer.assertion.claim.aud'',''sasl.oauthbearer.assertion.claim.exp.seconds'',''sasl.oauthbearer.assertion.claim.iss'',''sasl.oauthbearer.assertion.claim.jti.include'',''sasl.oauthbearer.assertion.claim.nbf.seconds'',''sasl.oauthbearer.assertion.claim.sub'',''sasl.oauthbearer.assertion.file'',''sasl.oauthbearer.assertion.private.key.file'',''sasl.oauthbearer.assertion.private.key.passphrase'',''sasl.oauthbearer.assertion.template.file'',''sasl.oauthbearer.client.credentials.client.id'',''sasl.oauthbearer.client.credentials.client.secret'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.oauthbearer.expected.audience'',''sasl.oauthbearer.expected.issuer'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.url'',''sasl.oauthbearer.jwt.retriever.class'',''sasl.oauthbearer.jwt.validator.class'',''sasl.oauthbearer.scope'',''sasl.oauthbearer.scope.claim.name'',''sasl.oauthbearer.sub.claim.name'',''sasl.oauthbearer.token.endpoint.url'',''sasl.server.callback.handler.class'',''sasl.server.max.receive.size'',''security.inter.broker.protocol'',''security.providers'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''server.max.startup.time.ms'',''share.coordinator.append.linger.ms'',''share.coordinator.cached.buffer.max.bytes'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.snapshot.update.records.per.snapshot'',''share.coordinator.state.topic.compression.codec'',''share.coordinator.state.topic.min.isr'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.replication.factor'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''share.fetch.purgatory.purge.interval.requests'',''socket.connection.setup.timeout.max.ms'',''socket.connection.setup.timeout.ms'',''socket.listen.backlog.size'',''socket.receive.buffer.bytes'',''socket.request.max.bytes'',''socket.send.buffer.bytes'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''ssl.cipher.suites'',''ssl.client.auth'',''ssl.enabled.protocols'',''ssl.endpoint.identification.algorithm'',''ssl.engine.factory.class'',''ssl.key.password'',''ssl.keymanager.algorithm'',''ssl.keystore.certificate.chain'',''ssl.keystore.key'',''ssl.keystore.location'',''ssl.keystore.password'',''ssl.keystore.type'',''ssl.principal.mapping.rules'',''ssl.protocol'',''ssl.provider'',''ssl.secure.random.implementation'',''ssl.trustmanager.algorithm'',''ssl.truststore.certificates'',''ssl.truststore.location'',''ssl.truststore.password'',''ssl.truststore.type'',''telemetry.max.bytes'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.max.timeout.ms'',''transaction.partition.verification.enable'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.load.buffer.size'',''transaction.state.log.min.isr'',''transaction.state.log.num.partitions'',''transaction.state.log.replication.factor'',''transaction.state.log.segment.bytes'',''transaction.two.phase.commit.enable'',''transactional.id.expiration.ms'',''unclean.leader.election.enable'',''unclean.leader.election.interval.ms'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''zookeeper.clientCnxnSocket'',''zookeeper.connect'',''zookeeper.connection.timeout.ms'',''zookeeper.max.in.flight.requests'',''zookeeper.metadata.migration.enable'',''zookeeper.session.timeout.ms'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.sync.time.ms'']))])'
                   reason: FieldValueForbidden
-                  rule: self.all(n, n in ['add.partitions.to.txn.retry.backoff.max.ms','add.partitions.to.txn.retry.backoff.ms','advertised.host.name','advertised.listeners','advertised.port','alter.config.policy.class.name','alter.log.dirs.replication.quota.window.num','alter.log.dirs.replication.quota.window.size.seconds','authorizer.class.name','auto.create.topics.enable','auto.include.jmx.reporter','auto.leader.rebalance.enable','background.threads','broker.heartbeat.interval.ms','broker.id','broker.id.generation.enable','broker.rack','broker.session.timeout.ms','cleanup.policy','client.quota.callback.class','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','config.providers','connection.failed.authentication.delay.ms','connections.max.idle.ms','connections.max.reauth.ms','control.plane.listener.name','controlled.shutdown.enable','controlled.shutdown.max.retries','controlled.shutdown.retry.backoff.ms','controller.listener.names','controller.performance.always.log.threshold.ms','controller.performance.sample.period.ms','controller.quorum.append.linger.ms','controller.quorum.auto.join.enable','controller.quorum.bootstrap.servers','controller.quorum.election.backoff.max.ms','controller.quorum.election.timeout.ms','controller.quorum.fetch.max.bytes','controller.quorum.fetch.snapshot.max.bytes','controller.quorum.fetch.timeout.ms','controller.quorum.request.timeout.ms','controller.quorum.retry.backoff.ms','controller.quorum.voters','controller.quota.window.num','controller.quota.window.size.seconds','controller.socket.timeout.ms','cordoned.log.dirs','create.topic.policy.class.name','default.replication.factor','delegation.token.expiry.check.interval.ms','delegation.token.expiry.time.ms','delegation.token.master.key','delegation.token.max.lifetime.ms','delegation.token.secret.key','delete.records.purgatory.purge.interval.requests','delete.retention.ms','delete.topic.enable','early.start.listeners','errors.deadletterqueue.auto.create.topics.enable','errors.deadletterqueue.topic.name.prefix','fetch.max.bytes','fetch.purgatory.purge.interval.requests','file.delete.delay.ms','flush.messages','flush.ms','follower.fetch.last.tiered.offset.enable','follower.replication.throttled.rate','group.consumer.assignment.interval.ms','group.consumer.assignors','group.consumer.heartbeat.interval.ms','group.consumer.max.assignment.interval.ms','group.consumer.max.heartbeat.interval.ms','group.consumer.max.session.timeout.ms','group.consumer.max.size','group.consumer.migration.policy','group.consumer.min.assignment.interval.ms','group.consumer.min.heartbeat.interval.ms','group.consumer.min.session.timeout.ms','group.consumer.regex.refresh.interval.ms','group.consumer.session.timeout.ms','group.coordinator.append.linger.ms','group.coordinator.background.threads','group.coordinator.cached.buffer.max.bytes','group.coordinator.new.enable','group.coordinator.rebalance.protocols','group.coordinator.threads','group.initial.rebalance.delay.ms','group.max.session.timeout.ms','group.max.size','group.min.session.timeout.ms','group.share.assignment.interval.ms','group.share.assignors','group.share.delivery.count.limit','group.share.heartbeat.interval.ms','group.share.initialize.retry.interval.ms','group.share.max.assignment.interval.ms','group.share.max.delivery.count.limit','group.share.max.heartbeat.interval.ms','group.share.max.partition.max.record.locks','group.share.max.record.lock.duration.ms','group.share.max.session.timeout.ms','group.share.max.share.sessions','group.share.max.size','group.share.min.assignment.interval.ms','group.share.min.delivery.count.limit','group.share.min.heartbeat.interval.ms','group.share.min.partition.max.record.locks','group.share.min.record.lock.duration.ms','group.share.min.session.timeout.ms','group.share.partition.max.record.locks','group.share.persister.class.name','group.share.record.lock.duration.ms','group.share.session.timeout.ms','group.streams.assignment.interval.ms','group.streams.assignors','group.streams.heartbeat.interval.ms','group.streams.initial.rebalance.delay.ms','group.streams.max.assignment.interval.ms','group.streams.max.heartbeat.interval.ms','group.streams.max.session.timeout.ms','group.streams.max.size','group.streams.max.standby.replicas','group.streams.min.assignment.interval.ms','group.streams.min.heartbeat.interval.ms','group.streams.min.session.timeout.ms','group.streams.num.standby.replicas','group.streams.rack.aware.assignment.tags','group.streams.session.timeout.ms','group.streams.topology.description.plugin.class','host.name','index.interval.bytes','initial.broker.registration.timeout.ms','inter.broker.listener.name','inter.broker.protocol.version','internal.metadata.delete.delay.millis','internal.metadata.log.segment.bytes','internal.metadata.max.batch.size.in.bytes','kafka.metrics.polling.interval.secs','kafka.metrics.reporters','leader.imbalance.check.interval.seconds','leader.replication.throttled.rate','listener.security.protocol.map','listeners','local.retention.bytes','local.retention.ms','log.cleaner.backoff.ms','log.cleaner.dedupe.buffer.size','log.cleaner.delete.retention.ms','log.cleaner.enable','log.cleaner.hash.algorithm','log.cleaner.io.buffer.load.factor','log.cleaner.io.buffer.size','log.cleaner.io.max.bytes.per.second','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleaner.threads','log.cleanup.policy','log.dir','log.dir.failure.timeout.ms','log.dirs','log.flush.interval.messages','log.flush.interval.ms','log.flush.offset.checkpoint.interval.ms','log.flush.scheduler.interval.ms','log.flush.start.offset.checkpoint.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.initial.task.delay.ms','log.local.retention.bytes','log.local.retention.ms','log.message.downconversion.enable','log.message.format.version','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.difference.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.check.interval.ms','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.connection.creation.rate','max.connections','max.connections.per.ip','max.connections.per.ip.overrides','max.incremental.fetch.session.cache.slots','max.message.bytes','max.request.partition.size.limit','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','metadata.log.dir','metadata.log.max.record.bytes.between.snapshots','metadata.log.max.snapshot.interval.ms','metadata.log.segment.bytes','metadata.log.segment.ms','metadata.max.idle.interval.ms','metadata.max.retention.bytes','metadata.max.retention.ms','metric.reporters','metrics.num.samples','metrics.recording.level','metrics.sample.window.ms','millrace.block.cache.bytes','millrace.cache.bytes','millrace.catch.up.bytes.per.second','millrace.control.listener','millrace.log.budget.bytes','millrace.log.limit.bytes','millrace.max.open.files','millrace.metrics.listener','millrace.metrics.max.group.topics','millrace.metrics.max.topics','millrace.min.free.bytes','millrace.pack.threshold.bytes','millrace.peer.allow.plaintext','millrace.peer.keepalive.ms','millrace.peer.secret.files','millrace.peer.timeout.ms','millrace.raft.tick.ms','millrace.raft.workers','millrace.sealed.run.bytes','millrace.slow.request.ms','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','node.id','num.io.threads','num.network.threads','num.partitions','num.recovery.threads.per.data.dir','num.replica.alter.log.dirs.threads','num.replica.fetchers','offset.metadata.max.bytes','offsets.commit.required.acks','offsets.commit.timeout.ms','offsets.load.buffer.size','offsets.retention.check.interval.ms','offsets.retention.minutes','offsets.topic.compression.codec','offsets.topic.num.partitions','offsets.topic.replication.factor','offsets.topic.segment.bytes','password.encoder.secret','port','preallocate','principal.builder.class','process.roles','producer.id.expiration.check.interval.ms','producer.id.expiration.ms','producer.purgatory.purge.interval.requests','queued.max.request.bytes','queued.max.requests','quota.consumer.default','quota.producer.default','quota.window.num','quota.window.size.seconds','remote.copy.lag.bytes','remote.copy.lag.ms','remote.fetch.max.wait.ms','remote.list.offsets.request.timeout.ms','remote.log.index.file.cache.total.size.bytes','remote.log.index.file.cache.ttl.ms','remote.log.manager.copier.thread.pool.size','remote.log.manager.copy.max.bytes.per.second','remote.log.manager.copy.quota.window.num','remote.log.manager.copy.quota.window.size.seconds','remote.log.manager.expiration.thread.pool.size','remote.log.manager.fetch.max.bytes.per.second','remote.log.manager.fetch.quota.window.num','remote.log.manager.fetch.quota.window.size.seconds','remote.log.manager.follower.thread.pool.size','remote.log.manager.task.interval.ms','remote.log.manager.task.retry.backoff.max.ms','remote.log.manager.task.retry.backoff.ms','remote.log.manager.task.retry.jitter','remote.log.manager.thread.pool.size','remote.log.metadata.custom.metadata.max.bytes','remote.log.metadata.manager.class.name','remote.log.metadata.manager.class.path','remote.log.metadata.manager.impl.prefix','remote.log.metadata.manager.listener.name','remote.log.reader.max.pending.tasks','remote.log.reader.threads','remote.log.storage.manager.class.name','remote.log.storage.manager.class.path','remote.log.storage.manager.impl.prefix','remote.log.storage.system.enable','replica.alter.log.dirs.io.max.bytes.per.second','replica.fetch.backoff.ms','replica.fetch.max.bytes','replica.fetch.min.bytes','replica.fetch.response.max.bytes','replica.fetch.wait.max.ms','replica.high.watermark.checkpoint.interval.ms','replica.lag.time.max.ms','replica.selector.class','replica.socket.receive.buffer.bytes','replica.socket.timeout.ms','replication.quota.window.num','replication.quota.window.size.seconds','request.timeout.ms','reserved.broker.max.id','retention.bytes','retention.ms','sasl.client.callback.handler.class','sasl.enabled.mechanisms','sasl.jaas.config','sasl.kerberos.kinit.cmd','sasl.kerberos.min.time.before.relogin','sasl.kerberos.principal.to.local.rules','sasl.kerberos.service.name','sasl.kerberos.ticket.renew.jitter','sasl.kerberos.ticket.renew.window.factor','sasl.login.callback.handler.class','sasl.login.class','sasl.login.connect.timeout.ms','sasl.login.read.timeout.ms','sasl.login.refresh.buffer.seconds','sasl.login.refresh.min.period.seconds','sasl.login.refresh.window.factor','sasl.login.refresh.window.jitter','sasl.login.retry.backoff.max.ms','sasl.login.retry.backoff.ms','sasl.mechanism.controller.protocol','sasl.mechanism.inter.broker.protocol','sasl.oauthbearer.assertion.algorithm','sasl.oauthbearer.assertion.claim.aud','sasl.oauthbearer.assertion.claim.exp.seconds','sasl.oauthbearer.assertion.claim.iss','sasl.oauthbearer.assertion.claim.jti.include','sasl.oauthbearer.assertion.claim.nbf.seconds','sasl.oauthbearer.assertion.claim.sub','sasl.oauthbearer.assertion.file','sasl.oauthbearer.assertion.private.key.file','sasl.oauthbearer.assertion.private.key.passphrase','sasl.oauthbearer.assertion.template.file','sasl.oauthbearer.client.credentials.client.id','sasl.oauthbearer.client.credentials.client.secret','sasl.oauthbearer.clock.skew.seconds','sasl.oauthbearer.expected.audience','sasl.oauthbearer.expected.issuer','sasl.oauthbearer.jwks.endpoint.refresh.ms','sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms','sasl.oauthbearer.jwks.endpoint.retry.backoff.ms','sasl.oauthbearer.jwks.endpoint.url','sasl.oauthbearer.jwt.retriever.class','sasl.oauthbearer.jwt.validator.class','sasl.oauthbearer.scope','sasl.oauthbearer.scope.claim.name','sasl.oauthbearer.sub.claim.name','sasl.oauthbearer.token.endpoint.url','sasl.server.callback.handler.class','sasl.server.max.receive.size','security.inter.broker.protocol','security.providers','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','server.max.startup.time.ms','share.coordinator.append.linger.ms','share.coordinator.cached.buffer.max.bytes','share.coordinator.cold.partition.snapshot.interval.ms','share.coordinator.load.buffer.size','share.coordinator.snapshot.update.records.per.snapshot','share.coordinator.state.topic.compression.codec','share.coordinator.state.topic.min.isr','share.coordinator.state.topic.num.partitions','share.coordinator.state.topic.prune.interval.ms','share.coordinator.state.topic.replication.factor','share.coordinator.state.topic.segment.bytes','share.coordinator.threads','share.coordinator.write.timeout.ms','share.fetch.purgatory.purge.interval.requests','socket.connection.setup.timeout.max.ms','socket.connection.setup.timeout.ms','socket.listen.backlog.size','socket.receive.buffer.bytes','socket.request.max.bytes','socket.send.buffer.bytes','ssl.allow.dn.changes','ssl.allow.san.changes','ssl.cipher.suites','ssl.client.auth','ssl.enabled.protocols','ssl.endpoint.identification.algorithm','ssl.engine.factory.class','ssl.key.password','ssl.keymanager.algorithm','ssl.keystore.certificate.chain','ssl.keystore.key','ssl.keystore.location','ssl.keystore.password','ssl.keystore.type','ssl.principal.mapping.rules','ssl.protocol','ssl.provider','ssl.secure.random.implementation','ssl.trustmanager.algorithm','ssl.truststore.certificates','ssl.truststore.location','ssl.truststore.password','ssl.truststore.type','telemetry.max.bytes','transaction.abort.timed.out.transaction.cleanup.interval.ms','transaction.max.timeout.ms','transaction.partition.verification.enable','transaction.remove.expired.transaction.cleanup.interval.ms','transaction.state.log.load.buffer.size','transaction.state.log.min.isr','transaction.state.log.num.partitions','transaction.state.log.replication.factor','transaction.state.log.segment.bytes','transaction.two.phase.commit.enable','transactional.id.expiration.ms','unclean.leader.election.enable','unclean.leader.election.interval.ms','unstable.api.versions.enable','unstable.feature.versions.enable','zookeeper.clientCnxnSocket','zookeeper.connect','zookeeper.connection.timeout.ms','zookeeper.max.in.flight.requests','zookeeper.metadata.migration.enable','zookeeper.session.timeout.ms','zookeeper.set.acl','zookeeper.ssl.client.enable','zookeeper.sync.time.ms'])
-                - message: the operator numbers the brokers; leave it out
-                  messageExpression: '''%s: the operator numbers the brokers; leave
-                    it out''.format([[''node.id'',''broker.id'',''process.roles''].filter(n,
+                  rule: self.all(n, n in ['add.partitions.to.txn.retry.backoff.max.ms','add.partitions.to.txn.retry.backoff.ms','advertised.host.name','advertised.listeners','advertised.port','alter.config.policy.class.name','alter.log.dirs.replication.quota.window.num','alter.log.dirs.replication.quota.window.size.seconds','authorizer.class.name','auto.create.topics.enable','auto.include.jmx.reporter','auto.leader.rebalance.enable','background.threads','broker.heartbeat.interval.ms','broker.id','broker.id.generation.enable','broker.rack','broker.session.timeout.ms','cleanup.policy','client.quota.callback.class','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','config.providers','connection.failed.authentication.delay.ms','connections.max.idle.ms','connections.max.reauth.ms','control.plane.listener.name','controlled.shutdown.enable','controlled.shutdown.max.retries','controlled.shutdown.retry.backoff.ms','controller.listener.names','controller.performance.always.log.threshold.ms','controller.performance.sample.period.ms','controller.quorum.append.linger.ms','controller.quorum.auto.join.enable','controller.quorum.bootstrap.servers','controller.quorum.election.backoff.max.ms','controller.quorum.election.timeout.ms','controller.quorum.fetch.max.bytes','controller.quorum.fetch.snapshot.max.bytes','controller.quorum.fetch.timeout.ms','controller.quorum.request.timeout.ms','controller.quorum.retry.backoff.ms','controller.quorum.voters','controller.quota.window.num','controller.quota.window.size.seconds','controller.socket.timeout.ms','cordoned.log.dirs','create.topic.policy.class.name','default.replication.factor','delegation.token.expiry.check.interval.ms','delegation.token.expiry.time.ms','delegation.token.master.key','delegation.token.max.lifetime.ms','delegation.token.secret.key','delete.records.purgatory.purge.interval.requests','delete.retention.ms','delete.topic.enable','early.start.listeners','errors.deadletterqueue.auto.create.topics.enable','errors.deadletterqueue.topic.name.prefix','fetch.max.bytes','fetch.purgatory.purge.interval.requests','file.delete.delay.ms','flush.messages','flush.ms','follower.fetch.last.tiered.offset.enable','follower.replication.throttled.rate','group.consumer.assignment.interval.ms','group.consumer.assignors','group.consumer.heartbeat.interval.ms','group.consumer.max.assignment.interval.ms','group.consumer.max.heartbeat.interval.ms','group.consumer.max.session.timeout.ms','group.consumer.max.size','group.consumer.migration.policy','group.consumer.min.assignment.interval.ms','group.consumer.min.heartbeat.interval.ms','group.consumer.min.session.timeout.ms','group.consumer.regex.refresh.interval.ms','group.consumer.session.timeout.ms','group.coordinator.append.linger.ms','group.coordinator.background.threads','group.coordinator.cached.buffer.max.bytes','group.coordinator.new.enable','group.coordinator.rebalance.protocols','group.coordinator.threads','group.initial.rebalance.delay.ms','group.max.session.timeout.ms','group.max.size','group.min.session.timeout.ms','group.share.assignment.interval.ms','group.share.assignors','group.share.delivery.count.limit','group.share.heartbeat.interval.ms','group.share.initialize.retry.interval.ms','group.share.max.assignment.interval.ms','group.share.max.delivery.count.limit','group.share.max.heartbeat.interval.ms','group.share.max.partition.max.record.locks','group.share.max.record.lock.duration.ms','group.share.max.session.timeout.ms','group.share.max.share.sessions','group.share.max.size','group.share.min.assignment.interval.ms','group.share.min.delivery.count.limit','group.share.min.heartbeat.interval.ms','group.share.min.partition.max.record.locks','group.share.min.record.lock.duration.ms','group.share.min.session.timeout.ms','group.share.partition.max.record.locks','group.share.persister.class.name','group.share.record.lock.duration.ms','group.share.session.timeout.ms','group.streams.assignment.interval.ms','group.streams.assignors','group.streams.heartbeat.interval.ms','group.streams.initial.rebalance.delay.ms','group.streams.max.assignment.interval.ms','group.streams.max.heartbeat.interval.ms','group.streams.max.session.timeout.ms','group.streams.max.size','group.streams.max.standby.replicas','group.streams.min.assignment.interval.ms','group.streams.min.heartbeat.interval.ms','group.streams.min.session.timeout.ms','group.streams.num.standby.replicas','group.streams.rack.aware.assignment.tags','group.streams.session.timeout.ms','group.streams.topology.description.plugin.class','host.name','index.interval.bytes','initial.broker.registration.timeout.ms','inter.broker.listener.name','inter.broker.protocol.version','internal.metadata.delete.delay.millis','internal.metadata.log.segment.bytes','internal.metadata.max.batch.size.in.bytes','kafka.metrics.polling.interval.secs','kafka.metrics.reporters','leader.imbalance.check.interval.seconds','leader.replication.throttled.rate','listener.security.protocol.map','listeners','local.retention.bytes','local.retention.ms','log.cleaner.backoff.ms','log.cleaner.dedupe.buffer.size','log.cleaner.delete.retention.ms','log.cleaner.enable','log.cleaner.hash.algorithm','log.cleaner.io.buffer.load.factor','log.cleaner.io.buffer.size','log.cleaner.io.max.bytes.per.second','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleaner.threads','log.cleanup.policy','log.dir','log.dir.failure.timeout.ms','log.dirs','log.flush.interval.messages','log.flush.interval.ms','log.flush.offset.checkpoint.interval.ms','log.flush.scheduler.interval.ms','log.flush.start.offset.checkpoint.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.initial.task.delay.ms','log.local.retention.bytes','log.local.retention.ms','log.message.downconversion.enable','log.message.format.version','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.difference.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.check.interval.ms','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.connection.creation.rate','max.connections','max.connections.per.ip','max.connections.per.ip.overrides','max.incremental.fetch.session.cache.slots','max.message.bytes','max.request.partition.size.limit','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','metadata.log.dir','metadata.log.max.record.bytes.between.snapshots','metadata.log.max.snapshot.interval.ms','metadata.log.segment.bytes','metadata.log.segment.ms','metadata.max.idle.interval.ms','metadata.max.retention.bytes','metadata.max.retention.ms','metric.reporters','metrics.num.samples','metrics.recording.level','metrics.sample.window.ms','millrace.catch.up.bytes.per.second','millrace.control.listener','millrace.ignore.dynamic.connection.limits','millrace.liveness.timeout.ms','millrace.log.budget.bytes','millrace.log.limit.bytes','millrace.max.open.files','millrace.max.replicas.per.broker','millrace.memory.bytes','millrace.metadata.max.bytes','millrace.metrics.listener','millrace.metrics.max.group.topics','millrace.metrics.max.topics','millrace.min.free.bytes','millrace.pack.threshold.bytes','millrace.peer.allow.plaintext','millrace.peer.allow.unauthenticated','millrace.peer.keepalive.ms','millrace.peer.secret.files','millrace.peer.timeout.ms','millrace.raft.tick.ms','millrace.raft.workers','millrace.sealed.run.bytes','millrace.slow.request.ms','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','node.id','num.io.threads','num.network.threads','num.partitions','num.recovery.threads.per.data.dir','num.replica.alter.log.dirs.threads','num.replica.fetchers','offset.metadata.max.bytes','offsets.commit.required.acks','offsets.commit.timeout.ms','offsets.load.buffer.size','offsets.retention.check.interval.ms','offsets.retention.minutes','offsets.topic.compression.codec','offsets.topic.num.partitions','offsets.topic.replication.factor','offsets.topic.segment.bytes','password.encoder.secret','port','preallocate','principal.builder.class','process.roles','producer.id.expiration.check.interval.ms','producer.id.expiration.ms','producer.purgatory.purge.interval.requests','queued.max.request.bytes','queued.max.requests','quota.consumer.default','quota.producer.default','quota.window.num','quota.window.size.seconds','remote.copy.lag.bytes','remote.copy.lag.ms','remote.fetch.max.wait.ms','remote.list.offsets.request.timeout.ms','remote.log.index.file.cache.total.size.bytes','remote.log.index.file.cache.ttl.ms','remote.log.manager.copier.thread.pool.size','remote.log.manager.copy.max.bytes.per.second','remote.log.manager.copy.quota.window.num','remote.log.manager.copy.quota.window.size.seconds','remote.log.manager.expiration.thread.pool.size','remote.log.manager.fetch.max.bytes.per.second','remote.log.manager.fetch.quota.window.num','remote.log.manager.fetch.quota.window.size.seconds','remote.log.manager.follower.thread.pool.size','remote.log.manager.task.interval.ms','remote.log.manager.task.retry.backoff.max.ms','remote.log.manager.task.retry.backoff.ms','remote.log.manager.task.retry.jitter','remote.log.manager.thread.pool.size','remote.log.metadata.custom.metadata.max.bytes','remote.log.metadata.manager.class.name','remote.log.metadata.manager.class.path','remote.log.metadata.manager.impl.prefix','remote.log.metadata.manager.listener.name','remote.log.reader.max.pending.tasks','remote.log.reader.threads','remote.log.storage.manager.class.name','remote.log.storage.manager.class.path','remote.log.storage.manager.impl.prefix','remote.log.storage.system.enable','replica.alter.log.dirs.io.max.bytes.per.second','replica.fetch.backoff.ms','replica.fetch.max.bytes','replica.fetch.min.bytes','replica.fetch.response.max.bytes','replica.fetch.wait.max.ms','replica.high.watermark.checkpoint.interval.ms','replica.lag.time.max.ms','replica.selector.class','replica.socket.receive.buffer.bytes','replica.socket.timeout.ms','replication.quota.window.num','replication.quota.window.size.seconds','request.timeout.ms','reserved.broker.max.id','retention.bytes','retention.ms','sasl.client.callback.handler.class','sasl.enabled.mechanisms','sasl.jaas.config','sasl.kerberos.kinit.cmd','sasl.kerberos.min.time.before.relogin','sasl.kerberos.principal.to.local.rules','sasl.kerberos.service.name','sasl.kerberos.ticket.renew.jitter','sasl.kerberos.ticket.renew.window.factor','sasl.login.callback.handler.class','sasl.login.class','sasl.login.connect.timeout.ms','sasl.login.read.timeout.ms','sasl.login.refresh.buffer.seconds','sasl.login.refresh.min.period.seconds','sasl.login.refresh.window.factor','sasl.login.refresh.window.jitter','sasl.login.retry.backoff.max.ms','sasl.login.retry.backoff.ms','sasl.mechanism.controller.protocol','sasl.mechanism.inter.broker.protocol','sasl.oauthbearer.assertion.algorithm','sasl.oauthbearer.assertion.claim.aud','sasl.oauthbearer.assertion.claim.exp.seconds','sasl.oauthbearer.assertion.claim.iss','sasl.oauthbearer.assertion.claim.jti.include','sasl.oauthbearer.assertion.claim.nbf.seconds','sasl.oauthbearer.assertion.claim.sub','sasl.oauthbearer.assertion.file','sasl.oauthbearer.assertion.private.key.file','sasl.oauthbearer.assertion.private.key.passphrase','sasl.oauthbearer.assertion.template.file','sasl.oauthbearer.client.credentials.client.id','sasl.oauthbearer.client.credentials.client.secret','sasl.oauthbearer.clock.skew.seconds','sasl.oauthbearer.expected.audience','sasl.oauthbearer.expected.issuer','sasl.oauthbearer.jwks.endpoint.refresh.ms','sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms','sasl.oauthbearer.jwks.endpoint.retry.backoff.ms','sasl.oauthbearer.jwks.endpoint.url','sasl.oauthbearer.jwt.retriever.class','sasl.oauthbearer.jwt.validator.class','sasl.oauthbearer.scope','sasl.oauthbearer.scope.claim.name','sasl.oauthbearer.sub.claim.name','sasl.oauthbearer.token.endpoint.url','sasl.server.callback.handler.class','sasl.server.max.receive.size','security.inter.broker.protocol','security.providers','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','server.max.startup.time.ms','share.coordinator.append.linger.ms','share.coordinator.cached.buffer.max.bytes','share.coordinator.cold.partition.snapshot.interval.ms','share.coordinator.load.buffer.size','share.coordinator.snapshot.update.records.per.snapshot','share.coordinator.state.topic.compression.codec','share.coordinator.state.topic.min.isr','share.coordinator.state.topic.num.partitions','share.coordinator.state.topic.prune.interval.ms','share.coordinator.state.topic.replication.factor','share.coordinator.state.topic.segment.bytes','share.coordinator.threads','share.coordinator.write.timeout.ms','share.fetch.purgatory.purge.interval.requests','socket.connection.setup.timeout.max.ms','socket.connection.setup.timeout.ms','socket.listen.backlog.size','socket.receive.buffer.bytes','socket.request.max.bytes','socket.send.buffer.bytes','ssl.allow.dn.changes','ssl.allow.san.changes','ssl.cipher.suites','ssl.client.auth','ssl.enabled.protocols','ssl.endpoint.identification.algorithm','ssl.engine.factory.class','ssl.key.password','ssl.keymanager.algorithm','ssl.keystore.certificate.chain','ssl.keystore.key','ssl.keystore.location','ssl.keystore.password','ssl.keystore.type','ssl.principal.mapping.rules','ssl.protocol','ssl.provider','ssl.secure.random.implementation','ssl.trustmanager.algorithm','ssl.truststore.certificates','ssl.truststore.location','ssl.truststore.password','ssl.truststore.type','telemetry.max.bytes','transaction.abort.timed.out.transaction.cleanup.interval.ms','transaction.max.timeout.ms','transaction.partition.verification.enable','transaction.remove.expired.transaction.cleanup.interval.ms','transaction.state.log.load.buffer.size','transaction.state.log.min.isr','transaction.state.log.num.partitions','transaction.state.log.replication.factor','transaction.state.log.segment.bytes','transaction.two.phase.commit.enable','transactional.id.expiration.ms','unclean.leader.election.enable','unclean.leader.election.interval.ms','unstable.api.versions.enable','unstable.feature.versions.enable','zookeeper.clientCnxnSocket','zookeeper.connect','zookeeper.connection.timeout.ms','zookeeper.max.in.flight.requests','zookeeper.metadata.migration.enable','zookeeper.session.timeout.ms','zookeeper.set.acl','zookeeper.ssl.client.enable','zookeeper.sync.time.ms'])
+                - message: the operator assigns broker IDs and roles; remove this
+                    setting
+                  messageExpression: '''%s: the operator assigns broker IDs and roles;
+                    remove this setting''.format([[''node.id'',''broker.id'',''process.roles''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''node.id'',''broker.id'',''process.roles''].exists(n,
                     n in self)'
-                - message: listeners are written in spec.listeners
-                  messageExpression: '''%s: listeners are written in spec.listeners''.format([[''listeners'',''advertised.listeners'',''listener.security.protocol.map'',''inter.broker.listener.name'',''security.inter.broker.protocol'',''controller.listener.names''].filter(n,
+                - message: configure listeners in spec.listeners instead
+                  messageExpression: '''%s: configure listeners in spec.listeners
+                    instead''.format([[''listeners'',''advertised.listeners'',''listener.security.protocol.map'',''inter.broker.listener.name'',''security.inter.broker.protocol'',''controller.listener.names''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''listeners'',''advertised.listeners'',''listener.security.protocol.map'',''inter.broker.listener.name'',''security.inter.broker.protocol'',''controller.listener.names''].exists(n,
                     n in self)'
-                - message: volumes are written in spec.storage
-                  messageExpression: '''%s: volumes are written in spec.storage''.format([[''log.dirs'',''log.dir'',''metadata.log.dir''].filter(n,
+                - message: configure volumes in spec.storage instead
+                  messageExpression: '''%s: configure volumes in spec.storage instead''.format([[''log.dirs'',''log.dir'',''metadata.log.dir''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.dirs'',''log.dir'',''metadata.log.dir''].exists(n,
                     n in self)'
-                - message: racks are written in spec.rack
-                  messageExpression: '''%s: racks are written in spec.rack''.format([[''broker.rack''].filter(n,
+                - message: configure racks in spec.rack instead
+                  messageExpression: '''%s: configure racks in spec.rack instead''.format([[''broker.rack''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''broker.rack''].exists(n, n in self)'
-                - message: the operator makes brokers find each other; leave it out
-                  messageExpression: '''%s: the operator makes brokers find each other;
-                    leave it out''.format([[''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].filter(n,
+                - message: the operator configures the brokers' internal connections;
+                    remove this setting
+                  messageExpression: '''%s: the operator configures the brokers\''
+                    internal connections; remove this setting''.format([[''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].exists(n,
                     n in self)'
-                - message: is a setting of single topics; for all of them write log.cleanup.policy
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.cleanup.policy''.format([[''cleanup.policy''].filter(n,
+                - message: is a topic-level setting; use log.cleanup.policy to set
+                    the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.cleanup.policy
+                    to set the default for all topics''.format([[''cleanup.policy''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''cleanup.policy''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.cleaner.delete.retention.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.cleaner.delete.retention.ms''.format([[''delete.retention.ms''].filter(n,
+                - message: is a topic-level setting; use log.cleaner.delete.retention.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.cleaner.delete.retention.ms
+                    to set the default for all topics''.format([[''delete.retention.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''delete.retention.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.segment.delete.delay.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.segment.delete.delay.ms''.format([[''file.delete.delay.ms''].filter(n,
+                - message: is a topic-level setting; use log.segment.delete.delay.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.segment.delete.delay.ms
+                    to set the default for all topics''.format([[''file.delete.delay.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''file.delete.delay.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.flush.interval.messages
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.flush.interval.messages''.format([[''flush.messages''].filter(n,
+                - message: is a topic-level setting; use log.flush.interval.messages
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.flush.interval.messages
+                    to set the default for all topics''.format([[''flush.messages''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''flush.messages''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.flush.interval.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.flush.interval.ms''.format([[''flush.ms''].filter(n,
+                - message: is a topic-level setting; use log.flush.interval.ms to
+                    set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.flush.interval.ms
+                    to set the default for all topics''.format([[''flush.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''flush.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.index.interval.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.index.interval.bytes''.format([[''index.interval.bytes''].filter(n,
+                - message: is a topic-level setting; use log.index.interval.bytes
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.index.interval.bytes
+                    to set the default for all topics''.format([[''index.interval.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''index.interval.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.local.retention.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.local.retention.bytes''.format([[''local.retention.bytes''].filter(n,
+                - message: is a topic-level setting; use log.local.retention.bytes
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.local.retention.bytes
+                    to set the default for all topics''.format([[''local.retention.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''local.retention.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.local.retention.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.local.retention.ms''.format([[''local.retention.ms''].filter(n,
+                - message: is a topic-level setting; use log.local.retention.ms to
+                    set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.local.retention.ms
+                    to set the default for all topics''.format([[''local.retention.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''local.retention.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.cleaner.max.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.cleaner.max.compaction.lag.ms''.format([[''max.compaction.lag.ms''].filter(n,
+                - message: is a topic-level setting; use log.cleaner.max.compaction.lag.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.cleaner.max.compaction.lag.ms
+                    to set the default for all topics''.format([[''max.compaction.lag.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''max.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write message.max.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write message.max.bytes''.format([[''max.message.bytes''].filter(n,
+                - message: is a topic-level setting; use message.max.bytes to set
+                    the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use message.max.bytes
+                    to set the default for all topics''.format([[''max.message.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''max.message.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.message.timestamp.after.max.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.message.timestamp.after.max.ms''.format([[''message.timestamp.after.max.ms''].filter(n,
+                - message: is a topic-level setting; use log.message.timestamp.after.max.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.message.timestamp.after.max.ms
+                    to set the default for all topics''.format([[''message.timestamp.after.max.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''message.timestamp.after.max.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.message.timestamp.before.max.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.message.timestamp.before.max.ms''.format([[''message.timestamp.before.max.ms''].filter(n,
+                - message: is a topic-level setting; use log.message.timestamp.before.max.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.message.timestamp.before.max.ms
+                    to set the default for all topics''.format([[''message.timestamp.before.max.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''message.timestamp.before.max.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.message.timestamp.type
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.message.timestamp.type''.format([[''message.timestamp.type''].filter(n,
+                - message: is a topic-level setting; use log.message.timestamp.type
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.message.timestamp.type
+                    to set the default for all topics''.format([[''message.timestamp.type''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''message.timestamp.type''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.cleaner.min.cleanable.ratio
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.cleaner.min.cleanable.ratio''.format([[''min.cleanable.dirty.ratio''].filter(n,
+                - message: is a topic-level setting; use log.cleaner.min.cleanable.ratio
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.cleaner.min.cleanable.ratio
+                    to set the default for all topics''.format([[''min.cleanable.dirty.ratio''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''min.cleanable.dirty.ratio''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.cleaner.min.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.cleaner.min.compaction.lag.ms''.format([[''min.compaction.lag.ms''].filter(n,
+                - message: is a topic-level setting; use log.cleaner.min.compaction.lag.ms
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.cleaner.min.compaction.lag.ms
+                    to set the default for all topics''.format([[''min.compaction.lag.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''min.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.preallocate
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.preallocate''.format([[''preallocate''].filter(n,
+                - message: is a topic-level setting; use log.preallocate to set the
+                    default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.preallocate
+                    to set the default for all topics''.format([[''preallocate''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''preallocate''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.retention.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.retention.bytes''.format([[''retention.bytes''].filter(n,
+                - message: is a topic-level setting; use log.retention.bytes to set
+                    the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.retention.bytes
+                    to set the default for all topics''.format([[''retention.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''retention.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.retention.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.retention.ms''.format([[''retention.ms''].filter(n,
+                - message: is a topic-level setting; use log.retention.ms to set the
+                    default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.retention.ms
+                    to set the default for all topics''.format([[''retention.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''retention.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.segment.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.segment.bytes''.format([[''segment.bytes''].filter(n,
+                - message: is a topic-level setting; use log.segment.bytes to set
+                    the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.segment.bytes
+                    to set the default for all topics''.format([[''segment.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''segment.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.index.size.max.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.index.size.max.bytes''.format([[''segment.index.bytes''].filter(n,
+                - message: is a topic-level setting; use log.index.size.max.bytes
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.index.size.max.bytes
+                    to set the default for all topics''.format([[''segment.index.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''segment.index.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.roll.jitter.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.roll.jitter.ms''.format([[''segment.jitter.ms''].filter(n,
+                - message: is a topic-level setting; use log.roll.jitter.ms to set
+                    the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.roll.jitter.ms
+                    to set the default for all topics''.format([[''segment.jitter.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''segment.jitter.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.roll.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.roll.ms''.format([[''segment.ms''].filter(n,
+                - message: is a topic-level setting; use log.roll.ms to set the default
+                    for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.roll.ms
+                    to set the default for all topics''.format([[''segment.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''segment.ms''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.remote.copy.lag.bytes
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.remote.copy.lag.bytes''.format([[''remote.copy.lag.bytes''].filter(n,
+                - message: is a topic-level setting; use log.remote.copy.lag.bytes
+                    to set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.remote.copy.lag.bytes
+                    to set the default for all topics''.format([[''remote.copy.lag.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''remote.copy.lag.bytes''].exists(n, n in self)'
-                - message: is a setting of single topics; for all of them write log.remote.copy.lag.ms
-                  messageExpression: '''%s: is a setting of single topics; for all
-                    of them write log.remote.copy.lag.ms''.format([[''remote.copy.lag.ms''].filter(n,
+                - message: is a topic-level setting; use log.remote.copy.lag.ms to
+                    set the default for all topics
+                  messageExpression: '''%s: is a topic-level setting; use log.remote.copy.lag.ms
+                    to set the default for all topics''.format([[''remote.copy.lag.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''remote.copy.lag.ms''].exists(n, n in self)'
-                - message: Java classes cannot be loaded; leave it out
-                  messageExpression: '''%s: Java classes cannot be loaded; leave it
-                    out''.format([[''create.topic.policy.class.name'',''alter.config.policy.class.name'',''client.quota.callback.class'',''group.streams.topology.description.plugin.class'',''principal.builder.class'',''security.providers'',''ssl.engine.factory.class'',''ssl.provider'',''log.cleaner.hash.algorithm''].filter(n,
+                - message: Java classes cannot be loaded; remove this setting
+                  messageExpression: '''%s: Java classes cannot be loaded; remove
+                    this setting''.format([[''create.topic.policy.class.name'',''alter.config.policy.class.name'',''client.quota.callback.class'',''group.streams.topology.description.plugin.class'',''principal.builder.class'',''security.providers'',''ssl.engine.factory.class'',''ssl.provider'',''log.cleaner.hash.algorithm''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''create.topic.policy.class.name'',''alter.config.policy.class.name'',''client.quota.callback.class'',''group.streams.topology.description.plugin.class'',''principal.builder.class'',''security.providers'',''ssl.engine.factory.class'',''ssl.provider'',''log.cleaner.hash.algorithm''].exists(n,
                     n in self)'
-                - message: TLS and SASL are not served to clients yet; listen with
-                    PLAINTEXT inside a trusted network and leave it out
-                  messageExpression: '''%s: TLS and SASL are not served to clients
-                    yet; listen with PLAINTEXT inside a trusted network and leave
-                    it out''.format([[''ssl.principal.mapping.rules'',''sasl.client.callback.handler.class'',''sasl.enabled.mechanisms'',''sasl.jaas.config'',''sasl.kerberos.kinit.cmd'',''sasl.kerberos.principal.to.local.rules'',''sasl.kerberos.service.name'',''sasl.kerberos.ticket.renew.jitter'',''sasl.kerberos.ticket.renew.window.factor'',''sasl.login.callback.handler.class'',''sasl.login.class'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''sasl.login.refresh.window.factor'',''sasl.login.refresh.window.jitter'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.mechanism.controller.protocol'',''sasl.mechanism.inter.broker.protocol'',''sasl.oauthbearer.assertion.algorithm'',''sasl.oauthbearer.assertion.claim.aud'',''sasl.oauthbearer.assertion.claim.exp.seconds'',''sasl.oauthbearer.assertion.claim.iss'',''sasl.oauthbearer.assertion.claim.jti.include'',''sasl.oauthbearer.assertion.claim.nbf.seconds'',''sasl.oauthbearer.assertion.claim.sub'',''sasl.oauthbearer.assertion.file'',''sasl.oauthbearer.assertion.private.key.file'',''sasl.oauthbearer.assertion.private.key.passphrase'',''sasl.oauthbearer.assertion.template.file'',''sasl.oauthbearer.client.credentials.client.id'',''sasl.oauthbearer.client.credentials.client.secret'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.oauthbearer.expected.audience'',''sasl.oauthbearer.expected.issuer'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.url'',''sasl.oauthbearer.jwt.retriever.class'',''sasl.oauthbearer.jwt.validator.class'',''sasl.oauthbearer.scope'',''sasl.oauthbearer.scope.claim.name'',''sasl.oauthbearer.sub.claim.name'',''sasl.oauthbearer.token.endpoint.url'',''sasl.server.callback.handler.class'',''sasl.server.max.receive.size'',''password.encoder.secret''].filter(n,
+                - message: PEM files have no store password; use ssl.key.password
+                    for an encrypted key, and convert JKS or PKCS12 files to PEM (see
+                    docs/cluster.md)
+                  messageExpression: '''%s: PEM files have no store password; use
+                    ssl.key.password for an encrypted key, and convert JKS or PKCS12
+                    files to PEM (see docs/cluster.md)''.format([[''ssl.keystore.password''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''ssl.keystore.password''].exists(n, n in self)'
+                - message: TLS and SASL are not supported for clients yet; use PLAINTEXT
+                    on a trusted network and remove this setting
+                  messageExpression: '''%s: TLS and SASL are not supported for clients
+                    yet; use PLAINTEXT on a trusted network and remove this setting''.format([[''ssl.principal.mapping.rules'',''sasl.client.callback.handler.class'',''sasl.enabled.mechanisms'',''sasl.jaas.config'',''sasl.kerberos.kinit.cmd'',''sasl.kerberos.principal.to.local.rules'',''sasl.kerberos.service.name'',''sasl.kerberos.ticket.renew.jitter'',''sasl.kerberos.ticket.renew.window.factor'',''sasl.login.callback.handler.class'',''sasl.login.class'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''sasl.login.refresh.window.factor'',''sasl.login.refresh.window.jitter'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.mechanism.controller.protocol'',''sasl.mechanism.inter.broker.protocol'',''sasl.oauthbearer.assertion.algorithm'',''sasl.oauthbearer.assertion.claim.aud'',''sasl.oauthbearer.assertion.claim.exp.seconds'',''sasl.oauthbearer.assertion.claim.iss'',''sasl.oauthbearer.assertion.claim.jti.include'',''sasl.oauthbearer.assertion.claim.nbf.seconds'',''sasl.oauthbearer.assertion.claim.sub'',''sasl.oauthbearer.assertion.file'',''sasl.oauthbearer.assertion.private.key.file'',''sasl.oauthbearer.assertion.private.key.passphrase'',''sasl.oauthbearer.assertion.template.file'',''sasl.oauthbearer.client.credentials.client.id'',''sasl.oauthbearer.client.credentials.client.secret'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.oauthbearer.expected.audience'',''sasl.oauthbearer.expected.issuer'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.url'',''sasl.oauthbearer.jwt.retriever.class'',''sasl.oauthbearer.jwt.validator.class'',''sasl.oauthbearer.scope'',''sasl.oauthbearer.scope.claim.name'',''sasl.oauthbearer.sub.claim.name'',''sasl.oauthbearer.token.endpoint.url'',''sasl.server.callback.handler.class'',''sasl.server.max.receive.size'',''password.encoder.secret''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''ssl.principal.mapping.rules'',''sasl.client.callback.handler.class'',''sasl.enabled.mechanisms'',''sasl.jaas.config'',''sasl.kerberos.kinit.cmd'',''sasl.kerberos.principal.to.local.rules'',''sasl.kerberos.service.name'',''sasl.kerberos.ticket.renew.jitter'',''sasl.kerberos.ticket.renew.window.factor'',''sasl.login.callback.handler.class'',''sasl.login.class'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''sasl.login.refresh.window.factor'',''sasl.login.refresh.window.jitter'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.mechanism.controller.protocol'',''sasl.mechanism.inter.broker.protocol'',''sasl.oauthbearer.assertion.algorithm'',''sasl.oauthbearer.assertion.claim.aud'',''sasl.oauthbearer.assertion.claim.exp.seconds'',''sasl.oauthbearer.assertion.claim.iss'',''sasl.oauthbearer.assertion.claim.jti.include'',''sasl.oauthbearer.assertion.claim.nbf.seconds'',''sasl.oauthbearer.assertion.claim.sub'',''sasl.oauthbearer.assertion.file'',''sasl.oauthbearer.assertion.private.key.file'',''sasl.oauthbearer.assertion.private.key.passphrase'',''sasl.oauthbearer.assertion.template.file'',''sasl.oauthbearer.client.credentials.client.id'',''sasl.oauthbearer.client.credentials.client.secret'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.oauthbearer.expected.audience'',''sasl.oauthbearer.expected.issuer'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.url'',''sasl.oauthbearer.jwt.retriever.class'',''sasl.oauthbearer.jwt.validator.class'',''sasl.oauthbearer.scope'',''sasl.oauthbearer.scope.claim.name'',''sasl.oauthbearer.sub.claim.name'',''sasl.oauthbearer.token.endpoint.url'',''sasl.server.callback.handler.class'',''sasl.server.max.receive.size'',''password.encoder.secret''].exists(n,
                     n in self)'
-                - message: a PEM file has no password of its own; write that of an
-                    encrypted key in ssl.key.password, and convert a JKS or PKCS12
-                    file to PEM (docs/cluster.md says how)
-                  messageExpression: '''%s: a PEM file has no password of its own;
-                    write that of an encrypted key in ssl.key.password, and convert
-                    a JKS or PKCS12 file to PEM (docs/cluster.md says how)''.format([[''ssl.keystore.password''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''ssl.keystore.password''].exists(n, n in self)'
-                - message: an offset is committed when a majority has it; leave it
-                    out
-                  messageExpression: '''%s: an offset is committed when a majority
-                    has it; leave it out''.format([[''offsets.commit.required.acks''].filter(n,
+                - message: an offset is committed once a majority of replicas has
+                    it; remove this setting
+                  messageExpression: '''%s: an offset is committed once a majority
+                    of replicas has it; remove this setting''.format([[''offsets.commit.required.acks''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''offsets.commit.required.acks''].exists(n, n in self)'
-                - message: brokers choose among those of TLS 1.3, which are all sound;
-                    leave it out
-                  messageExpression: '''%s: brokers choose among those of TLS 1.3,
-                    which are all sound; leave it out''.format([[''ssl.cipher.suites''].filter(n,
+                - message: authorization is not supported yet, so every client has
+                    full access; keep the broker on a trusted network
+                  messageExpression: '''%s: authorization is not supported yet, so
+                    every client has full access; keep the broker on a trusted network''.format([[''authorizer.class.name''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''authorizer.class.name''].exists(n, n in self)'
+                - message: brokers use the TLS 1.3 cipher suites, which are all secure;
+                    remove this setting
+                  messageExpression: '''%s: brokers use the TLS 1.3 cipher suites,
+                    which are all secure; remove this setting''.format([[''ssl.cipher.suites''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''ssl.cipher.suites''].exists(n, n in self)'
-                - message: compacted topics are always compacted; set cleanup.policy
-                    on the topic that is not to be
-                  messageExpression: '''%s: compacted topics are always compacted;
-                    set cleanup.policy on the topic that is not to be''.format([[''log.cleaner.enable''].filter(n,
+                - message: compaction cannot be disabled globally; change cleanup.policy
+                    on the topics that must not be compacted
+                  messageExpression: '''%s: compaction cannot be disabled globally;
+                    change cleanup.policy on the topics that must not be compacted''.format([[''log.cleaner.enable''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.enable''].exists(n, n in self)'
-                - message: delegation tokens are not served yet; leave it out
-                  messageExpression: '''%s: delegation tokens are not served yet;
-                    leave it out''.format([[''delegation.token.secret.key'',''delegation.token.master.key''].filter(n,
+                - message: delegation tokens are not supported yet; remove this setting
+                  messageExpression: '''%s: delegation tokens are not supported yet;
+                    remove this setting''.format([[''delegation.token.secret.key'',''delegation.token.master.key''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''delegation.token.secret.key'',''delegation.token.master.key''].exists(n,
                     n in self)'
-                - message: metadata cannot be taken over from ZooKeeper; mirror the
+                - message: log directories cannot be cordoned yet; remove the directory
+                    from log.dirs while it is empty
+                  messageExpression: '''%s: log directories cannot be cordoned yet;
+                    remove the directory from log.dirs while it is empty''.format([[''cordoned.log.dirs''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''cordoned.log.dirs''].exists(n, n in self)'
+                - message: metadata cannot be migrated from ZooKeeper; mirror the
                     topics instead
-                  messageExpression: '''%s: metadata cannot be taken over from ZooKeeper;
+                  messageExpression: '''%s: metadata cannot be migrated from ZooKeeper;
                     mirror the topics instead''.format([[''zookeeper.metadata.migration.enable''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''zookeeper.metadata.migration.enable''].exists(n, n in
                     self)'
-                - message: no directory can be closed to new partitions yet; leave
-                    it out of log.dirs while it is empty
-                  messageExpression: '''%s: no directory can be closed to new partitions
-                    yet; leave it out of log.dirs while it is empty''.format([[''cordoned.log.dirs''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''cordoned.log.dirs''].exists(n, n in self)'
-                - message: permissions are not checked yet, and without them everybody
-                    may do everything; keep the broker inside a trusted network
-                  messageExpression: '''%s: permissions are not checked yet, and without
-                    them everybody may do everything; keep the broker inside a trusted
-                    network''.format([[''authorizer.class.name''].filter(n, n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''authorizer.class.name''].exists(n, n in self)'
-                - message: tiered storage is not served, all records stay on the brokers'
-                    disks
-                  messageExpression: '''%s: tiered storage is not served, all records
-                    stay on the brokers\'' disks''.format([[''remote.log.storage.system.enable'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''remote.log.storage.system.enable'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path''].exists(n,
-                    n in self)'
-                - message: transactions are ended by their own producer; leave it
-                    false
-                  messageExpression: '''%s: transactions are ended by their own producer;
-                    leave it false''.format([[''transaction.two.phase.commit.enable''].filter(n,
+                - message: only the producer can complete its transactions; leave
+                    this set to false
+                  messageExpression: '''%s: only the producer can complete its transactions;
+                    leave this set to false''.format([[''transaction.two.phase.commit.enable''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''transaction.two.phase.commit.enable''].exists(n, n in
                     self)'
-                - message: values are taken as they are written; put secrets into
-                    environment variables MILLRACE_...
-                  messageExpression: '''%s: values are taken as they are written;
-                    put secrets into environment variables MILLRACE_...''.format([[''config.providers''].filter(n,
+                - message: tiered storage is not supported, so all records stay on
+                    the brokers' disks
+                  messageExpression: '''%s: tiered storage is not supported, so all
+                    records stay on the brokers\'' disks''.format([[''remote.log.storage.system.enable'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
-                  rule: '![''config.providers''].exists(n, n in self)'
-                - message: write listeners=PLAINTEXT://host:port, and advertised.listeners
-                    for what clients connect to
-                  messageExpression: '''%s: write listeners=PLAINTEXT://host:port,
-                    and advertised.listeners for what clients connect to''.format([[''host.name'',''port'',''advertised.host.name'',''advertised.port''].filter(n,
+                  rule: '![''remote.log.storage.system.enable'',''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.class.path'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.class.path''].exists(n,
+                    n in self)'
+                - message: use listeners=PLAINTEXT://host:port, and advertised.listeners
+                    for the address that clients connect to
+                  messageExpression: '''%s: use listeners=PLAINTEXT://host:port, and
+                    advertised.listeners for the address that clients connect to''.format([[''host.name'',''port'',''advertised.host.name'',''advertised.port''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''host.name'',''port'',''advertised.host.name'',''advertised.port''].exists(n,
                     n in self)'
-                - message: write log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms
-                  messageExpression: '''%s: write log.message.timestamp.before.max.ms
+                - message: use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms
+                  messageExpression: '''%s: use log.message.timestamp.before.max.ms
                     and log.message.timestamp.after.max.ms''.format([[''log.message.timestamp.difference.max.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.difference.max.ms''].exists(n,
                     n in self)'
-                - message: must be a whole number of at least -1
-                  messageExpression: '''%s: must be a whole number of at least -1''.format([[''group.coordinator.append.linger.ms'',''share.coordinator.append.linger.ms''].filter(n,
+                - message: values are used literally; pass secrets in MILLRACE_* environment
+                    variables
+                  messageExpression: '''%s: values are used literally; pass secrets
+                    in MILLRACE_* environment variables''.format([[''config.providers''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''config.providers''].exists(n, n in self)'
+                - message: must be an integer of at least -1
+                  messageExpression: '''%s: must be an integer of at least -1''.format([[''group.coordinator.append.linger.ms'',''share.coordinator.append.linger.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''group.coordinator.append.linger.ms'',''share.coordinator.append.linger.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least -1
-                  messageExpression: '''%s: must be a whole number of at least -1''.format([[''remote.log.index.file.cache.ttl.ms'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms''].filter(n,
+                - message: must be an integer of at least -1
+                  messageExpression: '''%s: must be an integer of at least -1''.format([[''remote.log.index.file.cache.ttl.ms'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''remote.log.index.file.cache.ttl.ms'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from -131072 to 22
-                  messageExpression: '''%s: must be a whole number from -131072 to
-                    22''.format([[''compression.zstd.level''].filter(n, n in self
-                    && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                - message: must be an integer from -131072 to 22
+                  messageExpression: '''%s: must be an integer from -131072 to 22''.format([[''compression.zstd.level''].filter(n,
+                    n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -131072 && int(self[n]) <= 22))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.zstd.level''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -131072 && int(self[n]) <= 22))'
-                - message: must be a whole number of at least -2
-                  messageExpression: '''%s: must be a whole number of at least -2''.format([[''log.local.retention.bytes'',''log.local.retention.ms''].filter(n,
+                - message: must be an integer of at least -2
+                  messageExpression: '''%s: must be an integer of at least -2''.format([[''log.local.retention.bytes'',''log.local.retention.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''log.local.retention.bytes'',''log.local.retention.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''broker.heartbeat.interval.ms'',''broker.session.timeout.ms'',''initial.broker.registration.timeout.ms'',''default.replication.factor'',''socket.receive.buffer.bytes'',''socket.send.buffer.bytes'',''request.timeout.ms'',''fetch.purgatory.purge.interval.requests'',''producer.purgatory.purge.interval.requests'',''delete.records.purgatory.purge.interval.requests'',''share.fetch.purgatory.purge.interval.requests'',''log.retention.minutes'',''log.retention.hours'',''num.replica.alter.log.dirs.threads'',''replica.fetch.min.bytes'',''replica.fetch.wait.max.ms'',''replica.socket.receive.buffer.bytes'',''replica.socket.timeout.ms'',''offset.metadata.max.bytes'',''offsets.topic.compression.codec'',''group.initial.rebalance.delay.ms'',''group.min.session.timeout.ms'',''group.max.session.timeout.ms'',''share.coordinator.state.topic.compression.codec'',''controller.socket.timeout.ms'',''internal.metadata.log.segment.bytes'',''internal.metadata.max.batch.size.in.bytes'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.server.max.receive.size'',''zookeeper.connection.timeout.ms'',''zookeeper.session.timeout.ms'',''zookeeper.sync.time.ms'',''zookeeper.max.in.flight.requests'',''reserved.broker.max.id'',''controlled.shutdown.max.retries'',''port'',''advertised.port''].filter(n,
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''broker.heartbeat.interval.ms'',''broker.session.timeout.ms'',''initial.broker.registration.timeout.ms'',''default.replication.factor'',''socket.receive.buffer.bytes'',''socket.send.buffer.bytes'',''request.timeout.ms'',''fetch.purgatory.purge.interval.requests'',''producer.purgatory.purge.interval.requests'',''delete.records.purgatory.purge.interval.requests'',''share.fetch.purgatory.purge.interval.requests'',''log.retention.minutes'',''log.retention.hours'',''num.replica.alter.log.dirs.threads'',''replica.fetch.min.bytes'',''replica.fetch.wait.max.ms'',''replica.socket.receive.buffer.bytes'',''replica.socket.timeout.ms'',''offset.metadata.max.bytes'',''offsets.topic.compression.codec'',''group.initial.rebalance.delay.ms'',''group.min.session.timeout.ms'',''group.max.session.timeout.ms'',''share.coordinator.state.topic.compression.codec'',''controller.socket.timeout.ms'',''internal.metadata.log.segment.bytes'',''internal.metadata.max.batch.size.in.bytes'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.server.max.receive.size'',''zookeeper.connection.timeout.ms'',''zookeeper.session.timeout.ms'',''zookeeper.sync.time.ms'',''zookeeper.max.in.flight.requests'',''reserved.broker.max.id'',''controlled.shutdown.max.retries'',''port'',''advertised.port''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''broker.heartbeat.interval.ms'',''broker.session.timeout.ms'',''initial.broker.registration.timeout.ms'',''default.replication.factor'',''socket.receive.buffer.bytes'',''socket.send.buffer.bytes'',''request.timeout.ms'',''fetch.purgatory.purge.interval.requests'',''producer.purgatory.purge.interval.requests'',''delete.records.purgatory.purge.interval.requests'',''share.fetch.purgatory.purge.interval.requests'',''log.retention.minutes'',''log.retention.hours'',''num.replica.alter.log.dirs.threads'',''replica.fetch.min.bytes'',''replica.fetch.wait.max.ms'',''replica.socket.receive.buffer.bytes'',''replica.socket.timeout.ms'',''offset.metadata.max.bytes'',''offsets.topic.compression.codec'',''group.initial.rebalance.delay.ms'',''group.min.session.timeout.ms'',''group.max.session.timeout.ms'',''share.coordinator.state.topic.compression.codec'',''controller.socket.timeout.ms'',''internal.metadata.log.segment.bytes'',''internal.metadata.max.batch.size.in.bytes'',''sasl.login.connect.timeout.ms'',''sasl.login.read.timeout.ms'',''sasl.oauthbearer.clock.skew.seconds'',''sasl.server.max.receive.size'',''zookeeper.connection.timeout.ms'',''zookeeper.session.timeout.ms'',''zookeeper.sync.time.ms'',''zookeeper.max.in.flight.requests'',''reserved.broker.max.id'',''controlled.shutdown.max.retries'',''port'',''advertised.port''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number from -32768 to 32767
-                  messageExpression: '''%s: must be a whole number from -32768 to
-                    32767''.format([[''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''offsets.commit.required.acks''].filter(n,
+                - message: must be an integer from -32768 to 32767
+                  messageExpression: '''%s: must be an integer from -32768 to 32767''.format([[''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''offsets.commit.required.acks''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -32768 && int(self[n]) <= 32767))])'
                   reason: FieldValueInvalid
                   rule: '[''sasl.login.refresh.buffer.seconds'',''sasl.login.refresh.min.period.seconds'',''offsets.commit.required.acks''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -32768 && int(self[n]) <= 32767))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''connections.max.idle.ms'',''connections.max.reauth.ms'',''queued.max.request.bytes'',''socket.connection.setup.timeout.ms'',''socket.connection.setup.timeout.max.ms'',''log.retention.ms'',''log.retention.bytes'',''log.roll.ms'',''log.roll.jitter.ms'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.cleaner.dedupe.buffer.size'',''replica.lag.time.max.ms'',''replica.high.watermark.checkpoint.interval.ms'',''metadata.log.segment.ms'',''metadata.max.retention.bytes'',''metadata.max.retention.ms'',''internal.metadata.delete.delay.millis'',''sasl.kerberos.min.time.before.relogin'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''log.message.timestamp.difference.max.ms'',''controlled.shutdown.retry.backoff.ms'',''quota.producer.default'',''quota.consumer.default''].filter(n,
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''connections.max.idle.ms'',''connections.max.reauth.ms'',''queued.max.request.bytes'',''socket.connection.setup.timeout.ms'',''socket.connection.setup.timeout.max.ms'',''log.retention.ms'',''log.retention.bytes'',''log.roll.ms'',''log.roll.jitter.ms'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.cleaner.dedupe.buffer.size'',''replica.lag.time.max.ms'',''replica.high.watermark.checkpoint.interval.ms'',''metadata.log.segment.ms'',''metadata.max.retention.bytes'',''metadata.max.retention.ms'',''internal.metadata.delete.delay.millis'',''sasl.kerberos.min.time.before.relogin'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''log.message.timestamp.difference.max.ms'',''controlled.shutdown.retry.backoff.ms'',''quota.producer.default'',''quota.consumer.default''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''connections.max.idle.ms'',''connections.max.reauth.ms'',''queued.max.request.bytes'',''socket.connection.setup.timeout.ms'',''socket.connection.setup.timeout.max.ms'',''log.retention.ms'',''log.retention.bytes'',''log.roll.ms'',''log.roll.jitter.ms'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.cleaner.dedupe.buffer.size'',''replica.lag.time.max.ms'',''replica.high.watermark.checkpoint.interval.ms'',''metadata.log.segment.ms'',''metadata.max.retention.bytes'',''metadata.max.retention.ms'',''internal.metadata.delete.delay.millis'',''sasl.kerberos.min.time.before.relogin'',''sasl.login.retry.backoff.max.ms'',''sasl.login.retry.backoff.ms'',''sasl.oauthbearer.jwks.endpoint.refresh.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'',''sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'',''log.message.timestamp.difference.max.ms'',''controlled.shutdown.retry.backoff.ms'',''quota.producer.default'',''quota.consumer.default''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 0 to 100000
-                  messageExpression: '''%s: must be a whole number from 0 to 100000''.format([[''millrace.metrics.max.topics'',''millrace.metrics.max.group.topics''].filter(n,
+                - message: must be an integer from 0 to 100000
+                  messageExpression: '''%s: must be an integer from 0 to 100000''.format([[''millrace.metrics.max.topics'',''millrace.metrics.max.group.topics''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 100000))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.metrics.max.topics'',''millrace.metrics.max.group.topics''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 100000))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''max.connections'',''max.connections.per.ip'',''max.connection.creation.rate'',''connection.failed.authentication.delay.ms'',''max.incremental.fetch.session.cache.slots'',''message.max.bytes'',''log.roll.jitter.hours'',''log.index.interval.bytes'',''log.flush.offset.checkpoint.interval.ms'',''log.flush.start.offset.checkpoint.interval.ms'',''log.cleaner.threads'',''log.cleaner.io.buffer.size'',''replica.fetch.backoff.ms'',''replica.fetch.max.bytes'',''replica.fetch.response.max.bytes'',''group.consumer.assignment.interval.ms'',''group.consumer.max.assignment.interval.ms'',''group.consumer.min.assignment.interval.ms'',''group.streams.assignment.interval.ms'',''group.streams.initial.rebalance.delay.ms'',''group.streams.max.assignment.interval.ms'',''group.streams.max.standby.replicas'',''group.streams.min.assignment.interval.ms'',''group.streams.num.standby.replicas'',''add.partitions.to.txn.retry.backoff.max.ms'',''group.share.assignment.interval.ms'',''group.share.max.assignment.interval.ms'',''group.share.min.assignment.interval.ms'',''controller.quorum.append.linger.ms'',''controller.quorum.election.backoff.max.ms'',''controller.quorum.election.timeout.ms'',''controller.quorum.fetch.timeout.ms'',''controller.quorum.request.timeout.ms'',''controller.quorum.retry.backoff.ms'',''metadata.max.idle.interval.ms'',''remote.log.metadata.custom.metadata.max.bytes''].filter(n,
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''max.connections'',''max.connections.per.ip'',''max.connection.creation.rate'',''connection.failed.authentication.delay.ms'',''max.incremental.fetch.session.cache.slots'',''message.max.bytes'',''log.roll.jitter.hours'',''log.index.interval.bytes'',''log.flush.offset.checkpoint.interval.ms'',''log.flush.start.offset.checkpoint.interval.ms'',''log.cleaner.threads'',''log.cleaner.io.buffer.size'',''replica.fetch.backoff.ms'',''replica.fetch.max.bytes'',''replica.fetch.response.max.bytes'',''group.consumer.assignment.interval.ms'',''group.consumer.max.assignment.interval.ms'',''group.consumer.min.assignment.interval.ms'',''group.streams.assignment.interval.ms'',''group.streams.initial.rebalance.delay.ms'',''group.streams.max.assignment.interval.ms'',''group.streams.max.standby.replicas'',''group.streams.min.assignment.interval.ms'',''group.streams.num.standby.replicas'',''add.partitions.to.txn.retry.backoff.max.ms'',''group.share.assignment.interval.ms'',''group.share.max.assignment.interval.ms'',''group.share.min.assignment.interval.ms'',''controller.quorum.append.linger.ms'',''controller.quorum.election.backoff.max.ms'',''controller.quorum.election.timeout.ms'',''controller.quorum.fetch.timeout.ms'',''controller.quorum.request.timeout.ms'',''controller.quorum.retry.backoff.ms'',''metadata.max.idle.interval.ms'',''remote.log.metadata.custom.metadata.max.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''max.connections'',''max.connections.per.ip'',''max.connection.creation.rate'',''connection.failed.authentication.delay.ms'',''max.incremental.fetch.session.cache.slots'',''message.max.bytes'',''log.roll.jitter.hours'',''log.index.interval.bytes'',''log.flush.offset.checkpoint.interval.ms'',''log.flush.start.offset.checkpoint.interval.ms'',''log.cleaner.threads'',''log.cleaner.io.buffer.size'',''replica.fetch.backoff.ms'',''replica.fetch.max.bytes'',''replica.fetch.response.max.bytes'',''group.consumer.assignment.interval.ms'',''group.consumer.max.assignment.interval.ms'',''group.consumer.min.assignment.interval.ms'',''group.streams.assignment.interval.ms'',''group.streams.initial.rebalance.delay.ms'',''group.streams.max.assignment.interval.ms'',''group.streams.max.standby.replicas'',''group.streams.min.assignment.interval.ms'',''group.streams.num.standby.replicas'',''add.partitions.to.txn.retry.backoff.max.ms'',''group.share.assignment.interval.ms'',''group.share.max.assignment.interval.ms'',''group.share.min.assignment.interval.ms'',''controller.quorum.append.linger.ms'',''controller.quorum.election.backoff.max.ms'',''controller.quorum.election.timeout.ms'',''controller.quorum.fetch.timeout.ms'',''controller.quorum.request.timeout.ms'',''controller.quorum.retry.backoff.ms'',''metadata.max.idle.interval.ms'',''remote.log.metadata.custom.metadata.max.bytes''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number from 0 to 3600
-                  messageExpression: '''%s: must be a whole number from 0 to 3600''.format([[''sasl.oauthbearer.assertion.claim.nbf.seconds''].filter(n,
+                - message: must be an integer from 0 to 3600
+                  messageExpression: '''%s: must be an integer from 0 to 3600''.format([[''sasl.oauthbearer.assertion.claim.nbf.seconds''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 3600))])'
                   reason: FieldValueInvalid
                   rule: '[''sasl.oauthbearer.assertion.claim.nbf.seconds''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 3600))'
-                - message: must be a whole number from 0 to 500
-                  messageExpression: '''%s: must be a whole number from 0 to 500''.format([[''share.coordinator.snapshot.update.records.per.snapshot''].filter(n,
+                - message: must be an integer from 0 to 500
+                  messageExpression: '''%s: must be an integer from 0 to 500''.format([[''share.coordinator.snapshot.update.records.per.snapshot''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 500))])'
                   reason: FieldValueInvalid
                   rule: '[''share.coordinator.snapshot.update.records.per.snapshot''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 500))'
-                - message: must be a whole number from 0 to 64
-                  messageExpression: '''%s: must be a whole number from 0 to 64''.format([[''millrace.raft.workers''].filter(n,
+                - message: must be an integer from 0 to 64
+                  messageExpression: '''%s: must be an integer from 0 to 64''.format([[''millrace.raft.workers''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 64))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.raft.workers''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 64))'
-                - message: must be a whole number from 0 to 86400
-                  messageExpression: '''%s: must be a whole number from 0 to 86400''.format([[''sasl.oauthbearer.assertion.claim.exp.seconds''].filter(n,
+                - message: must be an integer from 0 to 86400
+                  messageExpression: '''%s: must be an integer from 0 to 86400''.format([[''sasl.oauthbearer.assertion.claim.exp.seconds''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 86400))])'
                   reason: FieldValueInvalid
                   rule: '[''sasl.oauthbearer.assertion.claim.exp.seconds''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 86400))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''server.max.startup.time.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.after.max.ms'',''log.segment.delete.delay.ms'',''log.initial.task.delay.ms'',''log.cleaner.backoff.ms'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.delete.retention.ms'',''millrace.min.free.bytes'',''millrace.cache.bytes'',''millrace.pack.threshold.bytes'',''millrace.slow.request.ms'',''leader.replication.throttled.rate'',''follower.replication.throttled.rate'',''replica.alter.log.dirs.io.max.bytes.per.second'',''controller.performance.always.log.threshold.ms'',''metadata.log.max.snapshot.interval.ms''].filter(n,
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''server.max.startup.time.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.after.max.ms'',''log.segment.delete.delay.ms'',''log.initial.task.delay.ms'',''log.cleaner.backoff.ms'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.delete.retention.ms'',''millrace.min.free.bytes'',''millrace.pack.threshold.bytes'',''millrace.slow.request.ms'',''leader.replication.throttled.rate'',''follower.replication.throttled.rate'',''replica.alter.log.dirs.io.max.bytes.per.second'',''controller.performance.always.log.threshold.ms'',''metadata.log.max.snapshot.interval.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
-                  rule: '[''server.max.startup.time.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.after.max.ms'',''log.segment.delete.delay.ms'',''log.initial.task.delay.ms'',''log.cleaner.backoff.ms'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.delete.retention.ms'',''millrace.min.free.bytes'',''millrace.cache.bytes'',''millrace.pack.threshold.bytes'',''millrace.slow.request.ms'',''leader.replication.throttled.rate'',''follower.replication.throttled.rate'',''replica.alter.log.dirs.io.max.bytes.per.second'',''controller.performance.always.log.threshold.ms'',''metadata.log.max.snapshot.interval.ms''].all(n,
+                  rule: '[''server.max.startup.time.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.after.max.ms'',''log.segment.delete.delay.ms'',''log.initial.task.delay.ms'',''log.cleaner.backoff.ms'',''log.cleaner.min.compaction.lag.ms'',''log.cleaner.delete.retention.ms'',''millrace.min.free.bytes'',''millrace.pack.threshold.bytes'',''millrace.slow.request.ms'',''leader.replication.throttled.rate'',''follower.replication.throttled.rate'',''replica.alter.log.dirs.io.max.bytes.per.second'',''controller.performance.always.log.threshold.ms'',''metadata.log.max.snapshot.interval.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 1 to 1000
-                  messageExpression: '''%s: must be a whole number from 1 to 1000''.format([[''group.share.max.size''].filter(n,
+                - message: must be an integer from 1 to 1000
+                  messageExpression: '''%s: must be an integer from 1 to 1000''.format([[''group.share.max.size''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 1000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.max.size''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 1000))'
-                - message: must be a whole number from 1 to 17
-                  messageExpression: '''%s: must be a whole number from 1 to 17''.format([[''compression.lz4.level''].filter(n,
+                - message: must be an integer from 1 to 17
+                  messageExpression: '''%s: must be an integer from 1 to 17''.format([[''compression.lz4.level''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 17))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.lz4.level''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 17))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''num.partitions'',''quota.window.num'',''quota.window.size.seconds'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''metrics.num.samples'',''kafka.metrics.polling.interval.secs'',''telemetry.max.bytes'',''socket.request.max.bytes'',''queued.max.requests'',''socket.listen.backlog.size'',''num.network.threads'',''num.io.threads'',''background.threads'',''max.request.partition.size.limit'',''min.insync.replicas'',''log.roll.hours'',''num.recovery.threads.per.data.dir'',''num.replica.fetchers'',''offsets.retention.minutes'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.topic.num.partitions'',''offsets.topic.segment.bytes'',''group.max.size'',''group.coordinator.background.threads'',''group.coordinator.threads'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.session.timeout.ms'',''group.streams.heartbeat.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.session.timeout.ms'',''transactional.id.expiration.ms'',''transaction.max.timeout.ms'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.num.partitions'',''transaction.state.log.min.isr'',''transaction.state.log.segment.bytes'',''transaction.state.log.load.buffer.size'',''add.partitions.to.txn.retry.backoff.ms'',''producer.id.expiration.ms'',''producer.id.expiration.check.interval.ms'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.heartbeat.interval.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.min.heartbeat.interval.ms'',''group.share.min.session.timeout.ms'',''group.share.session.timeout.ms'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''remote.fetch.max.wait.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.thread.pool.size'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads''].filter(n,
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''num.partitions'',''quota.window.num'',''quota.window.size.seconds'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''metrics.num.samples'',''kafka.metrics.polling.interval.secs'',''telemetry.max.bytes'',''socket.request.max.bytes'',''queued.max.requests'',''socket.listen.backlog.size'',''num.network.threads'',''num.io.threads'',''background.threads'',''max.request.partition.size.limit'',''min.insync.replicas'',''log.roll.hours'',''num.recovery.threads.per.data.dir'',''millrace.max.replicas.per.broker'',''num.replica.fetchers'',''offsets.retention.minutes'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.topic.num.partitions'',''offsets.topic.segment.bytes'',''group.max.size'',''group.coordinator.background.threads'',''group.coordinator.threads'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.session.timeout.ms'',''group.streams.heartbeat.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.session.timeout.ms'',''transactional.id.expiration.ms'',''transaction.max.timeout.ms'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.num.partitions'',''transaction.state.log.min.isr'',''transaction.state.log.segment.bytes'',''transaction.state.log.load.buffer.size'',''add.partitions.to.txn.retry.backoff.ms'',''producer.id.expiration.ms'',''producer.id.expiration.check.interval.ms'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.heartbeat.interval.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.min.heartbeat.interval.ms'',''group.share.min.session.timeout.ms'',''group.share.session.timeout.ms'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''remote.fetch.max.wait.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.thread.pool.size'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
-                  rule: '[''num.partitions'',''quota.window.num'',''quota.window.size.seconds'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''metrics.num.samples'',''kafka.metrics.polling.interval.secs'',''telemetry.max.bytes'',''socket.request.max.bytes'',''queued.max.requests'',''socket.listen.backlog.size'',''num.network.threads'',''num.io.threads'',''background.threads'',''max.request.partition.size.limit'',''min.insync.replicas'',''log.roll.hours'',''num.recovery.threads.per.data.dir'',''num.replica.fetchers'',''offsets.retention.minutes'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.topic.num.partitions'',''offsets.topic.segment.bytes'',''group.max.size'',''group.coordinator.background.threads'',''group.coordinator.threads'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.session.timeout.ms'',''group.streams.heartbeat.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.session.timeout.ms'',''transactional.id.expiration.ms'',''transaction.max.timeout.ms'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.num.partitions'',''transaction.state.log.min.isr'',''transaction.state.log.segment.bytes'',''transaction.state.log.load.buffer.size'',''add.partitions.to.txn.retry.backoff.ms'',''producer.id.expiration.ms'',''producer.id.expiration.check.interval.ms'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.heartbeat.interval.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.min.heartbeat.interval.ms'',''group.share.min.session.timeout.ms'',''group.share.session.timeout.ms'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''remote.fetch.max.wait.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.thread.pool.size'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads''].all(n,
+                  rule: '[''num.partitions'',''quota.window.num'',''quota.window.size.seconds'',''controller.quota.window.num'',''controller.quota.window.size.seconds'',''replication.quota.window.num'',''replication.quota.window.size.seconds'',''alter.log.dirs.replication.quota.window.num'',''alter.log.dirs.replication.quota.window.size.seconds'',''metrics.num.samples'',''kafka.metrics.polling.interval.secs'',''telemetry.max.bytes'',''socket.request.max.bytes'',''queued.max.requests'',''socket.listen.backlog.size'',''num.network.threads'',''num.io.threads'',''background.threads'',''max.request.partition.size.limit'',''min.insync.replicas'',''log.roll.hours'',''num.recovery.threads.per.data.dir'',''millrace.max.replicas.per.broker'',''num.replica.fetchers'',''offsets.retention.minutes'',''offsets.commit.timeout.ms'',''offsets.load.buffer.size'',''offsets.topic.num.partitions'',''offsets.topic.segment.bytes'',''group.max.size'',''group.coordinator.background.threads'',''group.coordinator.threads'',''group.consumer.heartbeat.interval.ms'',''group.consumer.max.heartbeat.interval.ms'',''group.consumer.max.session.timeout.ms'',''group.consumer.max.size'',''group.consumer.min.heartbeat.interval.ms'',''group.consumer.min.session.timeout.ms'',''group.consumer.session.timeout.ms'',''group.streams.heartbeat.interval.ms'',''group.streams.max.heartbeat.interval.ms'',''group.streams.max.session.timeout.ms'',''group.streams.max.size'',''group.streams.min.heartbeat.interval.ms'',''group.streams.min.session.timeout.ms'',''group.streams.session.timeout.ms'',''transactional.id.expiration.ms'',''transaction.max.timeout.ms'',''transaction.abort.timed.out.transaction.cleanup.interval.ms'',''transaction.remove.expired.transaction.cleanup.interval.ms'',''transaction.state.log.num.partitions'',''transaction.state.log.min.isr'',''transaction.state.log.segment.bytes'',''transaction.state.log.load.buffer.size'',''add.partitions.to.txn.retry.backoff.ms'',''producer.id.expiration.ms'',''producer.id.expiration.check.interval.ms'',''group.share.heartbeat.interval.ms'',''group.share.initialize.retry.interval.ms'',''group.share.max.heartbeat.interval.ms'',''group.share.max.session.timeout.ms'',''group.share.max.share.sessions'',''group.share.min.heartbeat.interval.ms'',''group.share.min.session.timeout.ms'',''group.share.session.timeout.ms'',''share.coordinator.cold.partition.snapshot.interval.ms'',''share.coordinator.load.buffer.size'',''share.coordinator.state.topic.num.partitions'',''share.coordinator.state.topic.prune.interval.ms'',''share.coordinator.state.topic.segment.bytes'',''share.coordinator.threads'',''share.coordinator.write.timeout.ms'',''controller.quorum.fetch.max.bytes'',''controller.quorum.fetch.snapshot.max.bytes'',''remote.fetch.max.wait.ms'',''remote.log.manager.copier.thread.pool.size'',''remote.log.manager.copy.quota.window.num'',''remote.log.manager.copy.quota.window.size.seconds'',''remote.log.manager.expiration.thread.pool.size'',''remote.log.manager.fetch.quota.window.num'',''remote.log.manager.fetch.quota.window.size.seconds'',''remote.log.manager.follower.thread.pool.size'',''remote.log.manager.thread.pool.size'',''remote.log.reader.max.pending.tasks'',''remote.log.reader.threads''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number from 1 to 32767
-                  messageExpression: '''%s: must be a whole number from 1 to 32767''.format([[''offsets.topic.replication.factor'',''transaction.state.log.replication.factor'',''share.coordinator.state.topic.min.isr'',''share.coordinator.state.topic.replication.factor''].filter(n,
+                - message: must be an integer from 1 to 32767
+                  messageExpression: '''%s: must be an integer from 1 to 32767''.format([[''offsets.topic.replication.factor'',''transaction.state.log.replication.factor'',''share.coordinator.state.topic.min.isr'',''share.coordinator.state.topic.replication.factor''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 32767))])'
                   reason: FieldValueInvalid
                   rule: '[''offsets.topic.replication.factor'',''transaction.state.log.replication.factor'',''share.coordinator.state.topic.min.isr'',''share.coordinator.state.topic.replication.factor''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 32767))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''metrics.sample.window.ms'',''log.dir.failure.timeout.ms'',''log.retention.check.interval.ms'',''log.flush.interval.messages'',''log.cleaner.max.compaction.lag.ms'',''unclean.leader.election.interval.ms'',''leader.imbalance.check.interval.seconds'',''offsets.retention.check.interval.ms'',''metadata.log.max.record.bytes.between.snapshots'',''remote.list.offsets.request.timeout.ms'',''remote.log.index.file.cache.total.size.bytes'',''remote.log.manager.copy.max.bytes.per.second'',''remote.log.manager.fetch.max.bytes.per.second'',''remote.log.manager.task.interval.ms'',''remote.log.manager.task.retry.backoff.max.ms'',''remote.log.manager.task.retry.backoff.ms'',''delegation.token.expiry.check.interval.ms'',''delegation.token.expiry.time.ms'',''delegation.token.max.lifetime.ms''].filter(n,
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''metrics.sample.window.ms'',''log.dir.failure.timeout.ms'',''log.retention.check.interval.ms'',''log.flush.interval.messages'',''log.cleaner.max.compaction.lag.ms'',''unclean.leader.election.interval.ms'',''leader.imbalance.check.interval.seconds'',''offsets.retention.check.interval.ms'',''metadata.log.max.record.bytes.between.snapshots'',''remote.list.offsets.request.timeout.ms'',''remote.log.index.file.cache.total.size.bytes'',''remote.log.manager.copy.max.bytes.per.second'',''remote.log.manager.fetch.max.bytes.per.second'',''remote.log.manager.task.interval.ms'',''remote.log.manager.task.retry.backoff.max.ms'',''remote.log.manager.task.retry.backoff.ms'',''delegation.token.expiry.check.interval.ms'',''delegation.token.expiry.time.ms'',''delegation.token.max.lifetime.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''metrics.sample.window.ms'',''log.dir.failure.timeout.ms'',''log.retention.check.interval.ms'',''log.flush.interval.messages'',''log.cleaner.max.compaction.lag.ms'',''unclean.leader.election.interval.ms'',''leader.imbalance.check.interval.seconds'',''offsets.retention.check.interval.ms'',''metadata.log.max.record.bytes.between.snapshots'',''remote.list.offsets.request.timeout.ms'',''remote.log.index.file.cache.total.size.bytes'',''remote.log.manager.copy.max.bytes.per.second'',''remote.log.manager.fetch.max.bytes.per.second'',''remote.log.manager.task.interval.ms'',''remote.log.manager.task.retry.backoff.max.ms'',''remote.log.manager.task.retry.backoff.ms'',''delegation.token.expiry.check.interval.ms'',''delegation.token.expiry.time.ms'',''delegation.token.max.lifetime.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 10 to 10000
-                  messageExpression: '''%s: must be a whole number from 10 to 10000''.format([[''millrace.raft.tick.ms'',''millrace.peer.keepalive.ms''].filter(n,
+                - message: must be an integer from 10 to 10000
+                  messageExpression: '''%s: must be an integer from 10 to 10000''.format([[''millrace.raft.tick.ms'',''millrace.peer.keepalive.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 10 && int(self[n]) <= 10000))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.raft.tick.ms'',''millrace.peer.keepalive.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 10 && int(self[n]) <= 10000))'
-                - message: must be a whole number from 100 to 10000
-                  messageExpression: '''%s: must be a whole number from 100 to 10000''.format([[''group.share.partition.max.record.locks''].filter(n,
+                - message: must be an integer from 100 to 10000
+                  messageExpression: '''%s: must be an integer from 100 to 10000''.format([[''group.share.partition.max.record.locks''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 10000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.partition.max.record.locks''].all(n, !(n in
                     self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 10000))'
-                - message: must be a whole number from 100 to 2000
-                  messageExpression: '''%s: must be a whole number from 100 to 2000''.format([[''group.share.min.partition.max.record.locks''].filter(n,
+                - message: must be an integer from 100 to 2000
+                  messageExpression: '''%s: must be an integer from 100 to 2000''.format([[''group.share.min.partition.max.record.locks''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 2000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.min.partition.max.record.locks''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 2000))'
-                - message: must be a whole number from 100 to 60000
-                  messageExpression: '''%s: must be a whole number from 100 to 60000''.format([[''millrace.peer.timeout.ms''].filter(n,
+                - message: must be an integer of at least 100
+                  messageExpression: '''%s: must be an integer of at least 100''.format([[''millrace.liveness.timeout.ms''].filter(n,
+                    n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 100 && int(self[n]) <= 2147483647))])'
+                  reason: FieldValueInvalid
+                  rule: '[''millrace.liveness.timeout.ms''].all(n, !(n in self) ||
+                    ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 100 && int(self[n]) <= 2147483647))'
+                - message: must be an integer from 100 to 60000
+                  messageExpression: '''%s: must be an integer from 100 to 60000''.format([[''millrace.peer.timeout.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 60000))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.peer.timeout.ms''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 60000))'
-                - message: must be a whole number of at least 100
-                  messageExpression: '''%s: must be a whole number of at least 100''.format([[''controller.performance.sample.period.ms''].filter(n,
+                - message: must be an integer of at least 100
+                  messageExpression: '''%s: must be an integer of at least 100''.format([[''controller.performance.sample.period.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''controller.performance.sample.period.ms''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 100 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 1000 to 30000
-                  messageExpression: '''%s: must be a whole number from 1000 to 30000''.format([[''group.share.min.record.lock.duration.ms''].filter(n,
+                - message: must be an integer from 1000 to 30000
+                  messageExpression: '''%s: must be an integer from 1000 to 30000''.format([[''group.share.min.record.lock.duration.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1000 && int(self[n]) <= 30000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.min.record.lock.duration.ms''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1000 && int(self[n]) <= 30000))'
-                - message: must be a whole number from 1000 to 3600000
-                  messageExpression: '''%s: must be a whole number from 1000 to 3600000''.format([[''group.share.record.lock.duration.ms''].filter(n,
+                - message: must be an integer from 1000 to 3600000
+                  messageExpression: '''%s: must be an integer from 1000 to 3600000''.format([[''group.share.record.lock.duration.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1000 && int(self[n]) <= 3600000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.record.lock.duration.ms''].all(n, !(n in self)
                     || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1000 && int(self[n]) <= 3600000))'
-                - message: must be a whole number of at least 10000
-                  messageExpression: '''%s: must be a whole number of at least 10000''.format([[''group.consumer.regex.refresh.interval.ms''].filter(n,
+                - message: must be an integer of at least 10000
+                  messageExpression: '''%s: must be an integer of at least 10000''.format([[''group.consumer.regex.refresh.interval.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 10000 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''group.consumer.regex.refresh.interval.ms''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 10000 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 1024
-                  messageExpression: '''%s: must be a whole number of at least 1024''.format([[''fetch.max.bytes''].filter(n,
+                - message: must be an integer of at least 1024
+                  messageExpression: '''%s: must be an integer of at least 1024''.format([[''fetch.max.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1024 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''fetch.max.bytes''].all(n, !(n in self) || ((self[n] !=
                     string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1024 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 1048576
-                  messageExpression: '''%s: must be a whole number of at least 1048576''.format([[''log.segment.bytes''].filter(n,
+                - message: must be an integer from 1048576 to 1073741824
+                  messageExpression: '''%s: must be an integer from 1048576 to 1073741824''.format([[''millrace.metadata.max.bytes''].filter(n,
+                    n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 1048576 && int(self[n]) <= 1073741824))])'
+                  reason: FieldValueInvalid
+                  rule: '[''millrace.metadata.max.bytes''].all(n, !(n in self) ||
+                    ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 1048576 && int(self[n]) <= 1073741824))'
+                - message: must be an integer of at least 1048576
+                  messageExpression: '''%s: must be an integer of at least 1048576''.format([[''log.segment.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''log.segment.bytes''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 1048576
-                  messageExpression: '''%s: must be a whole number of at least 1048576''.format([[''millrace.block.cache.bytes'',''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second''].filter(n,
+                - message: must be an integer of at least 1048576
+                  messageExpression: '''%s: must be an integer of at least 1048576''.format([[''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
-                  rule: '[''millrace.block.cache.bytes'',''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second''].all(n,
+                  rule: '[''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number of at least 134217728
-                  messageExpression: '''%s: must be a whole number of at least 134217728''.format([[''millrace.log.budget.bytes'',''millrace.log.limit.bytes''].filter(n,
+                - message: must be an integer of at least 134217728
+                  messageExpression: '''%s: must be an integer of at least 134217728''.format([[''millrace.log.budget.bytes'',''millrace.log.limit.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 134217728 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.log.budget.bytes'',''millrace.log.limit.bytes''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 134217728 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 2 to 10
-                  messageExpression: '''%s: must be a whole number from 2 to 10''.format([[''group.share.delivery.count.limit''].filter(n,
+                - message: must be an integer from 2 to 10
+                  messageExpression: '''%s: must be an integer from 2 to 10''.format([[''group.share.delivery.count.limit''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2 && int(self[n]) <= 10))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.delivery.count.limit''].all(n, !(n in self)
                     || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2 && int(self[n]) <= 10))'
-                - message: must be a whole number from 2 to 5
-                  messageExpression: '''%s: must be a whole number from 2 to 5''.format([[''group.share.min.delivery.count.limit''].filter(n,
+                - message: must be an integer from 2 to 5
+                  messageExpression: '''%s: must be an integer from 2 to 5''.format([[''group.share.min.delivery.count.limit''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2 && int(self[n]) <= 5))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.min.delivery.count.limit''].all(n, !(n in
                     self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2 && int(self[n]) <= 5))'
-                - message: must be a whole number from 2000 to 10000
-                  messageExpression: '''%s: must be a whole number from 2000 to 10000''.format([[''group.share.max.partition.max.record.locks''].filter(n,
+                - message: must be an integer from 2000 to 10000
+                  messageExpression: '''%s: must be an integer from 2000 to 10000''.format([[''group.share.max.partition.max.record.locks''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2000 && int(self[n]) <= 10000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.max.partition.max.record.locks''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 2000 && int(self[n]) <= 10000))'
-                - message: must be a whole number from 30000 to 3600000
-                  messageExpression: '''%s: must be a whole number from 30000 to 3600000''.format([[''group.share.max.record.lock.duration.ms''].filter(n,
+                - message: must be an integer from 30000 to 3600000
+                  messageExpression: '''%s: must be an integer from 30000 to 3600000''.format([[''group.share.max.record.lock.duration.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 30000 && int(self[n]) <= 3600000))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.max.record.lock.duration.ms''].all(n, !(n
                     in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 30000 && int(self[n]) <= 3600000))'
-                - message: must be a whole number of at least 4
-                  messageExpression: '''%s: must be a whole number of at least 4''.format([[''log.index.size.max.bytes''].filter(n,
+                - message: must be an integer of at least 4
+                  messageExpression: '''%s: must be an integer of at least 4''.format([[''log.index.size.max.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 4 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''log.index.size.max.bytes''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 4 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number from 5 to 25
-                  messageExpression: '''%s: must be a whole number from 5 to 25''.format([[''group.share.max.delivery.count.limit''].filter(n,
+                - message: must be an integer from 5 to 25
+                  messageExpression: '''%s: must be an integer from 5 to 25''.format([[''group.share.max.delivery.count.limit''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 5 && int(self[n]) <= 25))])'
                   reason: FieldValueInvalid
                   rule: '[''group.share.max.delivery.count.limit''].all(n, !(n in
                     self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 5 && int(self[n]) <= 25))'
-                - message: must be a whole number of at least 524288
-                  messageExpression: '''%s: must be a whole number of at least 524288''.format([[''group.coordinator.cached.buffer.max.bytes'',''share.coordinator.cached.buffer.max.bytes''].filter(n,
+                - message: must be an integer of at least 524288
+                  messageExpression: '''%s: must be an integer of at least 524288''.format([[''group.coordinator.cached.buffer.max.bytes'',''share.coordinator.cached.buffer.max.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 524288 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''group.coordinator.cached.buffer.max.bytes'',''share.coordinator.cached.buffer.max.bytes''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 524288 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 64
-                  messageExpression: '''%s: must be a whole number of at least 64''.format([[''millrace.max.open.files''].filter(n,
+                - message: must be an integer of at least 64
+                  messageExpression: '''%s: must be an integer of at least 64''.format([[''millrace.max.open.files''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 64 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.max.open.files''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 64 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 8388608
-                  messageExpression: '''%s: must be a whole number of at least 8388608''.format([[''metadata.log.segment.bytes''].filter(n,
+                - message: must be an integer of at least 8388608
+                  messageExpression: '''%s: must be an integer of at least 8388608''.format([[''metadata.log.segment.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 8388608 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
@@ -721,8 +762,8 @@ spec:
                   rule: '[''log.cleaner.min.cleanable.ratio''].all(n, !(n in self)
                     || ((self[n] != string(self[n]) || self[n].matches(''^-?[0-9]+([.][0-9]+)?$''))
                     && double(self[n]) >= 0.0 && double(self[n]) <= 1.0))'
-                - message: must be something
-                  messageExpression: '''%s: must be something''.format([[''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.impl.prefix'',''remote.log.metadata.manager.listener.name'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.impl.prefix''].filter(n,
+                - message: must be non-empty
+                  messageExpression: '''%s: must be non-empty''.format([[''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.impl.prefix'',''remote.log.metadata.manager.listener.name'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.impl.prefix''].filter(n,
                     n in self && !(self[n] != ''''))])'
                   reason: FieldValueInvalid
                   rule: '[''remote.log.metadata.manager.class.name'',''remote.log.metadata.manager.impl.prefix'',''remote.log.metadata.manager.listener.name'',''remote.log.storage.manager.class.name'',''remote.log.storage.manager.impl.prefix''].all(n,
@@ -794,10 +835,10 @@ spec:
                   rule: '[''ssl.client.auth''].all(n, !(n in self) || (self[n] in
                     [''required'',''requested'',''none'']))'
                 - message: must be "true" or "false", in quotes
-                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.peer.allow.plaintext'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n,
+                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n,
                     n in self && !(self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))])'
                   reason: FieldValueInvalid
-                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.peer.allow.plaintext'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n,
+                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n,
                     !(n in self) || (self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))'
                 - message: must be one of uncompressed, zstd, lz4, snappy, gzip, producer
                   messageExpression: '''%s: must be one of uncompressed, zstd, lz4,
@@ -806,25 +847,35 @@ spec:
                   reason: FieldValueInvalid
                   rule: '[''compression.type''].all(n, !(n in self) || (self[n] in
                     [''uncompressed'',''zstd'',''lz4'',''snappy'',''gzip'',''producer'']))'
-                - message: must be a whole number from 1 to 9, or -1
-                  messageExpression: '''%s: must be a whole number from 1 to 9, or
-                    -1''.format([[''compression.gzip.level''].filter(n, n in self
-                    && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n])
-                    || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                - message: must be an integer from 1 to 9, or -1
+                  messageExpression: '''%s: must be an integer from 1 to 9, or -1''.format([[''compression.gzip.level''].filter(n,
+                    n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n]
+                    != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9)))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.gzip.level''].all(n, !(n in self) || (self[n]
                     in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n])
                     || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9)))'
+                - message: must be an integer from 67108864 to 1099511627776, or -1
+                  messageExpression: '''%s: must be an integer from 67108864 to 1099511627776,
+                    or -1''.format([[''millrace.memory.bytes''].filter(n, n in self
+                    && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n])
+                    || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))])'
+                  reason: FieldValueInvalid
+                  rule: '[''millrace.memory.bytes''].all(n, !(n in self) || (self[n]
+                    in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n])
+                    || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                    && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))'
               image:
-                description: The brokers' image. Without it the one that belongs to
-                  the operator's release.
+                description: Broker image. Defaults to the image of the operator's
+                  release.
                 maxLength: 500
                 type: string
                 x-kubernetes-validations:
-                - message: must be the name of an image, such as registry.example/millrace/broker:0.1.0;
-                    leave it out for the operator's own
+                - message: must be an image name, such as registry.example/millrace/broker:0.1.0;
+                    omit it to use the operator's default
                   reason: FieldValueInvalid
                   rule: self.matches('^[^ ]+$')
               listeners:
@@ -832,30 +883,31 @@ spec:
                 - name: plain
                   port: 9092
                   type: internal
-                description: Where clients connect. Without it one listener, `plain`,
-                  on port 9092.
+                description: Listeners that clients connect to. Defaults to one listener
+                  named `plain` on port 9092.
                 items:
-                  description: Where clients connect.
+                  description: A listener that clients connect to.
                   properties:
                     name:
-                      description: Its name, which also that of its port in Services
-                        has.
+                      description: Name of the listener. Also used as the port name
+                        in Services.
                       maxLength: 15
                       type: string
                       x-kubernetes-validations:
-                      - message: must be small letters and digits, and begin with
-                          a letter, such as `plain`
+                      - message: must consist of lowercase letters and digits and
+                          start with a letter, such as `plain`
                         reason: FieldValueInvalid
                         rule: self.matches('^[a-z][a-z0-9]*$')
                     port:
-                      description: The port at which it is reached.
+                      description: Port number of the listener.
                       format: int32
                       maximum: 65535
                       minimum: 1024
                       type: integer
                     type:
                       default: internal
-                      description: From where it is reached.
+                      description: How the listener is exposed. Only `internal` is
+                        supported.
                       enum:
                       - internal
                       type: string
@@ -870,83 +922,85 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: each listener needs a port of its own
+                - message: each listener must have a unique port
                   reason: FieldValueInvalid
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
-                - message: ports 9093, 9644 and 9645 are the brokers' own; take another
-                    one, such as 9092 or 9094
+                - message: ports 9093, 9644 and 9645 are reserved; use another port,
+                    such as 9092 or 9094
                   reason: FieldValueInvalid
                   rule: '!self.exists(l, l.port in [9093, 9644, 9645])'
-                - message: the names admin, controller and peers are the brokers'
-                    own; take another one, such as `plain`
+                - message: the names admin, controller and peers are reserved; use
+                    another name, such as `plain`
                   reason: FieldValueInvalid
                   rule: '!self.exists(l, l.name in [''admin'', ''controller'', ''peers''])'
               monitoring:
                 default:
                   podMonitor: true
-                description: How the cluster is watched.
+                description: Monitoring options.
                 properties:
                   podMonitor:
                     default: true
-                    description: Whether there is a PodMonitor for the Prometheus
-                      operator, if that is installed.
+                    description: Whether to create a PodMonitor, if that kind exists.
+                      Defaults to true.
                     type: boolean
                 type: object
               networkPolicy:
                 default:
                   enabled: true
-                description: Who may reach the brokers.
+                description: NetworkPolicy options.
                 properties:
                   enabled:
                     default: true
-                    description: 'Whether there is a NetworkPolicy: everybody reaches
-                      the listeners and the metrics, brokers and the operator the
-                      rest.'
+                    description: |-
+                      Whether to restrict all but the listener and metrics ports to the brokers and the operator.
+                      Defaults to true.
                     type: boolean
                 type: object
               paused:
                 default: false
-                description: While it is true the operator changes nothing of this
-                  cluster, and the brokers go on.
+                description: If true, the operator makes no changes to this cluster.
+                  The brokers keep running.
                 type: boolean
               pools:
-                description: Brokers of several kinds, instead of `replicas` and `storage`.
+                description: |-
+                  Groups of brokers, each with its own size, storage and resources. Use instead of `replicas`
+                  and `storage`.
                 items:
-                  description: Brokers that are alike.
+                  description: A group of identically configured brokers.
                   properties:
                     name:
-                      description: A part of the names of its pods, `<cluster>-<pool>-<number>`.
-                        That of brokers without pools is `broker`.
+                      description: |-
+                        Name of the pool. Its pods are named `<cluster>-<pool>-<ordinal>`. A cluster without `pools`
+                        has one implicit pool named `broker`.
                       maxLength: 15
                       type: string
                       x-kubernetes-validations:
-                      - message: must be small letters and digits, and begin with
-                          a letter, such as `large`
+                      - message: must consist of lowercase letters and digits and
+                          start with a letter, such as `large`
                         reason: FieldValueInvalid
                         rule: self.matches('^[a-z][a-z0-9]*$')
                     replicas:
-                      description: How many brokers the pool has.
+                      description: Number of brokers in the pool.
                       format: int32
                       maximum: 1000
                       minimum: 1
                       type: integer
                     resources:
-                      description: Processors and memory of each of its brokers, instead
-                        of the cluster's `resources`.
+                      description: CPU and memory for each broker in the pool. Replaces
+                        the cluster's `resources`.
                       properties:
                         limits:
                           additionalProperties:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
-                          description: What it gets at most.
+                          description: Maximum resources that each broker may use.
                           maxProperties: 16
                           type: object
                         requests:
                           additionalProperties:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
-                          description: What a broker gets in any case; where it runs
-                            is chosen by it.
+                          description: Resources reserved for each broker.
                           maxProperties: 16
                           type: object
                       type: object
@@ -964,7 +1018,7 @@ spec:
                         rule: '!has(self.limits) || self.limits.all(n, (self.limits[n]
                           != string(self.limits[n]) || isQuantity(self.limits[n])))'
                       - fieldPath: .requests
-                        message: must be at most the limits, or no pod can start
+                        message: must not exceed the limits, or the pods cannot start
                         reason: FieldValueInvalid
                         rule: '!has(self.requests) || !has(self.limits) || self.requests.all(n,
                           !(n in self.limits) || !(self.requests[n] != string(self.requests[n])
@@ -978,25 +1032,27 @@ spec:
                       default:
                         deletionPolicy: Retain
                         size: 10Gi
-                      description: Their volumes.
+                      description: Persistent storage for each broker in the pool.
                       properties:
                         deletionPolicy:
                           default: Retain
-                          description: What becomes of the volumes when the cluster
-                            is deleted.
+                          description: |-
+                            Whether the volumes are retained or deleted when the cluster is deleted. Defaults to
+                            `Retain`.
                           enum:
                           - Retain
                           - Delete
                           type: string
                         size:
                           default: 10Gi
-                          description: How large each volume is, such as `100Gi`.
-                            It can grow, never shrink.
+                          description: Size of each volume, such as `100Gi`. Can be
+                            increased but not decreased.
                           maxLength: 32
                           type: string
                         storageClass:
-                          description: The StorageClass of the volumes. Without it
-                            the default one. It never changes.
+                          description: |-
+                            Name of the StorageClass for the volumes. Defaults to the default StorageClass. Cannot be
+                            updated.
                           maxLength: 253
                           type: string
                       type: object
@@ -1007,27 +1063,27 @@ spec:
                         rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi'))
                           >= 0
                       - fieldPath: .size
-                        message: volumes can grow, never shrink; write the size that
-                          they had, or more
+                        message: volumes cannot shrink; keep or increase the size
                         reason: FieldValueForbidden
                         rule: '!isQuantity(self.size) || quantity(self.size).compareTo(quantity(oldSelf.size))
                           >= 0'
                       - fieldPath: .storageClass
-                        message: never changes, for volumes stay where they are; write
-                          the one that was there, or make a pool with another one
+                        message: cannot be changed for existing volumes; restore the
+                          previous value, or add a pool with the new class
                         reason: FieldValueForbidden
                         rule: has(self.storageClass) == has(oldSelf.storageClass)
                           && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)
                     template:
-                      description: What its pods have besides, instead of the cluster's
+                      description: Pod template for this pool. Replaces the cluster's
                         `template`.
                       properties:
                         pod:
-                          description: The brokers' pods.
+                          description: Common options for the broker pods.
                           properties:
                             affinity:
-                              description: Where pods are placed by affinity. Without
-                                it brokers of one cluster avoid each other's nodes.
+                              description: |-
+                                Scheduling affinity of the pods. By default, brokers of the same cluster prefer different
+                                nodes.
                               properties:
                                 nodeAffinity:
                                   properties:
@@ -1414,7 +1470,7 @@ spec:
                                   type: object
                               type: object
                             imagePullSecrets:
-                              description: Secrets with which the image is pulled.
+                              description: Secrets used to pull the broker image.
                               items:
                                 description: LocalObjectReference contains enough
                                   information to let you locate the referenced object
@@ -1432,36 +1488,37 @@ spec:
                                 type: object
                               type: array
                             metadata:
-                              description: Labels and annotations that the pods get
-                                besides the operator's own.
+                              description: Labels and annotations to add to the pods,
+                                in addition to the operator's own.
                               properties:
                                 annotations:
                                   additionalProperties:
                                     type: string
-                                  description: Annotations.
+                                  description: Annotations to add.
                                   type: object
                                 labels:
                                   additionalProperties:
                                     type: string
-                                  description: Labels, for your own selectors.
+                                  description: Labels to add, for example for your
+                                    own selectors.
                                   type: object
                               type: object
                             nodeSelector:
                               additionalProperties:
                                 type: string
-                              description: Labels that a node must have to run brokers.
+                              description: Labels that a node must have for brokers
+                                to be scheduled on it.
                               type: object
                             priorityClassName:
-                              description: The PriorityClass of the pods.
+                              description: Name of the PriorityClass for the pods.
                               type: string
                             terminationGracePeriodSeconds:
-                              description: How long a broker may take to hand over
-                                what it leads and to stop, in seconds. Without it
-                                60.
+                              description: Time in seconds that a broker has to transfer
+                                its leaderships and shut down. Defaults to 60.
                               format: int64
                               type: integer
                             tolerations:
-                              description: Taints of nodes that brokers bear.
+                              description: Node taints that the pods tolerate.
                               items:
                                 properties:
                                   effect:
@@ -1478,8 +1535,9 @@ spec:
                                 type: object
                               type: array
                             topologySpreadConstraints:
-                              description: How brokers are spread over nodes and zones.
-                                Without it they are spread evenly over the racks.
+                              description: |-
+                                How the pods are spread across nodes and zones. By default, they are spread evenly across
+                                racks.
                               items:
                                 properties:
                                   labelSelector:
@@ -1532,8 +1590,9 @@ spec:
                           type: object
                         podOverrides:
                           description: |-
-                            Laid over the whole pod template (`metadata` and `spec`, as in a Deployment) after everything else, for what has no field here.
-                            Containers, volumes and the like are matched by name; the broker's container is called `broker`.
+                            Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
+                            for options that `pod` does not cover. Containers, volumes and similar lists are merged by
+                            name. The broker container is named `broker`.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -1543,8 +1602,9 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .replicas
-                    message: brokers cannot be taken away yet, for they may hold the
-                      only replicas of partitions; write as many as before, or more
+                    message: scaling down is not supported yet, because a broker may
+                      hold the only replica of a partition; keep or increase the number
+                      of brokers
                     reason: FieldValueForbidden
                     rule: self.replicas >= oldSelf.replicas
                 maxItems: 10
@@ -1554,45 +1614,45 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               rack:
-                description: Spreads the replicas of each partition over racks or
-                  zones.
+                description: Rack awareness. If set, the replicas of each partition
+                  are spread across racks or zones.
                 properties:
                   topologyKey:
-                    description: The label of nodes that says where they stand, such
-                      as `topology.kubernetes.io/zone`.
+                    description: Node label whose value identifies the node's rack,
+                      such as `topology.kubernetes.io/zone`.
                     maxLength: 317
                     type: string
                     x-kubernetes-validations:
-                    - message: must be a label of nodes, such as topology.kubernetes.io/zone
+                    - message: must be a node label key, such as topology.kubernetes.io/zone
                       reason: FieldValueInvalid
                       rule: self.matches('^([a-z0-9.-]+/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
                 required:
                 - topologyKey
                 type: object
               replicas:
-                description: How many brokers there are, where `pools` says nothing.
-                  Without it 3. `kubectl scale` changes it.
+                description: |-
+                  Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Cannot be set
+                  together with `pools`.
                 format: int32
                 maximum: 1000
                 minimum: 1
                 type: integer
               resources:
-                description: Processors and memory of each broker, where its pool
-                  does not say.
+                description: CPU and memory for each broker. A pool's own `resources`
+                  take precedence.
                 properties:
                   limits:
                     additionalProperties:
                       maxLength: 32
                       x-kubernetes-int-or-string: true
-                    description: What it gets at most.
+                    description: Maximum resources that each broker may use.
                     maxProperties: 16
                     type: object
                   requests:
                     additionalProperties:
                       maxLength: 32
                       x-kubernetes-int-or-string: true
-                    description: What a broker gets in any case; where it runs is
-                      chosen by it.
+                    description: Resources reserved for each broker.
                     maxProperties: 16
                     type: object
                 type: object
@@ -1608,7 +1668,7 @@ spec:
                   rule: '!has(self.limits) || self.limits.all(n, (self.limits[n] !=
                     string(self.limits[n]) || isQuantity(self.limits[n])))'
                 - fieldPath: .requests
-                  message: must be at most the limits, or no pod can start
+                  message: must not exceed the limits, or the pods cannot start
                   reason: FieldValueInvalid
                   rule: '!has(self.requests) || !has(self.limits) || self.requests.all(n,
                     !(n in self.limits) || !(self.requests[n] != string(self.requests[n])
@@ -1618,25 +1678,29 @@ spec:
                     != string(self.limits[n]) ? quantity(''0'').add(self.limits[n])
                     : quantity(self.limits[n]))) <= 0)'
               storage:
-                description: The brokers' volumes, where `pools` says nothing. Without
-                  it 10Gi for each.
+                description: |-
+                  Persistent storage for each broker. Defaults to a 10Gi volume. Cannot be set together with
+                  `pools`.
                 properties:
                   deletionPolicy:
                     default: Retain
-                    description: What becomes of the volumes when the cluster is deleted.
+                    description: |-
+                      Whether the volumes are retained or deleted when the cluster is deleted. Defaults to
+                      `Retain`.
                     enum:
                     - Retain
                     - Delete
                     type: string
                   size:
                     default: 10Gi
-                    description: How large each volume is, such as `100Gi`. It can
-                      grow, never shrink.
+                    description: Size of each volume, such as `100Gi`. Can be increased
+                      but not decreased.
                     maxLength: 32
                     type: string
                   storageClass:
-                    description: The StorageClass of the volumes. Without it the default
-                      one. It never changes.
+                    description: |-
+                      Name of the StorageClass for the volumes. Defaults to the default StorageClass. Cannot be
+                      updated.
                     maxLength: 253
                     type: string
                 type: object
@@ -1647,27 +1711,27 @@ spec:
                   rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi'))
                     >= 0
                 - fieldPath: .size
-                  message: volumes can grow, never shrink; write the size that they
-                    had, or more
+                  message: volumes cannot shrink; keep or increase the size
                   reason: FieldValueForbidden
                   rule: '!isQuantity(self.size) || quantity(self.size).compareTo(quantity(oldSelf.size))
                     >= 0'
                 - fieldPath: .storageClass
-                  message: never changes, for volumes stay where they are; write the
-                    one that was there, or make a pool with another one
+                  message: cannot be changed for existing volumes; restore the previous
+                    value, or add a pool with the new class
                   reason: FieldValueForbidden
                   rule: has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass)
                     || self.storageClass == oldSelf.storageClass)
               template:
-                description: What the brokers' pods have besides, where their pool
-                  does not say.
+                description: Pod template for brokers. A pool's own `template` takes
+                  precedence.
                 properties:
                   pod:
-                    description: The brokers' pods.
+                    description: Common options for the broker pods.
                     properties:
                       affinity:
-                        description: Where pods are placed by affinity. Without it
-                          brokers of one cluster avoid each other's nodes.
+                        description: |-
+                          Scheduling affinity of the pods. By default, brokers of the same cluster prefer different
+                          nodes.
                         properties:
                           nodeAffinity:
                             properties:
@@ -2054,7 +2118,7 @@ spec:
                             type: object
                         type: object
                       imagePullSecrets:
-                        description: Secrets with which the image is pulled.
+                        description: Secrets used to pull the broker image.
                         items:
                           description: LocalObjectReference contains enough information
                             to let you locate the referenced object inside the same
@@ -2072,35 +2136,36 @@ spec:
                           type: object
                         type: array
                       metadata:
-                        description: Labels and annotations that the pods get besides
-                          the operator's own.
+                        description: Labels and annotations to add to the pods, in
+                          addition to the operator's own.
                         properties:
                           annotations:
                             additionalProperties:
                               type: string
-                            description: Annotations.
+                            description: Annotations to add.
                             type: object
                           labels:
                             additionalProperties:
                               type: string
-                            description: Labels, for your own selectors.
+                            description: Labels to add, for example for your own selectors.
                             type: object
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run brokers.
+                        description: Labels that a node must have for brokers to be
+                          scheduled on it.
                         type: object
                       priorityClassName:
-                        description: The PriorityClass of the pods.
+                        description: Name of the PriorityClass for the pods.
                         type: string
                       terminationGracePeriodSeconds:
-                        description: How long a broker may take to hand over what
-                          it leads and to stop, in seconds. Without it 60.
+                        description: Time in seconds that a broker has to transfer
+                          its leaderships and shut down. Defaults to 60.
                         format: int64
                         type: integer
                       tolerations:
-                        description: Taints of nodes that brokers bear.
+                        description: Node taints that the pods tolerate.
                         items:
                           properties:
                             effect:
@@ -2117,8 +2182,9 @@ spec:
                           type: object
                         type: array
                       topologySpreadConstraints:
-                        description: How brokers are spread over nodes and zones.
-                          Without it they are spread evenly over the racks.
+                        description: |-
+                          How the pods are spread across nodes and zones. By default, they are spread evenly across
+                          racks.
                         items:
                           properties:
                             labelSelector:
@@ -2171,49 +2237,49 @@ spec:
                     type: object
                   podOverrides:
                     description: |-
-                      Laid over the whole pod template (`metadata` and `spec`, as in a Deployment) after everything else, for what has no field here.
-                      Containers, volumes and the like are matched by name; the broker's container is called `broker`.
+                      Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
+                      for options that `pod` does not cover. Containers, volumes and similar lists are merged by
+                      name. The broker container is named `broker`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
-              message: 'with pools each says how many brokers it has: write spec.pools[].replicas,
-                and leave spec.replicas out'
+              message: cannot be set together with spec.pools; set spec.pools[].replicas
+                instead
               reason: FieldValueForbidden
               rule: '!has(self.pools) || !has(self.replicas)'
             - fieldPath: .storage
-              message: 'with pools each has its own volumes: write spec.pools[].storage,
-                and leave spec.storage out'
+              message: cannot be set together with spec.pools; set spec.pools[].storage
+                instead
               reason: FieldValueForbidden
               rule: '!has(self.pools) || !has(self.storage)'
             - fieldPath: .replicas
-              message: brokers cannot be taken away yet, for they may hold the only
-                replicas of partitions; write as many as before, or more
+              message: scaling down is not supported yet, because a broker may hold
+                the only replica of a partition; keep or increase the number of brokers
               reason: FieldValueForbidden
               rule: '!(!has(self.pools) && !has(oldSelf.pools)) || (has(self.replicas)
                 ? self.replicas : 3) >= (has(oldSelf.replicas) ? oldSelf.replicas
                 : 3)'
             - fieldPath: .storage
-              message: volumes can grow, never shrink; write the size that they had,
-                or more
+              message: volumes cannot shrink; keep or increase the size
               reason: FieldValueForbidden
               rule: '!(!has(self.pools) && !has(oldSelf.pools) && has(self.storage)
                 != has(oldSelf.storage)) || quantity(has(self.storage) ? self.storage.size
                 : ''10Gi'').compareTo(quantity(has(oldSelf.storage) ? oldSelf.storage.size
                 : ''10Gi'')) >= 0'
             - fieldPath: .storage
-              message: storageClass never changes, for volumes stay where they are;
-                write the one that was there, or make a pool with another one
+              message: storageClass cannot be changed for existing volumes; restore
+                the previous value, or add a pool with the new class
               reason: FieldValueForbidden
               rule: '!(!has(self.pools) && !has(oldSelf.pools) && has(self.storage)
                 != has(oldSelf.storage)) || (has(self.storage) && has(self.storage.storageClass)
                 ? self.storage.storageClass : '''') == (has(oldSelf.storage) && has(oldSelf.storage.storageClass)
                 ? oldSelf.storage.storageClass : '''')'
             - fieldPath: .pools
-              message: 'the brokers that are there are the pool `broker`: name it
-                among the pools, with as many brokers and the volumes that it has'
+              message: the existing brokers form the pool `broker`; include it in
+                spec.pools with its current replicas and storage
               reason: FieldValueForbidden
               rule: '!has(self.pools) || has(oldSelf.pools) || self.pools.exists(p,
                 p.name == ''broker'' && p.replicas >= (has(oldSelf.replicas) ? oldSelf.replicas
@@ -2222,16 +2288,14 @@ spec:
                 ? p.storage.storageClass : '''') == (has(oldSelf.storage) && has(oldSelf.storage.storageClass)
                 ? oldSelf.storage.storageClass : ''''))'
             - fieldPath: .pools
-              message: a pool cannot be taken away yet, for its brokers may hold the
-                only replicas of partitions; put it back
+              message: removing a pool is not supported yet, because its brokers may
+                hold the only replica of a partition; restore the pool
               reason: FieldValueForbidden
               rule: '!has(oldSelf.pools) || has(self.pools) && oldSelf.pools.all(o,
                 self.pools.exists(p, p.name == o.name))'
             - fieldPath: .config
-              message: there cannot be more replicas than brokers; write as many as
-                there are, or fewer
-              messageExpression: '''%s: there cannot be more replicas than brokers;
-                write as many as there are, or fewer''.format([[''default.replication.factor'',''min.insync.replicas'',''offsets.topic.replication.factor'',''transaction.state.log.min.isr'',''transaction.state.log.replication.factor''].filter(n,
+              message: must not exceed the number of brokers
+              messageExpression: '''%s: must not exceed the number of brokers''.format([[''default.replication.factor'',''min.insync.replicas'',''offsets.topic.replication.factor'',''transaction.state.log.min.isr'',''transaction.state.log.replication.factor''].filter(n,
                 n in self.config && (self.config[n] != string(self.config[n]) || self.config[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                 && int(self.config[n]) > (has(self.pools) ? self.pools.map(p, p.replicas).sum()
                 : (has(self.replicas) ? self.replicas : 3)))])'
@@ -2243,7 +2307,7 @@ spec:
                 : (has(self.replicas) ? self.replicas : 3)))'
             - fieldPath: .config
               message: min.insync.replicas must be at most default.replication.factor,
-                or topics take no records
+                or topics will reject writes
               reason: FieldValueInvalid
               rule: '!has(self.config) || !(''default.replication.factor'' in self.config)
                 || !(''min.insync.replicas'' in self.config) || !(self.config[''default.replication.factor'']
@@ -2252,22 +2316,22 @@ spec:
                 || self.config[''min.insync.replicas''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                 || int(self.config[''min.insync.replicas'']) <= int(self.config[''default.replication.factor''])'
           status:
-            description: What the operator saw last.
+            description: Most recently observed status of the cluster.
             properties:
               brokers:
-                description: The brokers one by one.
+                description: Status of each broker.
                 items:
-                  description: A broker.
+                  description: Status of a broker.
                   properties:
                     id:
-                      description: Its `node.id`.
+                      description: The broker's `node.id`.
                       format: int32
                       type: integer
                     pod:
-                      description: Its pod.
+                      description: Name of the broker's pod.
                       type: string
                     ready:
-                      description: Whether it serves clients.
+                      description: Whether the broker is ready to serve clients.
                       type: boolean
                   required:
                   - id
@@ -2276,10 +2340,12 @@ spec:
                   type: object
                 type: array
               clusterId:
-                description: The cluster's id in Kafka. It is chosen once.
+                description: Kafka cluster ID. Assigned once and never changed.
                 type: string
               conditions:
-                description: '`Ready`, and while they are true `Reconciling` and `Stalled`.'
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -2322,15 +2388,15 @@ spec:
                   type: object
                 type: array
               listeners:
-                description: Where clients connect.
+                description: Bootstrap address of each listener.
                 items:
-                  description: Where clients connect.
+                  description: Address of a listener.
                   properties:
                     bootstrapServers:
-                      description: What clients write into `bootstrap.servers`.
+                      description: Value for the clients' `bootstrap.servers` setting.
                       type: string
                     name:
-                      description: The listener's name.
+                      description: Name of the listener.
                       type: string
                   required:
                   - bootstrapServers
@@ -2338,29 +2404,30 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: The generation of the object that this is about.
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 type: integer
               pools:
-                description: The pools, and which numbers their brokers have.
+                description: Status and broker ID range of each pool.
                 items:
-                  description: A pool of brokers.
+                  description: Status of a pool of brokers.
                   properties:
                     firstId:
-                      description: The number of its first broker; the others follow.
+                      description: ID of the pool's first broker. The other brokers
+                        have consecutive IDs.
                       format: int32
                       type: integer
                     name:
-                      description: The pool's name.
+                      description: Name of the pool.
                       type: string
                     readyReplicas:
                       default: 0
-                      description: How many of them are ready.
+                      description: Number of ready brokers in the pool.
                       format: int32
                       type: integer
                     replicas:
                       default: 0
-                      description: How many brokers it has.
+                      description: Number of brokers in the pool.
                       format: int32
                       type: integer
                   required:
@@ -2370,37 +2437,38 @@ spec:
                 type: array
               replicas:
                 default: 0
-                description: How many brokers there are.
+                description: Total number of brokers.
                 format: int32
                 type: integer
               roll:
-                description: The restart that is under way.
+                description: Progress of the current rolling restart.
                 properties:
                   batch:
-                    description: Brokers that restart now.
+                    description: IDs of the restarting brokers.
                     items:
                       format: int32
                       type: integer
                     type: array
                   blockedBy:
-                    description: Why no further broker may restart now.
+                    description: Why no further broker can be restarted safely.
                     items:
-                      description: A partition that would lose something if a broker
-                        restarted now.
+                      description: A partition that restarting a broker would put
+                        at risk.
                       properties:
                         broker:
-                          description: The broker that may not restart.
+                          description: ID of the broker that cannot be restarted.
                           format: int32
                           type: integer
                         partition:
-                          description: The partition.
+                          description: Number of the affected partition.
                           format: int32
                           type: integer
                         reason:
-                          description: What would happen.
+                          description: What would happen if the broker restarted.
                           type: string
                         topic:
-                          description: The topic; none for the cluster's metadata.
+                          description: Name of the affected topic. Unset if the metadata
+                            quorum is affected.
                           type: string
                       required:
                       - broker
@@ -2408,22 +2476,22 @@ spec:
                       type: object
                     type: array
                   pending:
-                    description: Brokers that will restart after them.
+                    description: IDs of the brokers waiting to restart.
                     items:
                       format: int32
                       type: integer
                     type: array
                   phase:
-                    description: What goes on now.
+                    description: Current phase of the rolling restart.
                     enum:
                     - Restarting
                     - Blocked
                     type: string
                   reason:
-                    description: Why brokers restart.
+                    description: Why the brokers are being restarted.
                     type: string
                   startedAt:
-                    description: When it began.
+                    description: When the rolling restart started.
                     format: date-time
                     type: string
                 required:
@@ -2431,14 +2499,15 @@ spec:
                 - startedAt
                 type: object
               selector:
-                description: Selects the brokers' pods, for `kubectl scale` and autoscalers.
+                description: Label selector for the broker pods.
                 type: string
             type: object
         title: KafkaCluster
         type: object
         x-kubernetes-validations:
-        - message: 'metadata.name must be at most 36 small letters, digits and dashes,
-            and begin with a letter: Services and pods are named after it'
+        - message: metadata.name must consist of at most 36 lowercase letters, digits
+            and dashes, and start with a letter, because Services and pods are named
+            after it
           reason: FieldValueInvalid
           rule: self.metadata.name.size() <= 36 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
@@ -2493,336 +2562,349 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A topic of a KafkaCluster. One that exists is adopted with all
-          its records, never made anew.
+        description: KafkaTopic is a topic in a KafkaCluster. An existing topic is
+          adopted with all its records and is never recreated.
         properties:
           spec:
-            description: A topic of a KafkaCluster. One that exists is adopted with
-              all its records, never made anew.
+            description: |-
+              Desired state of the topic. An existing topic is adopted with all its records and is never
+              recreated.
             properties:
               clusterRef:
-                description: The KafkaCluster that the topic belongs to. It never
-                  changes.
+                description: The KafkaCluster that the topic belongs to. Cannot be
+                  updated.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the KafkaCluster.
                     maxLength: 63
                     type: string
                     x-kubernetes-validations:
-                    - message: must be the name of a KafkaCluster alone; its namespace,
-                        if it is another one, is written in clusterRef.namespace
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
                       reason: FieldValueInvalid
                       rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                   namespace:
-                    description: Its namespace, where it is another one. That cluster's
-                      `allowedNamespaces` must have the one of this object.
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must list this object's namespace in its `allowedNamespaces`.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: a topic stays in its cluster; make another KafkaTopic for
-                    another one
+                - message: a topic cannot move to another cluster; create another
+                    KafkaTopic instead
                   reason: FieldValueForbidden
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   maxLength: 1000
                   x-kubernetes-int-or-string: true
-                description: The topic's settings by Kafka's names, such as `retention.ms`.
-                  What is not here is the cluster's default, also when somebody set
-                  it by hand.
+                description: |-
+                  Topic settings, keyed by their Kafka names, such as `retention.ms`. Settings that are not
+                  listed are reset to the cluster's defaults, even if they were set manually.
                 maxProperties: 200
                 type: object
                 x-kubernetes-validations:
-                - message: no setting of topics has such a name; docs/reference/settings.md
-                    has them all
-                  messageExpression: '''%s: no setting of topics has such a name;
-                    docs/reference/settings.md has them all''.format([self.filter(n,
+                - message: is not a known setting for topics; see docs/reference/settings.md
+                    for the full list
+                  messageExpression: '''%s: is not a known setting for topics; see
+                    docs/reference/settings.md for the full list''.format([self.filter(n,
                     !(n in [''cleanup.policy'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''delete.retention.ms'',''errors.deadletterqueue.group.enable'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.replication.throttled.replicas'',''index.interval.bytes'',''internal.segment.bytes'',''leader.replication.throttled.replicas'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.delete.retention.ms'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleanup.policy'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.decompressed.message.bytes'',''max.message.bytes'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''preallocate'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.log.copy.disable'',''remote.log.delete.on.disable'',''remote.storage.enable'',''retention.bytes'',''retention.ms'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''unclean.leader.election.enable'']))])'
                   reason: FieldValueForbidden
                   rule: self.all(n, n in ['cleanup.policy','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','delete.retention.ms','errors.deadletterqueue.group.enable','file.delete.delay.ms','flush.messages','flush.ms','follower.replication.throttled.replicas','index.interval.bytes','internal.segment.bytes','leader.replication.throttled.replicas','local.retention.bytes','local.retention.ms','log.cleaner.delete.retention.ms','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleanup.policy','log.flush.interval.messages','log.flush.interval.ms','log.flush.scheduler.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.local.retention.bytes','log.local.retention.ms','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.decompressed.message.bytes','max.message.bytes','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','preallocate','remote.copy.lag.bytes','remote.copy.lag.ms','remote.log.copy.disable','remote.log.delete.on.disable','remote.storage.enable','retention.bytes','retention.ms','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','unclean.leader.election.enable'])
-                - message: is a setting of brokers; for this topic write delete.retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write delete.retention.ms''.format([[''log.cleaner.delete.retention.ms''].filter(n,
+                - message: is a broker-level setting; use delete.retention.ms for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use delete.retention.ms
+                    for a topic''.format([[''log.cleaner.delete.retention.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.delete.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write max.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write max.compaction.lag.ms''.format([[''log.cleaner.max.compaction.lag.ms''].filter(n,
+                - message: is a broker-level setting; use max.compaction.lag.ms for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use max.compaction.lag.ms
+                    for a topic''.format([[''log.cleaner.max.compaction.lag.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.max.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write min.cleanable.dirty.ratio
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write min.cleanable.dirty.ratio''.format([[''log.cleaner.min.cleanable.ratio''].filter(n,
+                - message: is a broker-level setting; use min.cleanable.dirty.ratio
+                    for a topic
+                  messageExpression: '''%s: is a broker-level setting; use min.cleanable.dirty.ratio
+                    for a topic''.format([[''log.cleaner.min.cleanable.ratio''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.min.cleanable.ratio''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write min.compaction.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write min.compaction.lag.ms''.format([[''log.cleaner.min.compaction.lag.ms''].filter(n,
+                - message: is a broker-level setting; use min.compaction.lag.ms for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use min.compaction.lag.ms
+                    for a topic''.format([[''log.cleaner.min.compaction.lag.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleaner.min.compaction.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write cleanup.policy
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write cleanup.policy''.format([[''log.cleanup.policy''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use cleanup.policy for a topic
+                  messageExpression: '''%s: is a broker-level setting; use cleanup.policy
+                    for a topic''.format([[''log.cleanup.policy''].filter(n, n in
+                    self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.cleanup.policy''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.messages
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write flush.messages''.format([[''log.flush.interval.messages''].filter(n,
+                - message: is a broker-level setting; use flush.messages for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.messages
+                    for a topic''.format([[''log.flush.interval.messages''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.interval.messages''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write flush.ms''.format([[''log.flush.interval.ms''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use flush.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.ms
+                    for a topic''.format([[''log.flush.interval.ms''].filter(n, n
+                    in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.interval.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write flush.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write flush.ms''.format([[''log.flush.scheduler.interval.ms''].filter(n,
+                - message: is a broker-level setting; use flush.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use flush.ms
+                    for a topic''.format([[''log.flush.scheduler.interval.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.flush.scheduler.interval.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write index.interval.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write index.interval.bytes''.format([[''log.index.interval.bytes''].filter(n,
+                - message: is a broker-level setting; use index.interval.bytes for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use index.interval.bytes
+                    for a topic''.format([[''log.index.interval.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.index.interval.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.index.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.index.bytes''.format([[''log.index.size.max.bytes''].filter(n,
+                - message: is a broker-level setting; use segment.index.bytes for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.index.bytes
+                    for a topic''.format([[''log.index.size.max.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.index.size.max.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write local.retention.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write local.retention.bytes''.format([[''log.local.retention.bytes''].filter(n,
+                - message: is a broker-level setting; use local.retention.bytes for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use local.retention.bytes
+                    for a topic''.format([[''log.local.retention.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.local.retention.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write local.retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write local.retention.ms''.format([[''log.local.retention.ms''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use local.retention.ms for a
+                    topic
+                  messageExpression: '''%s: is a broker-level setting; use local.retention.ms
+                    for a topic''.format([[''log.local.retention.ms''].filter(n, n
+                    in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.local.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.after.max.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write message.timestamp.after.max.ms''.format([[''log.message.timestamp.after.max.ms''].filter(n,
+                - message: is a broker-level setting; use message.timestamp.after.max.ms
+                    for a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.after.max.ms
+                    for a topic''.format([[''log.message.timestamp.after.max.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.after.max.ms''].exists(n, n in
                     self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.before.max.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write message.timestamp.before.max.ms''.format([[''log.message.timestamp.before.max.ms''].filter(n,
+                - message: is a broker-level setting; use message.timestamp.before.max.ms
+                    for a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.before.max.ms
+                    for a topic''.format([[''log.message.timestamp.before.max.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.before.max.ms''].exists(n, n in
                     self)'
-                - message: is a setting of brokers; for this topic write message.timestamp.type
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write message.timestamp.type''.format([[''log.message.timestamp.type''].filter(n,
+                - message: is a broker-level setting; use message.timestamp.type for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use message.timestamp.type
+                    for a topic''.format([[''log.message.timestamp.type''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.message.timestamp.type''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write preallocate
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write preallocate''.format([[''log.preallocate''].filter(n, n
-                    in self)])'
+                - message: is a broker-level setting; use preallocate for a topic
+                  messageExpression: '''%s: is a broker-level setting; use preallocate
+                    for a topic''.format([[''log.preallocate''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.preallocate''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write remote.copy.lag.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write remote.copy.lag.bytes''.format([[''log.remote.copy.lag.bytes''].filter(n,
+                - message: is a broker-level setting; use remote.copy.lag.bytes for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use remote.copy.lag.bytes
+                    for a topic''.format([[''log.remote.copy.lag.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.remote.copy.lag.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write remote.copy.lag.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write remote.copy.lag.ms''.format([[''log.remote.copy.lag.ms''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use remote.copy.lag.ms for a
+                    topic
+                  messageExpression: '''%s: is a broker-level setting; use remote.copy.lag.ms
+                    for a topic''.format([[''log.remote.copy.lag.ms''].filter(n, n
+                    in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.remote.copy.lag.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write retention.bytes''.format([[''log.retention.bytes''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''log.retention.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write retention.ms''.format([[''log.retention.hours''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''log.retention.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write retention.ms''.format([[''log.retention.minutes''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''log.retention.minutes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write retention.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write retention.ms''.format([[''log.retention.ms''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''log.retention.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.ms''.format([[''log.roll.hours''].filter(n, n in
+                - message: is a broker-level setting; use retention.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.bytes
+                    for a topic''.format([[''log.retention.bytes''].filter(n, n in
                     self)])'
                   reason: FieldValueForbidden
+                  rule: '![''log.retention.bytes''].exists(n, n in self)'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms
+                    for a topic''.format([[''log.retention.hours''].filter(n, n in
+                    self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''log.retention.hours''].exists(n, n in self)'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms
+                    for a topic''.format([[''log.retention.minutes''].filter(n, n
+                    in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''log.retention.minutes''].exists(n, n in self)'
+                - message: is a broker-level setting; use retention.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use retention.ms
+                    for a topic''.format([[''log.retention.ms''].filter(n, n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''log.retention.ms''].exists(n, n in self)'
+                - message: is a broker-level setting; use segment.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.ms
+                    for a topic''.format([[''log.roll.hours''].filter(n, n in self)])'
+                  reason: FieldValueForbidden
                   rule: '![''log.roll.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.jitter.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.jitter.ms''.format([[''log.roll.jitter.hours''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use segment.jitter.ms for a
+                    topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.jitter.ms
+                    for a topic''.format([[''log.roll.jitter.hours''].filter(n, n
+                    in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.jitter.hours''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.jitter.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.jitter.ms''.format([[''log.roll.jitter.ms''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use segment.jitter.ms for a
+                    topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.jitter.ms
+                    for a topic''.format([[''log.roll.jitter.ms''].filter(n, n in
+                    self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.jitter.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.ms''.format([[''log.roll.ms''].filter(n, n in self)])'
+                - message: is a broker-level setting; use segment.ms for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.ms
+                    for a topic''.format([[''log.roll.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.roll.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write segment.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write segment.bytes''.format([[''log.segment.bytes''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use segment.bytes for a topic
+                  messageExpression: '''%s: is a broker-level setting; use segment.bytes
+                    for a topic''.format([[''log.segment.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.segment.bytes''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write file.delete.delay.ms
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write file.delete.delay.ms''.format([[''log.segment.delete.delay.ms''].filter(n,
+                - message: is a broker-level setting; use file.delete.delay.ms for
+                    a topic
+                  messageExpression: '''%s: is a broker-level setting; use file.delete.delay.ms
+                    for a topic''.format([[''log.segment.delete.delay.ms''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''log.segment.delete.delay.ms''].exists(n, n in self)'
-                - message: is a setting of brokers; for this topic write max.message.bytes
-                  messageExpression: '''%s: is a setting of brokers; for this topic
-                    write max.message.bytes''.format([[''message.max.bytes''].filter(n,
-                    n in self)])'
+                - message: is a broker-level setting; use max.message.bytes for a
+                    topic
+                  messageExpression: '''%s: is a broker-level setting; use max.message.bytes
+                    for a topic''.format([[''message.max.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''message.max.bytes''].exists(n, n in self)'
-                - message: Tiered Storage functionality is disabled in the broker.
-                    Topic cannot be configured with remote log storage.
-                  messageExpression: '''%s: Tiered Storage functionality is disabled
-                    in the broker. Topic cannot be configured with remote log storage.''.format([[''remote.storage.enable''].filter(n,
-                    n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''remote.storage.enable''].exists(n, n in self)'
-                - message: a record's size is bounded by max.message.bytes and by
-                    what decompression may grow to; leave this out
-                  messageExpression: '''%s: a record\''s size is bounded by max.message.bytes
-                    and by what decompression may grow to; leave this out''.format([[''max.decompressed.message.bytes''].filter(n,
+                - message: record size is limited by max.message.bytes and the built-in
+                    decompression limit; remove this setting
+                  messageExpression: '''%s: record size is limited by max.message.bytes
+                    and the built-in decompression limit; remove this setting''.format([[''max.decompressed.message.bytes''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''max.decompressed.message.bytes''].exists(n, n in self)'
-                - message: must be a whole number of at least -1
-                  messageExpression: '''%s: must be a whole number of at least -1''.format([[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].filter(n,
+                - message: tiered storage is not supported, so remote.storage.enable
+                    must be false
+                  messageExpression: '''%s: tiered storage is not supported, so remote.storage.enable
+                    must be false''.format([[''remote.storage.enable''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''remote.storage.enable''].exists(n, n in self)'
+                - message: must be an integer of at least -1
+                  messageExpression: '''%s: must be an integer of at least -1''.format([[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from -131072 to 22
-                  messageExpression: '''%s: must be a whole number from -131072 to
-                    22''.format([[''compression.zstd.level''].filter(n, n in self
-                    && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                - message: must be an integer from -131072 to 22
+                  messageExpression: '''%s: must be an integer from -131072 to 22''.format([[''compression.zstd.level''].filter(n,
+                    n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -131072 && int(self[n]) <= 22))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.zstd.level''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -131072 && int(self[n]) <= 22))'
-                - message: must be a whole number of at least -2
-                  messageExpression: '''%s: must be a whole number of at least -2''.format([[''local.retention.bytes'',''local.retention.ms''].filter(n,
+                - message: must be an integer of at least -2
+                  messageExpression: '''%s: must be an integer of at least -2''.format([[''local.retention.bytes'',''local.retention.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''local.retention.bytes'',''local.retention.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''internal.segment.bytes''].filter(n,
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''internal.segment.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''internal.segment.bytes''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -2147483648 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number
-                  messageExpression: '''%s: must be a whole number''.format([[''retention.bytes''].filter(n,
+                - message: must be an integer
+                  messageExpression: '''%s: must be an integer''.format([[''retention.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''retention.bytes''].all(n, !(n in self) || ((self[n] !=
                     string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= -9223372036854775807 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].filter(n,
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''index.interval.bytes'',''max.message.bytes'',''max.decompressed.message.bytes''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 0
-                  messageExpression: '''%s: must be a whole number of at least 0''.format([[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].filter(n,
+                - message: must be an integer of at least 0
+                  messageExpression: '''%s: must be an integer of at least 0''.format([[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''delete.retention.ms'',''file.delete.delay.ms'',''flush.ms'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''min.compaction.lag.ms'',''segment.jitter.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 0 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number from 1 to 17
-                  messageExpression: '''%s: must be a whole number from 1 to 17''.format([[''compression.lz4.level''].filter(n,
+                - message: must be an integer from 1 to 17
+                  messageExpression: '''%s: must be an integer from 1 to 17''.format([[''compression.lz4.level''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 17))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.lz4.level''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 17))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''min.insync.replicas''].filter(n,
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''min.insync.replicas''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''min.insync.replicas''].all(n, !(n in self) || ((self[n]
                     != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 1
-                  messageExpression: '''%s: must be a whole number of at least 1''.format([[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].filter(n,
+                - message: must be an integer of at least 1
+                  messageExpression: '''%s: must be an integer of at least 1''.format([[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''flush.messages'',''max.compaction.lag.ms'',''segment.ms''].all(n,
                     !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9223372036854775807))'
-                - message: must be a whole number of at least 1048576
-                  messageExpression: '''%s: must be a whole number of at least 1048576''.format([[''segment.bytes''].filter(n,
+                - message: must be an integer of at least 1048576
+                  messageExpression: '''%s: must be an integer of at least 1048576''.format([[''segment.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
                   rule: '[''segment.bytes''].all(n, !(n in self) || ((self[n] != string(self[n])
                     || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1048576 && int(self[n]) <= 2147483647))'
-                - message: must be a whole number of at least 4
-                  messageExpression: '''%s: must be a whole number of at least 4''.format([[''segment.index.bytes''].filter(n,
+                - message: must be an integer of at least 4
+                  messageExpression: '''%s: must be an integer of at least 4''.format([[''segment.index.bytes''].filter(n,
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 4 && int(self[n]) <= 2147483647))])'
                   reason: FieldValueInvalid
@@ -2869,11 +2951,10 @@ spec:
                   reason: FieldValueInvalid
                   rule: '[''compression.type''].all(n, !(n in self) || (self[n] in
                     [''uncompressed'',''zstd'',''lz4'',''snappy'',''gzip'',''producer'']))'
-                - message: must be a whole number from 1 to 9, or -1
-                  messageExpression: '''%s: must be a whole number from 1 to 9, or
-                    -1''.format([[''compression.gzip.level''].filter(n, n in self
-                    && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n])
-                    || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                - message: must be an integer from 1 to 9, or -1
+                  messageExpression: '''%s: must be an integer from 1 to 9, or -1''.format([[''compression.gzip.level''].filter(n,
+                    n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n]
+                    != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 9)))])'
                   reason: FieldValueInvalid
                   rule: '[''compression.gzip.level''].all(n, !(n in self) || (self[n]
@@ -2882,43 +2963,47 @@ spec:
                     && int(self[n]) >= 1 && int(self[n]) <= 9)))'
               deletionPolicy:
                 default: Retain
-                description: What becomes of the topic and its records when this object
-                  is deleted.
+                description: |-
+                  Whether the topic and its records are retained or deleted when this object is deleted.
+                  Defaults to `Retain`.
                 enum:
                 - Retain
                 - Delete
                 type: string
               partitions:
-                description: How many partitions the topic has. They can become more,
-                  never fewer. Without it the cluster's `num.partitions`, or what
-                  is there.
+                description: |-
+                  Number of partitions. Can be increased but not decreased. If unset, a new topic uses the
+                  cluster's `num.partitions` and an existing topic is left unchanged.
                 format: int32
                 maximum: 100000
                 minimum: 1
                 type: integer
                 x-kubernetes-validations:
-                - message: 'a topic cannot have fewer partitions: their records would
-                    be lost; write as many as before, or more'
+                - message: partitions cannot be removed, because their records would
+                    be lost; keep or increase the number
                   reason: FieldValueForbidden
                   rule: self >= oldSelf
               replicas:
-                description: On how many brokers each record is. Without it the cluster's
-                  `default.replication.factor`, or what is there.
+                description: |-
+                  Replication factor. If unset, a new topic uses the cluster's `default.replication.factor`
+                  and an existing topic is left unchanged.
                 format: int32
                 maximum: 1000
                 minimum: 1
                 type: integer
               topicName:
-                description: 'The topic''s name in Kafka, where it is not that of
-                  this object: with capitals or underscores, say. It never changes.'
+                description: |-
+                  Name of the topic in Kafka. Defaults to `metadata.name`. Set it for names that Kubernetes
+                  does not allow, such as those with uppercase letters or underscores. Cannot be updated.
                 maxLength: 249
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: must be letters, digits, dots, dashes and underscores
+                - message: must consist of letters, digits, dots, dashes and underscores
                   reason: FieldValueInvalid
                   rule: self.matches('^[a-zA-Z0-9._-]+$') && !(self in ['.', '..'])
-                - message: is Kafka's own, and its brokers look after it
+                - message: is an internal topic that the brokers manage; use another
+                    name
                   reason: FieldValueForbidden
                   rule: '!(self in [''__cluster_metadata'', ''__consumer_offsets'',
                     ''__share_group_state'', ''__transaction_state''])'
@@ -2928,7 +3013,7 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .config
               message: min.insync.replicas must be at most spec.replicas, or the topic
-                takes no records
+                will reject writes
               reason: FieldValueInvalid
               rule: '!has(self.replicas) || !has(self.config) || !(''min.insync.replicas''
                 in self.config) || !(self.config[''min.insync.replicas''] != string(self.config[''min.insync.replicas''])
@@ -2944,10 +3029,12 @@ spec:
                 || self.config[''max.compaction.lag.ms''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                 || int(self.config[''min.compaction.lag.ms'']) <= int(self.config[''max.compaction.lag.ms''])'
           status:
-            description: What the operator saw last.
+            description: Most recently observed status of the topic.
             properties:
               conditions:
-                description: '`Ready`, and while they are true `Reconciling` and `Stalled`.'
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -2990,24 +3077,25 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: The generation of the object that this is about.
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 type: integer
               partitions:
-                description: How many partitions there are.
+                description: Current number of partitions.
                 format: int32
                 type: integer
               replicas:
-                description: On how many brokers each record is, of the partition
-                  where these are fewest.
+                description: Current replication factor. If partitions differ, this
+                  is the lowest.
                 format: int32
                 type: integer
               topicId:
-                description: The id that Kafka gave the topic. Another one means that
-                  it was deleted and made anew behind the operator's back.
+                description: |-
+                  ID that Kafka assigned to the topic. A different ID means that the topic was deleted and
+                  recreated outside the operator.
                 type: string
               topicName:
-                description: The topic's name in Kafka.
+                description: Name of the topic in Kafka.
                 type: string
             type: object
         required:
@@ -3015,12 +3103,12 @@ spec:
         title: KafkaTopic
         type: object
         x-kubernetes-validations:
-        - message: 'a topic''s name has at most 249 characters: write a shorter metadata.name,
-            or spec.topicName'
+        - message: a topic name must be at most 249 characters; shorten metadata.name
+            or set spec.topicName
           reason: FieldValueInvalid
           rule: has(self.spec.topicName) || self.metadata.name.size() <= 249
         - fieldPath: .spec.topicName
-          message: a topic keeps its name; make another KafkaTopic for another topic
+          message: a topic cannot be renamed; create another KafkaTopic instead
           reason: FieldValueForbidden
           rule: '(has(self.spec.topicName) ? self.spec.topicName : self.metadata.name)
             == (has(oldSelf.spec.topicName) ? oldSelf.spec.topicName : oldSelf.metadata.name)'

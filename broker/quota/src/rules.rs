@@ -110,13 +110,11 @@ mod tests {
         );
         assert_rejected(
             &[("ip", None), ("user", None)],
-            expect![[
-                "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
-            ]],
+            expect!["A quota entity cannot combine ip with user or client-id."],
         );
         assert_rejected(
             &[("ip", Some("1.2.3"))],
-            expect!["1.2.3 is not a valid IP or resolvable host."],
+            expect!["'1.2.3' is not an IPv4 or IPv6 address."],
         );
         for valid in [
             &[("user", None), ("client-id", Some("c"))][..],

@@ -18,7 +18,7 @@ pub const DEFAULT_REPLICAS: i32 = 3;
 /// The volume size if `storage.size` is unset.
 pub const DEFAULT_SIZE: &str = "10Gi";
 
-/// Desired state of the Kafka cluster. An empty `spec` creates three brokers.
+/// Desired state of the Kafka cluster.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "millrace.dev",
@@ -96,7 +96,7 @@ pub struct KafkaClusterSpec {
     /// CPU and memory for each broker. A pool's own `resources` take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Container image for the brokers. Defaults to the image that matches the operator's release.
+    /// Broker image. Defaults to the image of the operator's release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::cluster::image()))]
     pub image: Option<String>,
@@ -108,7 +108,7 @@ pub struct KafkaClusterSpec {
     /// Monitoring options.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// Options for the NetworkPolicy that restricts access to the brokers.
+    /// NetworkPolicy options.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
     /// Pod template for brokers. A pool's own `template` takes precedence.
@@ -136,7 +136,7 @@ pub struct Pool {
     /// CPU and memory for each broker in the pool. Replaces the cluster's `resources`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Pod template for the brokers in the pool. Replaces the cluster's `template`.
+    /// Pod template for this pool. Replaces the cluster's `template`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
 }
@@ -196,7 +196,7 @@ pub enum ListenerType {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::resources()))]
 pub struct Resources {
-    /// Resources reserved for each broker. Used to schedule its pod.
+    /// Resources reserved for each broker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
     pub requests: BTreeMap<String, Quantity>,
@@ -219,16 +219,16 @@ pub struct Rack {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Whether to create a PodMonitor if the Prometheus Operator is installed. Defaults to true.
+    /// Whether to create a PodMonitor, if that kind exists. Defaults to true.
     #[serde(default = "default_true")]
     pub pod_monitor: bool,
 }
 
-/// Options for the NetworkPolicy that restricts access to the brokers.
+/// NetworkPolicy options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NetworkPolicy {
-    /// Whether to create a NetworkPolicy. It opens the listener and metrics ports to all sources,
-    /// and the other ports only to the brokers and the operator. Defaults to true.
+    /// Whether to restrict all but the listener and metrics ports to the brokers and the operator.
+    /// Defaults to true.
     #[serde(default = "default_true")]
     pub enabled: bool,
 }
@@ -256,13 +256,13 @@ pub struct KafkaClusterStatus {
     /// Status of each broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brokers: Vec<BrokerStatus>,
-    /// Progress of the current rolling restart, if any.
+    /// Progress of the current rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<RollStatus>,
     /// Total number of brokers.
     #[serde(default)]
     pub replicas: i32,
-    /// Label selector for the broker pods, used by `kubectl scale` and autoscalers.
+    /// Label selector for the broker pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
 }
@@ -313,16 +313,16 @@ pub struct RollStatus {
     /// Why the brokers are being restarted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// IDs of the brokers that are currently restarting.
+    /// IDs of the restarting brokers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub batch: Vec<i32>,
-    /// IDs of the brokers that are waiting to be restarted.
+    /// IDs of the brokers waiting to restart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<i32>,
-    /// Reasons why no further broker can be restarted safely at the moment.
+    /// Why no further broker can be restarted safely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blocked_by: Vec<RollBlocker>,
-    /// Time at which the rolling restart started.
+    /// When the rolling restart started.
     pub started_at: Time,
 }
 
@@ -335,7 +335,7 @@ pub enum RollPhase {
     Blocked,
 }
 
-/// A partition whose availability would be at risk if a broker restarted now.
+/// A partition that restarting a broker would put at risk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RollBlocker {
     /// ID of the broker that cannot be restarted.

@@ -71,56 +71,56 @@ fn invalid_dynamic_changes_are_rejected() {
         DynamicLevel::Cluster,
         "ssl.keystore.location",
         set("x"),
-        expect![[
-            "Cannot update these configs at default cluster level, broker id must be specified: [ssl.keystore.location]"
-        ]],
+        expect![
+            "ssl.keystore.location cannot have a cluster-wide default; set it on a specific broker"
+        ],
     );
     check(
         DynamicLevel::Broker,
         "message.max.bytes",
         set("-3"),
-        expect!["Invalid value -3 for configuration message.max.bytes: Value must be at least 0"],
+        expect!["Invalid value -3 for message.max.bytes: the minimum is 0"],
     );
     check(
         DynamicLevel::Cluster,
         "log.retention.ms",
         set("abc"),
-        expect!["Invalid value abc for configuration log.retention.ms: Not a number of type LONG"],
+        expect!["Invalid value abc for log.retention.ms: expected a number of type LONG"],
     );
     check(
         DynamicLevel::Cluster,
         "log.retention.ms",
         set("0"),
-        expect![[
-            "Invalid value 0 for configuration log.retention.ms: Value must be -1, for ever, or at least 1"
-        ]],
+        expect![
+            "Invalid value 0 for log.retention.ms: must be at least 1, or -1 for unlimited retention"
+        ],
     );
     check(
         DynamicLevel::Cluster,
         "log.retention.ms",
         ConfigChange::Append("5".to_owned()),
-        expect!["Can't APPEND to key log.retention.ms because its type is not LIST."],
+        expect!["APPEND works only on list settings, and log.retention.ms is not a list"],
     );
     check(
         DynamicLevel::Broker,
         "mesage.max.bytes",
         set("3"),
-        expect!["Unknown broker config name: mesage.max.bytes; did you mean message.max.bytes?"],
+        expect!["Unknown broker config mesage.max.bytes; did you mean message.max.bytes?"],
     );
     check(
         DynamicLevel::Broker,
         "sasl.jaas.config",
         set("secret"),
-        expect![[
-            "sasl.jaas.config is not served: TLS and SASL are not served to clients yet; listen with PLAINTEXT inside a trusted network and leave it out"
-        ]],
+        expect![
+            "sasl.jaas.config is not supported: TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network and remove this setting"
+        ],
     );
     check(
         DynamicLevel::Broker,
         "max.connections.per.ip.overrides",
         set("localhost"),
         expect![[
-            r#"Invalid value localhost for configuration max.connections.per.ip.overrides: "localhost" is no address:count, as in 127.0.0.1:200"#
+            r#"Invalid value localhost for max.connections.per.ip.overrides: invalid entry "localhost"; expected address:count, such as 127.0.0.1:200"#
         ]],
     );
 }
@@ -134,8 +134,8 @@ fn per_broker_value_overrides_the_cluster_default() {
         ];
         DynamicSettings::from_stored(pairs, level).0
     };
-    let broker = broker(&["max.connections=1"]);
-    assert_eq!(broker.max_connections, 1);
+    let broker = broker(&["max.connections=10"]);
+    assert_eq!(broker.max_connections, 10);
     let none = DynamicSettings::default();
     let changed = broker.with_dynamic(&none, &dynamic("2", DynamicLevel::Cluster));
     assert_eq!(changed.max_connections, 2);
@@ -181,14 +181,14 @@ fn dynamic_value_must_be_within_static_bounds() {
     check("2000", expect!["ok"]);
     check(
         "499",
-        expect![[
-            "group.consumer.assignment.interval.ms must be greater than or equal to group.consumer.min.assignment.interval.ms"
-        ]],
+        expect![
+            "group.consumer.assignment.interval.ms is too small: it may not be below group.consumer.min.assignment.interval.ms"
+        ],
     );
     check(
         "2001",
-        expect![[
-            "group.consumer.assignment.interval.ms must be less than or equal to group.consumer.max.assignment.interval.ms"
-        ]],
+        expect![
+            "group.consumer.assignment.interval.ms is too large: it may not exceed group.consumer.max.assignment.interval.ms"
+        ],
     );
 }

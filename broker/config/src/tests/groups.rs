@@ -214,27 +214,27 @@ fn check_start(overrides: &[&str], expected: Expect) {
 fn broker_values_must_be_within_their_bounds() {
     check_start(
         &["group.consumer.session.timeout.ms=30000"],
-        expect![[
-            "--override: group.consumer.session.timeout.ms=30000: group.consumer.min.session.timeout.ms (45000) may not be more than group.consumer.session.timeout.ms (30000)"
-        ]],
+        expect![
+            "--override: group.consumer.session.timeout.ms=30000: group.consumer.min.session.timeout.ms (45000) must not exceed group.consumer.session.timeout.ms (30000)"
+        ],
     );
     check_start(
         &["group.consumer.heartbeat.interval.ms=1000"],
-        expect![[
-            "--override: group.consumer.heartbeat.interval.ms=1000: group.consumer.min.heartbeat.interval.ms (5000) may not be more than group.consumer.heartbeat.interval.ms (1000)"
-        ]],
+        expect![
+            "--override: group.consumer.heartbeat.interval.ms=1000: group.consumer.min.heartbeat.interval.ms (5000) must not exceed group.consumer.heartbeat.interval.ms (1000)"
+        ],
     );
     check_start(
         &["group.consumer.min.heartbeat.interval.ms=20000"],
-        expect![[
-            "--override: group.consumer.min.heartbeat.interval.ms=20000: group.consumer.min.heartbeat.interval.ms (20000) may not be more than group.consumer.heartbeat.interval.ms (5000)"
-        ]],
+        expect![
+            "--override: group.consumer.min.heartbeat.interval.ms=20000: group.consumer.min.heartbeat.interval.ms (20000) must not exceed group.consumer.heartbeat.interval.ms (5000)"
+        ],
     );
     check_start(
         &["group.consumer.assignment.interval.ms=15001"],
-        expect![[
-            "--override: group.consumer.assignment.interval.ms=15001: group.consumer.assignment.interval.ms (15001) may not be more than group.consumer.max.assignment.interval.ms (15000)"
-        ]],
+        expect![
+            "--override: group.consumer.assignment.interval.ms=15001: group.consumer.assignment.interval.ms (15001) must not exceed group.consumer.max.assignment.interval.ms (15000)"
+        ],
     );
     let equal = [
         "group.consumer.min.session.timeout.ms=5000",
@@ -258,15 +258,15 @@ fn only_known_assignors_are_accepted() {
     check_start(&["group.consumer.assignors=range"], expect!["it starts"]);
     check_start(
         &["group.consumer.assignors=sticky"],
-        expect![[
-            "--override: group.consumer.assignors=sticky: String must be one of: uniform, range, org.apache.kafka.coordinator.group.assignor.UniformAssignor, org.apache.kafka.coordinator.group.assignor.RangeAssignor; write a list with commas, as in uniform,range"
-        ]],
+        expect![
+            "--override: group.consumer.assignors=sticky: expected one of uniform, range, org.apache.kafka.coordinator.group.assignor.UniformAssignor, org.apache.kafka.coordinator.group.assignor.RangeAssignor; use a comma-separated list, such as uniform,range"
+        ],
     );
     check_start(
         &["group.consumer.assignors="],
-        expect![[
-            "--override: group.consumer.assignors=: name at least one; there are uniform and range"
-        ]],
+        expect![
+            "--override: group.consumer.assignors=: at least one assignor is required; the choices are uniform and range"
+        ],
     );
     let class = "org.apache.kafka.coordinator.group.assignor.RangeAssignor";
     check_start(
@@ -275,9 +275,9 @@ fn only_known_assignors_are_accepted() {
     );
     check_start(
         &[&format!("group.consumer.assignors=range,{class}")],
-        expect![[
-            "--override: group.consumer.assignors=range,org.apache.kafka.coordinator.group.assignor.RangeAssignor: range is there twice"
-        ]],
+        expect![
+            "--override: group.consumer.assignors=range,org.apache.kafka.coordinator.group.assignor.RangeAssignor: range is listed twice"
+        ],
     );
     check_start(
         &["group.consumer.migration.policy=Upgrade"],
@@ -285,9 +285,9 @@ fn only_known_assignors_are_accepted() {
     );
     check_start(
         &["group.consumer.migration.policy=up"],
-        expect![[
-            "--override: group.consumer.migration.policy=up: String must be one of (case insensitive): DISABLED, DOWNGRADE, UPGRADE, BIDIRECTIONAL; write text, as in bidirectional"
-        ]],
+        expect![
+            "--override: group.consumer.migration.policy=up: expected one of DISABLED, DOWNGRADE, UPGRADE, BIDIRECTIONAL, in any case; use a string, such as bidirectional"
+        ],
     );
 }
 
@@ -301,20 +301,20 @@ fn the_classic_protocol_is_always_offered() {
     );
     check_start(
         &[&format!("{NAME}=consumer")],
-        expect![[
-            "--override: group.coordinator.rebalance.protocols=consumer: the classic protocol cannot be left out; write classic,consumer, or classic"
-        ]],
+        expect![
+            "--override: group.coordinator.rebalance.protocols=consumer: the classic protocol is required; use classic,consumer or classic"
+        ],
     );
     check_start(
         &[&format!("{NAME}=")],
-        expect![[
-            "--override: group.coordinator.rebalance.protocols=: the classic protocol cannot be left out; write classic,consumer, or classic"
-        ]],
+        expect![
+            "--override: group.coordinator.rebalance.protocols=: the classic protocol is required; use classic,consumer or classic"
+        ],
     );
     check_start(
         &[&format!("{NAME}=classic,other")],
-        expect![[
-            "--override: group.coordinator.rebalance.protocols=classic,other: String must be one of: consumer, classic, share, streams; write a list with commas, as in classic,consumer,streams"
-        ]],
+        expect![
+            "--override: group.coordinator.rebalance.protocols=classic,other: expected one of consumer, classic, share, streams; use a comma-separated list, such as classic,consumer,streams"
+        ],
     );
 }

@@ -34,15 +34,11 @@ fn invalid_names_are_rejected() {
     );
     check(
         "a b",
-        expect![[
-            "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ]],
+        expect!["Invalid topic name 'a b': use only ASCII letters, digits, '.', '_' and '-'"],
     );
     check(
         "ä",
-        expect![[
-            "Topic name is invalid: 'ä' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ]],
+        expect!["Invalid topic name 'ä': use only ASCII letters, digits, '.', '_' and '-'"],
     );
     let long = "a".repeat(250);
     let error = topic_name::check(&long).expect_err("it is too long");

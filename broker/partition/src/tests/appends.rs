@@ -20,10 +20,13 @@ fn batches_get_dense_offsets_and_the_leader_epoch_in_place() {
             ..BatchSettings::default()
         },
     ));
-    let two = two.freeze();
-    let address = two.as_ptr();
+    let two = append(two.freeze());
+    let Command::Append(Append { batches, .. }) = &two else {
+        panic!("not an append");
+    };
+    let address = batches.as_ptr();
     replica.submit(append(plain(4))).unwrap();
-    let outcome = replica.submit(append(two)).unwrap();
+    let outcome = replica.submit(two).unwrap();
     assert_eq!(offsets(&outcome), (4, 8));
     let entry = replica.log.last().unwrap();
     assert_eq!(

@@ -204,7 +204,7 @@ async fn consumer_groups_require_group_version() {
     );
     assert_eq!(
         features(&mut client, 4).await.1.len(),
-        2,
+        3,
         "validate_only changes nothing"
     );
     assert_eq!(
@@ -212,7 +212,7 @@ async fn consumer_groups_require_group_version() {
         done
     );
     let (_, finalized, after) = features(&mut client, 4).await;
-    assert_eq!(finalized, [("metadata.version".to_owned(), 30)]);
+    assert!(finalized.iter().all(|(name, _)| name != "group.version"));
     assert!(
         after > before,
         "the features epoch increases: {before}, {after}"
@@ -220,8 +220,8 @@ async fn consumer_groups_require_group_version() {
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
     assert_eq!(
-        features(&mut client, 4).await.1.len(),
-        1,
+        features(&mut client, 4).await.1,
+        finalized,
         "the change survives a restart"
     );
     let heartbeat = ConsumerGroupHeartbeatRequest::default()

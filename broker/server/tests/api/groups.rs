@@ -1,6 +1,6 @@
 //! Classic consumer groups and their offsets.
 
-use crate::harness::{Broker, Client, error, name, text, wait_for_coordinator};
+use crate::harness::{Broker, Client, batch, error, name, text, wait_for_coordinator};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
@@ -500,7 +500,7 @@ async fn pending_join_does_not_block_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn full_disk_rejects_commits_without_losing_offsets() {
+async fn commits_are_accepted_while_producers_are_rejected_for_space() {
     let broker = Broker::start(SETTINGS).await;
     let mut client = broker.connect().await;
     client.create_topic("t", 2, &[]).await;
@@ -514,26 +514,14 @@ async fn full_disk_rejects_commits_without_losing_offsets() {
     let broker = broker.restart_with(&full).await;
     let mut client = broker.connect().await;
     wait_for_coordinator(&mut client, "g").await;
+    client.wait_for_leaders("t").await;
+    let produced = client.produce("t", 0, batch(&["x"])).await;
+    assert_eq!(error(produced.error_code), ErrorCode::KafkaStorageError);
     let code = commit(&mut client, "g", non_member, ("t", 0, 6)).await;
-    assert_eq!(code, ErrorCode::NotCoordinator);
-    // The coordinator discards the failed commit and serves the stored offsets again.
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
-    loop {
-        match try_fetch_committed(&mut client, "g", "t").await {
-            Ok(offsets) => break assert_eq!(offsets, [5, -1]),
-            Err(error) => assert!(
-                tokio::time::Instant::now() < deadline,
-                "the coordinator did not become available again: {error:?}"
-            ),
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    assert_eq!(code, ErrorCode::None);
+
     let broker = broker.restart_with(SETTINGS).await;
     let mut client = broker.connect().await;
     wait_for_coordinator(&mut client, "g").await;
-    assert_eq!(committed(&mut client, "g", "t").await, [5, -1]);
-    assert_eq!(
-        commit(&mut client, "g", non_member, ("t", 0, 6)).await,
-        ErrorCode::None
-    );
+    assert_eq!(committed(&mut client, "g", "t").await, [6, -1]);
 }

@@ -504,24 +504,24 @@ fn unrecognized_files_are_rejected_by_name() {
         "00000000000000000000.log",
         b"of Apache Kafka",
         expect![[r#"
-            Ignoring unknown file DIR/00000000000000000000.log: it is no segment of a shared log
-            millrace: 1 fault was found
+            Ignoring unknown file DIR/00000000000000000000.log: not a segment of a shared log
+            millrace: found 1 error
         "#]],
     );
     check(
         "00000000000000000001.spare",
         &[0; 64],
         expect![[r#"
-            Ignoring unknown file DIR/00000000000000000001.spare: it is a spare segment: it holds nothing
-            millrace: 1 fault was found
+            Ignoring unknown file DIR/00000000000000000001.spare: it is a spare segment and holds no records
+            millrace: found 1 error
         "#]],
     );
     check(
         "000012.sst",
         b"",
         expect![[r#"
-            Ignoring unknown file DIR/000012.sst: a table file is read with the database it belongs to: name it in its place
-            millrace: 1 fault was found
+            Ignoring unknown file DIR/000012.sst: a table file can only be read as part of its database; pass its path inside the log directory
+            millrace: found 1 error
         "#]],
     );
     let missing = dump(&root.join("none"), &[]);
