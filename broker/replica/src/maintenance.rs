@@ -564,8 +564,11 @@ impl LogDirHost {
         }
         let (sender, receiver) = channel();
         ids.retain(|group| {
-            let stopped = self.checkpoint_if_stopped(*group);
-            stopped.map(|checkpoint| sender.send(checkpoint)).is_none()
+            let Some(checkpoint) = self.checkpoint_if_stopped(*group) else {
+                return true;
+            };
+            let _ = sender.send(checkpoint);
+            false
         });
         if let (Some(metadata), true) = (&self.metadata, ids.contains(&metadata::GROUP)) {
             metadata.checkpoint(sender.clone());
