@@ -37,6 +37,8 @@ pub enum ImportError {
     Replaced,
     #[error("too many imports are queued")]
     Busy,
+    #[error("the replica is a candidate in an unclean election")]
+    ElectionPending,
     #[error("the log directory is closing")]
     Stopped,
     #[error(transparent)]
@@ -194,7 +196,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         // After an unclean election, the old leader's records may not belong in the new log.
         let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
             true => Err(ImportError::Replaced),
-            false if host.imports.is_held(group, peer) => Err(ImportError::Busy),
+            false if host.imports.is_held(group, peer) => Err(ImportError::ElectionPending),
             false => import_one(host, group, &header, import),
         };
         // Report only local storage failures. A deleted or moving replica is not a fault, and

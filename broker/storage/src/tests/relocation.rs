@@ -2,6 +2,7 @@
 
 use super::harness::{Harness, batch, group};
 use crate::Error;
+use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::disk::Disk as _;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
@@ -172,4 +173,59 @@ fn records_of_a_group_with_a_corrupt_row_outlive_their_segment() {
     let harness = harness.crash(2).expect("reopen");
     assert!(harness.disk.open("00000000000000000001.log").is_err());
     assert!(harness.disk.contents(SALVAGED) == Some(batches(0..3)));
+}
+
+#[test]
+fn first_relocation_raises_the_format_version() {
+    let version = |harness: &Harness| {
+        let families = &harness.column_families;
+        let stored = families.get(ColumnFamily::Rows, crate::keys::FORMAT_VERSION_KEY);
+        stored.expect("read").expect("a version")[0]
+    };
+    let harness = with_tail(1);
+    assert_eq!(version(&harness), 2);
+    produce(&harness, 30).expect("produce");
+    assert_eq!(version(&harness.crash(1).expect("reopen")), 3);
+}
+
+#[test]
+fn tails_are_relocated_only_if_the_disk_can_hold_all_of_them() {
+    const OTHER: u64 = 3;
+    let harness = Harness::new();
+    harness.create(&[STUCK, HEALTHY, OTHER]);
+    for id in [STUCK, OTHER].repeat(30) {
+        let (_, write) = harness.stage(id, 1, 1000).expect("stage");
+        harness.log_dir.append(&write).expect("append");
+        harness.log_dir.sync().expect("sync");
+        harness.log_dir.cache_entries(&write);
+    }
+    harness.append(HEALTHY, 1, 3000).expect("append");
+    harness.seal(&[HEALTHY]).expect("seal");
+    let tail = harness.log_dir.tail_bytes(group(STUCK)).expect("size");
+    let relocate = |free_bytes: u64| {
+        harness.disk.set_capacity(Some(1 << 30));
+        let used = (1 << 30) - harness.disk.free_bytes().expect("free space");
+        harness.disk.set_capacity(Some(used + free_bytes));
+        let ids = [group(STUCK), group(OTHER)];
+        let report = harness.log_dir.relocate_tails(&ids, &mut |_| ());
+        report.expect("relocate").groups
+    };
+    assert_eq!(relocate(tail * 7 / 4), 0);
+    assert_eq!(relocate(tail * 4), 2);
+}
+
+#[test]
+fn rebuilt_replica_is_not_blamed_for_its_predecessors_corruption() {
+    let harness = with_tail(3);
+    harness.disk.flip_bit("00000000000000000001.log", 4500, 0);
+    for _ in 0..20 {
+        harness.append(HEALTHY, 1, 3000).expect("append");
+    }
+    harness.seal(&[HEALTHY]).expect("seal");
+    let report = harness.log_dir.relocate_tails(&[group(STUCK)], &mut |_| ());
+    assert_eq!(report.expect("relocate").corrupt.len(), 1);
+    assert!(harness.log_dir.has_unreadable_tail(group(STUCK)));
+    harness.log_dir.delete(group(STUCK)).expect("delete");
+    harness.create(&[STUCK]);
+    assert!(!harness.log_dir.has_unreadable_tail(group(STUCK)));
 }
