@@ -306,7 +306,7 @@ def verify(options, history, problems):
         "nodes": options.nodes,
         "seed": options.seed,
         "seconds": options.seconds,
-        "holds": passed,
+        "passed": passed,
         "acknowledged": acknowledged,
         "unknown": sum(p.unknown for p in history.partitions.values()),
         "failed": sum(len(p.failed) for p in history.partitions.values()),
@@ -315,12 +315,12 @@ def verify(options, history, problems):
         "reads": reads,
         "sessions": len(history.sessions),
         "commits": sum(map(len, history.commits.values())),
-        "commits_asked_for": sum(map(len, history.found.values())),
+        "offset_fetches": sum(map(len, history.offset_fetches.values())),
         "late_commits": findings.late_commits,
-        "doubled_or_reordered_by_producers_that_gave_up": findings.excused_after_delivery_failure,
+        "tolerated_after_delivery_failure": findings.excused_after_delivery_failure,
         "findings": findings.counts,
         "examples": {kind: found for kind, found in findings.examples.items() if found},
-        "troubles": problems,
+        "problems": problems,
         "faults": rows,
     }
     with open(os.path.join(options.results, "report.json"), "w") as out:
@@ -335,11 +335,11 @@ def print_report(report, rows):
         f"{report['unknown']} with unknown outcome, "
         f"{report['failed']} failed; {report['reads']} read in {report['sessions']} sessions; "
         f"{report['commits']} commits, "
-        f"fetched {report['commits_asked_for']} times"
+        f"fetched {report['offset_fetches']} times"
     )
     for description, times in sorted(report["failures"].items()):
         print(f"    {description}: {times}")
-    if excused := report["doubled_or_reordered_by_producers_that_gave_up"]:
+    if excused := report["tolerated_after_delivery_failure"]:
         print(
             "    tolerated duplicates or reorderings from producers with a delivery failure: "
             f"{excused}"
@@ -353,10 +353,10 @@ def print_report(report, rows):
             print(f"FAIL {kind}: {count}")
             for description in report["examples"][kind][:MAX_EXAMPLES]:
                 print("    ", description)
-    for error in report["troubles"]:
+    for error in report["problems"]:
         print("FAIL", error)
     print(
-        f"{'ok' if report['holds'] else 'FAIL'}: {report['system']}, {report['nodes']} nodes, "
+        f"{'ok' if report['passed'] else 'FAIL'}: {report['system']}, {report['nodes']} nodes, "
         f"{len(rows)} faults, seed {report['seed']}",
         flush=True,
     )
