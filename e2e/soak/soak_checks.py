@@ -81,14 +81,21 @@ def check_workload(load, samples, rate):
                 "records from the Java producer", load.reports["java records"], sum(load.ends(JAVA))
             )
 
-    @states("retention deleted more than half of the produced records")
-    def _():
+    def retention_deleted_records():
         watermarks = [load.watermarks(DELETED, p) for p in range(PARTITIONS)]
         kept, ends = (
             sum(high - low for low, high in watermarks),
             sum(high for _, high in watermarks),
         )
-        assert_if_long_run(kept < ends / 2, samples, f"{kept} of {ends} records are kept")
+        if kept >= ends / 2:
+            raise AssertionError(f"{kept} of {ends} records are kept")
+
+    if rows[-1]["second"] < quarters.MIN_TREND_DURATION_S:
+        print("# not checking retention: the run was too short")
+    else:
+        states("retention deleted more than half of the produced records")(
+            retention_deleted_records
+        )
 
     @states("compaction keeps the newest acknowledged version of each key")
     def _():
