@@ -31,15 +31,15 @@ fn an_encrypted_key_needs_its_password() {
     assert!(Certificates::load(of(Some("grist"))).is_ok());
     assert_rejected(
         of(None),
-        expect![[
-            "ssl.keystore.certificate.chain: its key is encrypted; write the password in ssl.key.password"
-        ]],
+        expect![
+            "ssl.keystore.certificate.chain: the private key is encrypted; set ssl.key.password"
+        ],
     );
     assert_rejected(
         of(Some("chaff")),
-        expect![[
-            "ssl.keystore.certificate.chain: its key cannot be decrypted by ssl.key.password: PKCS#5 decryption failed"
-        ]],
+        expect![
+            "ssl.keystore.certificate.chain: cannot decrypt the private key with ssl.key.password: PKCS#5 decryption failed"
+        ],
     );
 }
 
@@ -62,29 +62,29 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     };
     check(
         format!("{key}{begin}{certificate}"),
-        expect![[
-            "ssl.keystore.certificate.chain: its key does not belong to its first certificate, which must be this broker's own"
-        ]],
+        expect![
+            "ssl.keystore.certificate.chain: the private key does not match the first certificate, which must be this broker's own"
+        ],
     );
     check(
         key.to_owned(),
-        expect!["ssl.keystore.certificate.chain: it has no certificate"],
+        expect!["ssl.keystore.certificate.chain: no certificate found"],
     );
     check(
         format!("{begin}{certificate}"),
-        expect![[
-            "ssl.keystore.certificate.chain: it has no private key; write it there beside the certificate, as `cat tls.key tls.crt` does"
-        ]],
+        expect![
+            "ssl.keystore.certificate.chain: no private key found; put it in the same PEM as the certificate, for example with `cat tls.key tls.crt`"
+        ],
     );
     check(
         format!("{one}{other}"),
-        expect![[
-            "ssl.keystore.certificate.chain: it has 2 private keys; leave the one of the first certificate"
-        ]],
+        expect![
+            "ssl.keystore.certificate.chain: found 2 private keys; keep only the key of the first certificate"
+        ],
     );
     assert_rejected(
         settings(one.clone(), "nobody".to_owned()),
-        expect!["ssl.truststore.certificates: it has no certificate"],
+        expect!["ssl.truststore.certificates: no certificate found"],
     );
     assert_rejected(
         TlsSettings {

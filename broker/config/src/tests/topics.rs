@@ -35,7 +35,11 @@ fn check(script: &[&str], expected: Expect) {
                     .iter()
                     .map(|(name, value)| format!("{name}={value}"))
                     .collect();
-                shown += &format!("{text}\n    {}\n", pairs.join(" "));
+                let overrides = match pairs.is_empty() {
+                    true => "no overrides".to_owned(),
+                    false => pairs.join(" "),
+                };
+                shown += &format!("{text}\n    {overrides}\n");
             }
             Err(error) => shown += &format!("{text}\n    {error}\n"),
         }
@@ -76,9 +80,9 @@ fn lists_grow_and_shrink() {
             SUBTRACT foo=5
                 SUBTRACT works only on list settings, and foo is not a list
             DELETE cleanup.policy
-    
+                no overrides
             DELETE nosuch
-    
+                no overrides
         "#]],
     );
 }
