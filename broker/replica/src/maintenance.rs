@@ -421,7 +421,7 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
                 return;
             }
         }
-        // Errors are logged by the callee, and the main loop retries after this round.
+        // `seal_slice` logs its errors, and the maintenance loop retries it later.
         let _ = seal_slice(host, urgent);
         let expired = |checkpoint: &Checkpoint| {
             host.log_dir
@@ -507,7 +507,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             // Rate-limit sealing, because there may be thousands of partitions with nothing to
             // compact.
             if sealed_at.elapsed() >= POLL_INTERVAL {
-                // Errors are logged by the callee, and the main loop retries after this round.
+                // `seal_slice` logs its errors, and the maintenance loop retries it later.
                 let _ = seal_slice(host, urgent);
                 sealed_at = Instant::now();
             }

@@ -70,7 +70,7 @@ pub enum RowError {
 }
 
 impl GroupRow {
-    /// The value of `applied` for a group whose log was given up as corrupt. No log reaches this
+    /// The value of `applied` for a group whose log was discarded as corrupt. No log reaches this
     /// index, so no release starts the group, and no checkpoint replaces the row.
     pub const QUARANTINED: u64 = u64::MAX;
 

@@ -23,7 +23,7 @@ fn partial_file_name(id: GroupId) -> String {
 
 impl LogDir {
     /// Salvages the records of a group with an unreadable entry, durably marks the group as
-    /// corrupt, and gives up its entries in the log. The group must not be running.
+    /// corrupt, and discards its entries in the log. The group must not be running.
     pub fn quarantine(&self, id: GroupId) -> Result<(), Error> {
         let group = self.group(id)?;
         self.salvage(id, &group.log.locations())?;

@@ -20,8 +20,8 @@ pub struct OfflineReplica {
     pub reason: String,
 }
 
-/// An *arriving* or *leaving* marker. `None` if it cannot be decoded, in which case it matches no
-/// move.
+/// The move ID that a log directory stores for a replica that is moving into or out of it. `None`
+/// if it cannot be decoded, in which case it matches no move.
 type Marker = Option<MoveId>;
 
 /// What the log directories hold of one group, keyed by directory index.

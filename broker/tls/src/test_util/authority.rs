@@ -14,7 +14,6 @@ pub struct CertificateAuthority {
 }
 
 /// A deliberate defect in a generated certificate.
-#[allow(dead_code, reason = "not every test uses every variant")]
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum CertificateFlaw {
     None,
@@ -62,7 +61,6 @@ impl CertificateAuthority {
 
     /// Writes the keystore and truststore to `dir` and returns the listener settings that refer to
     /// them.
-    #[allow(dead_code, reason = "not every test uses settings")]
     pub fn settings(&self, dir: &Path, keystore: &str) -> String {
         let (keys, trusted) = (dir.join("keystore.pem"), dir.join("truststore.pem"));
         std::fs::write(&keys, keystore).expect("write keystore");
