@@ -7,6 +7,7 @@
 # the results already in the file.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
+unset CHECKS # The table counts all checks.
 export RESULTS=${RESULTS:-$(mktemp "${TMPDIR:-/tmp}/millrace-matrix.XXXXXX")}
 [[ -n ${ONLY-} ]] || : >"$RESULTS"
 code=0

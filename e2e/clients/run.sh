@@ -24,6 +24,8 @@
 #   all        every client except members
 #
 # Environment:
+#   CHECKS            run only the checks whose description starts with this text, such as
+#                     `transactions`; the shell, C and Rust programs ignore it
 #   CLIENT_SECONDS    timeout for each client (default 900)
 #   MEMBERS_SECONDS   timeout for members (default 3600)
 #   KEEP=1            keep the broker's data and the clients' output
@@ -45,12 +47,14 @@ FRAMEWORKS=streams,connect
 OPTIONAL=$LIBRARIES,$FRAMEWORKS,groups,cluster-tools,$NEWER
 
 # With the consumer group protocol, the broker sets the heartbeat interval. Shorten it from the
-# default of 5 seconds, because every rebalance step waits for a heartbeat.
+# default of 5 seconds, because every rebalance step waits for a heartbeat. Also look for timed-out
+# transactions more often than every 10 seconds.
 eval "shared_$(declare -f settings)"
 settings() {
     shared_settings "$@"
     printf '%s\n' group.consumer.heartbeat.interval.ms=500 \
-        group.consumer.min.heartbeat.interval.ms=500
+        group.consumer.min.heartbeat.interval.ms=500 \
+        transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 }
 
 usage() {

@@ -3,6 +3,7 @@
 Each check prints one line, `ok <description>` or `FAIL <description>: <reason>`, which run.sh reads.
 """
 
+import os
 import random
 import socket
 import sys
@@ -10,6 +11,8 @@ import time
 
 TIMEOUT_S = 60
 COMPRESSIONS = ["none", "gzip", "snappy", "lz4", "zstd"]
+# Only checks whose description starts with this prefix run.
+_prefix = os.environ.get("CHECKS", "")
 _run_id = format(time.time_ns(), "x")
 _passed = _failed = _name_counter = 0
 
@@ -19,6 +22,8 @@ def states(description):
 
     def run_check(body):
         global _passed, _failed
+        if not description.startswith(_prefix):
+            return body
         try:
             body()
             _passed += 1

@@ -7,6 +7,7 @@ import asyncio
 import time
 
 import groups  # Imports peer, which puts the statements module on sys.path.
+import transactions
 from aiokafka import AIOKafkaProducer, TopicPartition, errors
 from aiokafka.admin import NewPartitions, RecordsToDelete
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
@@ -459,5 +460,6 @@ async def cluster():
 
 
 groups.run()
+transactions.run()
 loop.run_until_complete(admin.close())
 end()

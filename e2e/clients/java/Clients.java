@@ -17,6 +17,9 @@ public final class Clients {
             Configs.run(peer);
             Cluster.run(peer);
             Groups.run(peer);
+            Transactions.run(peer);
+            TransactionOffsets.run(peer);
+            TransactionAdmin.run(peer);
         }
         System.exit(Statements.end());
     }

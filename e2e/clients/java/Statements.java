@@ -6,6 +6,9 @@ import java.util.concurrent.ExecutionException;
  * {@code FAIL <description>: <reason>}.
  */
 final class Statements {
+    /** Only checks whose description starts with this prefix run. */
+    private static final String PREFIX = System.getenv().getOrDefault("CHECKS", "");
+
     private static int passed = 0;
     private static int failed = 0;
 
@@ -16,6 +19,9 @@ final class Statements {
     private Statements() {}
 
     static void check(String description, Body body) {
+        if (!description.startsWith(PREFIX)) {
+            return;
+        }
         try {
             body.run();
             passed++;

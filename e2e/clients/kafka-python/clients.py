@@ -11,6 +11,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 import groups
 import kafka
+import transactions
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition, errors
 from kafka.admin import ConfigResource, ConfigResourceType, OffsetSpec
 from statements import COMPRESSIONS, TIMEOUT_S, end, eventually, expect, name, noise, states
@@ -479,4 +480,5 @@ def cluster():
 
 
 groups.run(BOOTSTRAP, admin, create_topic, send, expect_error)
+transactions.run(BOOTSTRAP, admin, create_topic, send, expect_error)
 end()

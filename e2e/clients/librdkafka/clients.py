@@ -7,6 +7,7 @@ import time
 
 import confluent_kafka
 import groups  # Imports peer, which puts the statements module on sys.path.
+import transactions
 from confluent_kafka import (
     OFFSET_BEGINNING,
     OFFSET_END,
@@ -484,4 +485,5 @@ def cluster():
 
 
 groups.run(admin, create_topic, send, consumer, poll, result, expect_error)
+transactions.run()
 end()

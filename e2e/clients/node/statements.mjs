@@ -10,8 +10,10 @@ let passed = 0
 let failed = 0
 let nameCounter = 0
 
-// Runs one check. It passes if `body` resolves before the timeout.
+// Runs one check. It passes if `body` resolves before the timeout. If CHECKS is set, only
+// checks whose description starts with it run.
 export async function runCheck(description, body) {
+  if (!description.startsWith(process.env.CHECKS ?? '')) return
   try {
     await withTimeout(CHECK_TIMEOUT_MS, 'the check finishes', body())
     passed++

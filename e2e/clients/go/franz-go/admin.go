@@ -245,22 +245,6 @@ func checkLessCommonAPIs() {
 		}
 		Expect("the topic is listed", true, found)
 	})
-	RunCheck("a transaction's records are read when it is committed, and not when it is aborted",
-		func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-			defer cancel()
-			topicName := createTestTopic(ctx, "transaction", 1, nil)
-			producer := newClient(kgo.TransactionalID(UniqueName("franz-go", "transaction")),
-				kgo.RetryTimeout(5*time.Second))
-			defer producer.Close()
-			for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
-				ExpectNoError(producer.BeginTransaction())
-				ExpectNoError(producer.ProduceSync(ctx, numberedRecords(topicName, 0, 5)...).FirstErr())
-				ExpectNoError(producer.EndTransaction(ctx, end))
-			}
-			received := read(ctx, topicName, 1, 5, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-			Expect("offset of the first committed record", int64(6), received[0].Offset)
-		})
 	RunCheck("a share group reads every record once", func(ctx context.Context) {
 		topicName := createTestTopic(ctx, "share", 1, nil)
 		group := UniqueName("franz-go", "share")

@@ -128,6 +128,7 @@ func main() {
 	checkGroups("classic")
 	checkGroups("consumer")
 	checkClassicGroups()
+	checkTransactions()
 	checkLessCommonAPIs()
 	base.Close()
 	FinishSuite()

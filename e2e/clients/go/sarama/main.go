@@ -122,6 +122,7 @@ func main() {
 	checkFetch()
 	checkAdmin()
 	checkGroups()
+	checkTransactions()
 	checkLessCommonAPIs()
 	FinishSuite()
 }

@@ -47,7 +47,11 @@ func StartSuite(title, module string) {
 type mismatch string
 
 // RunCheck runs one check with a context that has a deadline. The check fails if body panics.
+// If CHECKS is set, only checks whose description starts with it run.
 func RunCheck(what string, body func(ctx context.Context)) {
+	if !strings.HasPrefix(what, os.Getenv("CHECKS")) {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	defer func() {

@@ -18,6 +18,7 @@ import {
   runCheck,
   withTimeout
 } from '../statements.mjs'
+import { checkTransactions } from './transactions.mjs'
 
 const {
   Kafka,
@@ -946,6 +947,8 @@ await runCheck(
     await expectError('GROUP_ID_NOT_FOUND', () => admin.deleteGroups([group]))
   }
 )
+
+await checkTransactions({ kafka, admin, createTestTopic, send, read, startMember, expectError })
 
 await admin.disconnect()
 finishSuite()

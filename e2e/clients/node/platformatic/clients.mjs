@@ -746,7 +746,7 @@ await runCheck('a client id quota can be set, described and removed', async () =
 })
 
 await runCheck(
-  'a transaction’s records are read when it is committed, and not when it is aborted',
+  'transactions: read_committed returns committed records and skips aborted records',
   async () => {
     const testTopic = await createTestTopic('transaction')
     const producer = new Producer({
