@@ -23,6 +23,10 @@ ALLOWED = {
     ),
     "LogAppendTimeMs": (lambda v: "<time>" if v >= 0 else v, "it depends on the current time"),
     "LastTimestamp": (lambda v: "<time>" if v > 0 else v, "it depends on the current time"),
+    "TransactionStartTimeMs": (
+        lambda v: "<time>" if v > 0 else v,
+        "it depends on the current time",
+    ),
     "LogDir": (lambda v: v and "<log dir>", "each broker has its own directory"),
     "TotalBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
     "UsableBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
@@ -233,7 +237,7 @@ def error_codes(response):
     def walk(value):
         if isinstance(value, dict):
             for key, inner in value.items():
-                if key == "ErrorCode" and inner and inner not in found:
+                if key in ("ErrorCode", "PartitionErrorCode") and inner and inner not in found:
                     found.append(inner)
                 walk(inner)
         elif isinstance(value, list):

@@ -1,6 +1,7 @@
 """Sends the same raw requests to Apache Kafka and another broker, and compares the responses.
 
-Usage: differential.py --jar CLIENTS_JAR [--explained FILE] [--only GROUP] [--verbose] KAFKA OTHER
+Usage: differential.py --jar CLIENTS_JAR [--explained FILE] [--only GROUPS] [--case CASES]
+                       [--verbose] KAFKA OTHER
 
 The requests are both valid and invalid, and responses are compared field by field. compare.py lists
 the fields that differ between any two brokers, and the --explained file lists the other broker's
@@ -12,6 +13,7 @@ triggers the behavior it was written for.
 
 import argparse
 import collections
+import re
 import sys
 import time
 
@@ -20,6 +22,9 @@ import cluster_cases
 import compare
 import data_cases
 import frame_cases
+import transaction_cases
+import transaction_data_cases
+import transaction_offset_cases
 from protocol import CLOSED, NO_RESPONSE, Protocol
 from side import Side
 
@@ -42,6 +47,16 @@ GROUPS = (
     data_cases.idempotence,
     data_cases.fetching,
     data_cases.offsets,
+    transaction_cases.txn_find_coordinator,
+    transaction_cases.txn_init,
+    transaction_cases.txn_add_partitions,
+    transaction_cases.txn_end,
+    transaction_cases.txn_timeout,
+    transaction_cases.txn_describe_and_list,
+    transaction_data_cases.txn_produce,
+    transaction_data_cases.txn_read_committed,
+    transaction_data_cases.txn_markers,
+    transaction_offset_cases.txn_offsets,
     frame_cases.frames,
 )
 ERRORS = {code: name for name, code in data_cases.CODES.items()}
@@ -81,10 +96,13 @@ def compare_case(name, kafka, other, expected, sides, known):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--jar", required=True)
-    parser.add_argument("--verbose", action="store_true", help="print Kafka's responses")
+    parser.add_argument("--verbose", action="store_true", help="print both responses")
     parser.add_argument("--explained", help="TOML file of known differences and their reasons")
     parser.add_argument(
-        "--only", default="", help="run only the case groups whose name contains this"
+        "--only", default="", help="run only the case groups that match this regular expression"
+    )
+    parser.add_argument(
+        "--case", default="", help="compare only the cases that match this regular expression"
     )
     parser.add_argument("kafka")
     parser.add_argument("other")
@@ -99,15 +117,18 @@ def main():
     passed = failed = 0
     reasons = collections.Counter()
     for group in GROUPS:
-        if arguments.only not in group.__name__:
+        if not re.search(arguments.only, group.__name__):
             continue
         try:
             # Run both sides in lockstep, so that time-dependent cases see similar timing.
             for (name, kafka, expected), (_, other, _) in zip(
                 *(group(side) for side in sides), strict=True
             ):
+                # A case depends on the earlier ones in its group, so all requests are still sent.
+                if not re.search(arguments.case, name):
+                    continue
                 if arguments.verbose:
-                    print(f"   {compare.abbreviate(kafka)}")
+                    print(f"   kafka: {kafka}\n   other: {other}")
                 found, explained, summary = compare_case(name, kafka, other, expected, sides, known)
                 reasons.update(explained)
                 if found:
@@ -117,7 +138,7 @@ def main():
                 else:
                     passed += 1
                     print(f"ok {name} ({summary})", flush=True)
-        except (AssertionError, OSError, TypeError, KeyError, ValueError) as error:
+        except (AssertionError, OSError, TypeError, LookupError, ValueError) as error:
             failed += 1
             print(
                 f"FAIL {group.__name__}: the case group was aborted: {type(error).__name__}: "
@@ -125,7 +146,7 @@ def main():
                 flush=True,
             )
     # Unused entries can be detected only in a full run.
-    for entry in known.unused() if known and not arguments.only else ():
+    for entry in known.unused() if known and not (arguments.only or arguments.case) else ():
         failed += 1
         print(f"FAIL explained.toml: this entry no longer matches a difference: {entry}")
     for reason, count in sorted(reasons.items()):

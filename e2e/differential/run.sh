@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# run.sh PEER [--kafka ADDRESS] [--bootstrap ADDRESS] [--only GROUP] [--verbose]
+# run.sh PEER [--kafka ADDRESS] [--bootstrap ADDRESS] [--only GROUPS] [--case CASES] [--verbose]
 #
 # Sends the same raw requests to Apache Kafka and to PEER, and compares the responses. PEER is
 # `millrace`, or `kafka` for a second Apache Kafka, which validates the comparison itself. Both
 # brokers are started, unless --kafka names a running Apache Kafka or --bootstrap a running PEER.
+# GROUPS and CASES are regular expressions that select case groups and cases by name.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -22,7 +23,7 @@ while (($#)); do
     case $1 in
     --kafka) kafka=${2:?"--kafka needs an address"} && shift 2 ;;
     --bootstrap) bootstrap=${2:?"--bootstrap needs an address"} && shift 2 ;;
-    --only) options+=("$1" "${2:?"--only needs a group"}") && shift 2 ;;
+    --only | --case) options+=("$1" "${2:?"$1 needs a regular expression"}") && shift 2 ;;
     --verbose) options+=("$1") && shift ;;
     *) usage ;;
     esac

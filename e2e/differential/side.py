@@ -17,6 +17,7 @@ class Side:
     def __init__(self, protocol, address, tag, run_id):
         self.protocol, self.address, self.tag, self.run_id = protocol, address, tag, run_id
         self.ids = {}
+        self.producer_labels = {}  # Maps a producer id to its transactional id.
         self.connection = Connection(address, RESPONSE_TIMEOUT_S)
 
     def name(self, label):
