@@ -146,6 +146,14 @@ CHAOS ?= --seed 1
 chaos: build-tests ## Inject faults into a cluster under load and check the history (5 minutes)
 	$(TEST_BUILD) tools/chaos.sh --seconds $(CHAOS_SECONDS) $(CHAOS)
 
+.PHONY: chaos-transactions
+chaos-transactions: build-tests ## Run `chaos` with transactional clients (5 minutes)
+	$(TEST_BUILD) tools/chaos.sh --workload transactions --seconds $(CHAOS_SECONDS) $(CHAOS)
+
+.PHONY: exactly-once
+exactly-once: build-tests ## Run Kafka's transactional programs and Kafka Streams, with kills (5 minutes)
+	$(TEST_BUILD) e2e/pytest.sh exactly-once $(PYTEST)
+
 .PHONY: planted
 planted: build-tests ## Check that the chaos suite detects injected bugs (BUGS='AckBeforeSync ...')
 	$(TEST_BUILD) tools/chaos.sh injected $(BUGS)
@@ -189,6 +197,10 @@ bench-more: build-dist ## Compare acks levels, codecs, many clients and idle cos
 .PHONY: bench-quick
 bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
 	$(RELEASE_BUILD) ROUNDS=2 CASES="produce-1KiB-1 produce-1KiB-100 produce-100B-1" bench/kafka/run.sh
+
+.PHONY: bench-transactions
+bench-transactions: build-dist ## Compare commit rate, commit latency and coordinator failover (6 minutes)
+	$(DIST_BUILD) bench/transactions/run.sh
 
 .PHONY: bench-engine
 bench-engine: deps ## Compare the replica engine, in process, with a plain file

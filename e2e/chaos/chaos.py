@@ -13,17 +13,19 @@ import random
 import signal
 import sys
 import time
+from collections import Counter
 
 import availability
 from admin import Admin
 from checker import MAX_EXAMPLES, check
-from client_pool import HERE, ClientPool
+from client_pool import HERE, ClientPool, java_client, python_client
 from cluster import Cluster
 from faults import FAULTS
 from history import History
 from nemesis import Nemesis
 from network import Loopback, Namespaces
 from systems import SYSTEMS
+from transaction_workload import TRANSACTIONAL_CLIENTS, TransactionClients
 
 sys.path.append(os.path.join(HERE, "clients"))
 from worker import Journal
@@ -54,6 +56,7 @@ def parse_arguments():
     parser = argparse.ArgumentParser()
     parser.add_argument("system", choices=sorted(SYSTEMS))
     parser.add_argument("--results", required=True)
+    parser.add_argument("--workload", choices=("records", "transactions"), default="records")
     parser.add_argument("--seconds", type=float, default=300)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--seed", type=int, default=None)
@@ -105,6 +108,8 @@ def parse_arguments():
         parser.error(
             f"unknown fault: {', '.join(sorted(unknown))}; the faults are {', '.join(FAULTS)}"
         )
+    if options.load and options.workload != "records":
+        parser.error(f"--load requires --workload records, not {options.workload}")
     if options.nodes < REPLICATION:
         parser.error(
             f"--nodes is {options.nodes}, but the replication factor requires at least "
@@ -120,6 +125,8 @@ def log(text):
 class Clients:
     """The producers, consumers and group members that run throughout the test."""
 
+    TOPICS, INTERNAL_TOPICS, GROUPS = TOPICS, [], GROUPS
+
     def __init__(self, pool, cluster, seed, rate, load=0.0):
         self.pool, self.cluster, self.rate, self.load = pool, cluster, rate, load
         # A separate generator keeps the nemesis's random sequence independent of timing.
@@ -128,11 +135,7 @@ class Clients:
         self.members, self.started, self.change_at = {group: [] for group in GROUPS}, 0, None
 
     def program(self, library, name):
-        return [
-            os.environ[f"PYTHON_{library}"],
-            os.path.join(HERE, "clients", name),
-            self.cluster.bootstrap,
-        ]
+        return python_client(library, name, self.cluster.bootstrap)
 
     def start(self):
         for library in ("LIBRDKAFKA", "KAFKA_PYTHON", "AIOKAFKA"):
@@ -143,22 +146,8 @@ class Clients:
                 self.topics,
                 self.rate,
             )
-        self.pool.start(
-            "producer-java",
-            [
-                "java",
-                "-Xmx64M",
-                "-XX:+UseSerialGC",
-                "-XX:TieredStopAtLevel=1",
-                f"-Dlog4j2.configurationFile={os.path.join(HERE, '..', 'peers', 'log4j2-tools.yaml')}",
-                "-cp",
-                os.environ["CHAOS_CLASSES"] + ":" + os.path.join(os.environ["KAFKA_JARS"], "*"),
-                "Produce",
-                self.cluster.bootstrap,
-            ],
-            self.topics,
-            self.rate,
-        )
+        java = java_client("Produce", self.cluster.bootstrap)
+        self.pool.start("producer-java", java, self.topics, self.rate)
         if self.load:
             self.pool.start(
                 "load",
@@ -237,24 +226,30 @@ class Clients:
 def run_workload(options, cluster, pool, journal):
     """Runs the test through the final reads. Returns the problems that the nemesis observed."""
     admin = Admin(cluster)
+    if options.workload == "transactions":
+        clients = TransactionClients(pool, cluster, options.seed, options.rate)
+    else:
+        clients = Clients(pool, cluster, options.seed, options.rate, options.load)
     cluster.start_all()
     log(f"{options.nodes} {options.system} nodes are serving at {cluster.bootstrap}")
-    for topics in ({}, TOPICS):
+    for topics in ({}, clients.TOPICS):
         if topics:
             admin.create(topics, REPLICATION, MIN_INSYNC)
         if problem := admin.await_in_sync(list(topics), SYNC_TIMEOUT_S):
             raise OSError(f"the cluster did not come up: {problem}")
-    topics = [*TOPICS, LOAD] if options.load else list(TOPICS)
+    topics = [*clients.TOPICS, *clients.INTERNAL_TOPICS]
     if options.load:
+        topics.append(LOAD)
         admin.create({LOAD: LOAD_PARTITIONS}, REPLICATION, MIN_INSYNC, LOAD_RETENTION_BYTES)
-    clients = Clients(pool, cluster, options.seed, options.rate, options.load)
     clients.start()
+    if problem := admin.await_in_sync(topics, SYNC_TIMEOUT_S):
+        raise OSError(f"the internal topics were not created: {problem}")
     nemesis = Nemesis(
         cluster,
         admin,
         topics,
         REPLICATION,
-        list(GROUPS),
+        list(clients.GROUPS),
         journal,
         options.seed,
         options.weights,
@@ -290,7 +285,7 @@ def load_history(directory):
     return history
 
 
-def verify(options, history, problems):
+def verify(options, history, problems, transactional_clients=()):
     findings = check(history)
     rows = availability.gaps(history)
     reads = sum(len(r.offsets) for s in history.sessions.values() for r in s.partitions.values())
@@ -300,6 +295,18 @@ def verify(options, history, problems):
             *problems,
             "the test is inconclusive: no record was acknowledged, or none was read",
         ]
+    transactions = {
+        client: Counter(t.outcome for t in history.transactions.values() if t.client == client)
+        for client in transactional_clients
+    }
+    problems = problems + [
+        f"the test is inconclusive: {client} did not both commit and abort a transaction"
+        for client, outcomes in transactions.items()
+        if not outcomes["committed"] or not outcomes["aborted"]
+    ]
+    stale_requests = {}
+    for (request, error), count in sorted(history.stale_requests.items()):
+        stale_requests.setdefault(request, {})[error] = count
     passed = not findings.found() and not problems
     report = {
         "system": options.system,
@@ -311,13 +318,15 @@ def verify(options, history, problems):
         "unknown": sum(p.unknown for p in history.partitions.values()),
         "failed": sum(len(p.failed) for p in history.partitions.values()),
         "failures": history.failures,
-        "producers": len(history.producers),
+        "producers": len(history.producers) - len(history.transactions),
         "reads": reads,
         "sessions": len(history.sessions),
         "commits": sum(map(len, history.commits.values())),
         "offset_fetches": sum(map(len, history.offset_fetches.values())),
         "late_commits": findings.late_commits,
         "tolerated_after_delivery_failure": findings.excused_after_delivery_failure,
+        "transactions": transactions,
+        "stale_requests": stale_requests,
         "findings": findings.counts,
         "examples": {kind: found for kind, found in findings.examples.items() if found},
         "problems": problems,
@@ -339,6 +348,10 @@ def print_report(report, rows):
     )
     for description, times in sorted(report["failures"].items()):
         print(f"    {description}: {times}")
+    for client, outcomes in report["transactions"].items():
+        print(f"    transactions of {client}: {dict(sorted(outcomes.items()))}")
+    for request, errors in report["stale_requests"].items():
+        print(f"    error codes of {request}: {errors}")
     if excused := report["tolerated_after_delivery_failure"]:
         print(
             "    tolerated duplicates or reorderings from producers with a delivery failure: "
@@ -391,7 +404,9 @@ def main():
         pool.close()
         cluster.close()
         journal.flush()
-    return 0 if verify(options, load_history(pool.journals), problems + pool.problems) else 1
+    clients = TRANSACTIONAL_CLIENTS if options.workload == "transactions" else ()
+    history = load_history(pool.journals)
+    return 0 if verify(options, history, problems + pool.problems, clients) else 1
 
 
 if __name__ == "__main__":

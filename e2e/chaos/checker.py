@@ -1,7 +1,7 @@
 """Checks a history for violations, in the style of Jepsen's Kafka workload. Does no I/O.
 
-The topics have no compaction, retention or transactions, so every record that was ever observed
-must still exist at the end. The kinds of violation are:
+The topics have no compaction or retention, so every record that was ever observed must still exist
+at the end. Besides those of transaction_checker.py, the kinds of violation are:
 
     lost                 an acknowledged record is not at its offset at the end
     duplicated           one record is at two offsets
@@ -29,6 +29,8 @@ Two anomalies are counted but tolerated, because they also occur with Apache Kaf
 
 from bisect import bisect_left
 
+from transaction_checker import check_transactions
+
 KINDS = (
     "lost",
     "duplicated",
@@ -43,6 +45,10 @@ KINDS = (
     "unread",
     "unfinished",
     "broken",
+    "aborted_read",
+    "torn",
+    "miscopied",
+    "hanging",
 )
 MAX_EXAMPLES = 10
 # A commit that took longer than this may have been retried or delayed in the network.
@@ -78,6 +84,7 @@ def check(history):
         findings.add("broken", description)
     for key in sorted(history.offset_fetches.keys() | history.commits.keys()):
         _check_commits(history, *key, findings)
+    check_transactions(history, findings)
     return findings
 
 

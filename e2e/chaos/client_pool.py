@@ -10,6 +10,24 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 STOP_TIMEOUT_S = 150
 
 
+def python_client(library, program, bootstrap):
+    return [os.environ[f"PYTHON_{library}"], os.path.join(HERE, "clients", program), bootstrap]
+
+
+def java_client(main_class, bootstrap):
+    return [
+        "java",
+        "-Xmx64M",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        f"-Dlog4j2.configurationFile={os.path.join(HERE, '..', 'peers', 'log4j2-tools.yaml')}",
+        "-cp",
+        os.environ["CHAOS_CLASSES"] + ":" + os.path.join(os.environ["KAFKA_JARS"], "*"),
+        main_class,
+        bootstrap,
+    ]
+
+
 class ClientPool:
     def __init__(self, results):
         self.journals, self.workers, self.count = os.path.join(results, "history"), {}, 0

@@ -21,10 +21,21 @@ producer counts per partition.
     n FAULT begin|end|healed TIME TARGETS          an action of the nemesis
     v TIME DESCRIPTION                             a violation that a client detected itself
 
+A transaction takes the place of the producer in the events of its records. Its name starts with the
+name of its client and a dot.
+
+    t TRANSACTION STATE                            STATE is open, committing, committed or aborted
+    i TRANSACTION PARTITION OFFSET                 the transaction copies this input record
+    q CLIENT KIND ERROR                            the result of a delayed or repeated request
+    k PARTITION OFFSET                             the copiers' final committed offset
+    l PARTITION STABLE HIGH PRODUCER_ID...         the final last stable offset and high watermark,
+                                                   and the producers with an open transaction
+
 A killed process may leave an incomplete last line in its file. That line is ignored.
 """
 
 from array import array
+from collections import Counter
 
 UNKNOWN_FAILURES_SHOWN = 20
 
@@ -85,6 +96,15 @@ class Fault:
         )
 
 
+class Transaction:
+    # A client journals "committing" before it requests the commit, so an open transaction of a
+    # killed client can only be aborted.
+    OUTCOMES = {"open": "aborted", "committing": "unknown"}
+
+    def __init__(self, name):
+        self.name, self.client, self.outcome, self.inputs = name, name.split(".")[0], None, []
+
+
 class History:
     def __init__(self):
         self.producers, self._numbers = [], {}
@@ -96,6 +116,9 @@ class History:
         # see checker.py.
         self.had_delivery_failure = set()
         self.failures = {}
+        # `transactions` is keyed by the producer number, the others by partition.
+        self.transactions, self.final_offsets, self.end_states = {}, {}, {}
+        self.stale_requests = Counter()
         self.lines = 0
 
     # Packs a record's identity into one integer. No run sends 2**32 records from one producer to
@@ -183,6 +206,22 @@ class History:
 
     def _g(self, group, partition, *fields):
         self.offset_fetches.setdefault((group, partition), []).append(Commit(*fields))
+
+    def _t(self, name, state):
+        transaction = self.transactions.setdefault(self.record(name, 0) >> 32, Transaction(name))
+        transaction.outcome = Transaction.OUTCOMES.get(state, state)
+
+    def _i(self, name, partition, offset):
+        self.transactions[self._numbers[name]].inputs.append((partition, int(offset)))
+
+    def _q(self, client, kind, error):
+        self.stale_requests[f"{client} {kind}", error] += 1
+
+    def _k(self, partition, offset):
+        self.final_offsets[partition] = int(offset)
+
+    def _l(self, partition, last_stable, high_watermark, *open_ids):
+        self.end_states[partition] = int(last_stable), int(high_watermark), list(open_ids)
 
     def _n(self, name, phase, time, *targets):
         if phase == "begin":

@@ -6,16 +6,19 @@
 # The same faults must then cause no violation with the bug disabled.
 #
 # That broker treats a kill as a power failure: it loses all writes that were not synced. It is
-# built in a separate target directory. TOOLS selects the millrace-tools binary. FAULT_SECONDS
-# (default 20) is how long each run injects faults.
+# built in a separate target directory, unless FAULT_INJECTION_BROKER names such a binary. TOOLS
+# selects the millrace-tools binary. FAULT_SECONDS (default 20) is how long each run injects faults.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# The faults that expose each bug.
+# The faults that expose each bug. The transactional workload exposes its bugs without a failure.
 declare -A faults_for=(
     [AckBeforeSync]="--only kill --target-count 3"
     [ReadAboveCommit]="--only isolate"
     [EmptyVoter]="--only last-copy --nodes 5"
+    [SkipTransactionVerification]="--workload transactions --only transfer"
+    [SkipEpochBump]="--workload transactions --only transfer"
+    [LastStableOffByOne]="--workload transactions --only transfer"
 )
 for bug in "$@"; do
     if [[ -z ${faults_for[$bug]-} ]]; then
@@ -25,9 +28,11 @@ for bug in "$@"; do
 done
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-cargo build ${CI:+--locked} --target-dir "$target/fault-injection" -p millrace-server \
-    --features fault-injection --bin millrace
-export MILLRACE=$target/fault-injection/debug/millrace
+if [[ -z ${FAULT_INJECTION_BROKER-} ]]; then
+    cargo build ${CI:+--locked} --target-dir "$target/fault-injection" -p millrace-server \
+        --features fault-injection --bin millrace
+fi
+export MILLRACE=${FAULT_INJECTION_BROKER:-$target/fault-injection/debug/millrace}
 export TOOLS=${TOOLS:-${PROGRAMS:-$target/release}/millrace-tools}
 
 results=$(mktemp -d "${TMPDIR:-/tmp}/millrace-injected.XXXXXX")

@@ -34,7 +34,7 @@ chaos_classes() {
             die "javac (17 or newer) is needed: apt-get install default-jdk-headless"
         staged=$(mktemp -d "$E2E_CACHE/.classes.XXXXXX")
         javac -d "$staged" -cp "$KAFKA_JARS/kafka-clients-$KAFKA_VERSION.jar" "$sources"/*.java >&2 ||
-            die "the Java producer does not compile"
+            die "the Java clients do not compile"
         mv -T "$staged" "$classes" 2>/dev/null || rm -rf "$staged" # A concurrent run was first.
     fi
     echo "$classes"

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Usage: run.sh kafka|millrace [--seconds N] [--nodes N] [--seed S] [--faults NAME=WEIGHT,...]
 #               [--only NAME,...] [--majority P] [--target-count N] [--load MB]
-#               [--override NAME=VALUE]
+#               [--override NAME=VALUE] [--workload records|transactions]
 #
 # Runs a local cluster of three or more nodes with clients from several libraries. For N seconds
 # (default 300) a nemesis kills and pauses nodes, partitions the network, fills and wipes disks, and
 # moves replicas. The seed determines the sequence of faults. The clients' history is then checked
-# for lost, duplicated, reordered and skipped records, and for reads of uncommitted records.
+# for lost, duplicated, reordered and skipped records, and for reads of uncommitted records. With
+# --workload transactions, the clients use transactions, which must be atomic and must not hang.
 #
 # Exit code: 0 if all checks pass, 1 if a check fails, 2 if the test could not run.
 #
@@ -46,7 +47,7 @@ trap 'exit 143' TERM HUP
 
 export_clients
 # Test the checker first: a broken checker could accept any history.
-output=$(cd "$CHAOS_HOME" && python3 -m unittest -q test_checker test_availability 2>&1) ||
+output=$(cd "$CHAOS_HOME" && python3 -m unittest discover -q 2>&1) ||
     die "the unit tests of the history checker failed: $output"
 in_namespaces "$PYTHON_LIBRDKAFKA" "$CHAOS_HOME/chaos.py" "$@" --results "$results" &
 running=$!

@@ -21,6 +21,10 @@ DELIVERY_TIMEOUT_S = (8, 120, 120, 120)
 REQUEST_TIMEOUT_S = 10
 # Range of the time after which a producer or consumer is replaced with a new instance.
 LIFETIME_S = (15, 40)
+# The fraction of transactions that a client aborts on purpose.
+ABORT_PROBABILITY = 0.3
+# Shorter than many faults, so that the coordinator aborts some transactions.
+TRANSACTION_TIMEOUT_S = 10
 
 stopping = threading.Event()
 

@@ -107,8 +107,7 @@ final class Produce {
         String record = partition.name() + " " + name + " " + sequence;
         write("s " + record);
         pending.incrementAndGet();
-        String value = name + " " + partition.name() + " " + sequence + " "
-                + ".".repeat(VALUE_BYTES + sequence * 37 % VALUE_EXTRA_BYTES);
+        String value = encode(name, partition.name(), sequence);
         try {
             producer.send(
                     new ProducerRecord<>(partition.topic(), partition.number(),
@@ -131,6 +130,12 @@ final class Produce {
             pending.decrementAndGet();
             write("u " + record + " " + now() + " " + error.getClass().getSimpleName());
         }
+    }
+
+    /** Returns a record's value, like encode in worker.py. */
+    static String encode(String producer, String partition, int sequence) {
+        return producer + " " + partition + " " + sequence + " "
+                + ".".repeat(VALUE_BYTES + sequence * 37 % VALUE_EXTRA_BYTES);
     }
 
     private static void write(String line) {

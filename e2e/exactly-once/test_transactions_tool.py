@@ -1,0 +1,97 @@
+"""Apache Kafka's kafka-transactions.sh, run by its main class."""
+
+import sys
+import time
+from contextlib import closing
+
+import pytest
+from committed import TIMEOUT_S, CommittedReader
+from confluent_kafka import KafkaException, Producer
+from harness.clients import create_topic, produce
+from harness.systems import REPOSITORY
+
+sys.path.append(str(REPOSITORY / "e2e" / "chaos" / "clients"))
+from wire import WireClient, transactional_batch
+
+PARTITION = ("--topic", "orders", "--partition", 0)
+FIND_HANGING = ("find-hanging", "--broker-id", 1, "--max-transaction-timeout", 0)
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    # With verification, a client cannot create a hanging transaction.
+    cluster = start_cluster(settings={"transaction.partition.verification.enable": "false"})
+    create_topic(cluster, "orders")
+    produce(cluster, "orders", [(b"key", b"before")])
+    return cluster
+
+
+@pytest.fixture
+def tool(cluster, java):
+    """Returns a function that runs a command and returns the rows of its table."""
+
+    def run(*arguments):
+        main_class = "org.apache.kafka.tools.TransactionsCommand"
+        output = java(main_class, "--bootstrap-server", cluster.bootstrap, *arguments).wait(60)
+        table = [line.split() for line in output.splitlines()]
+        return [dict(zip(table[0], row, strict=True)) for row in table[1:]]
+
+    return run
+
+
+def assert_only_plain_records_are_read(cluster):
+    produce(cluster, "orders", [(b"key", b"after")])
+    with closing(CommittedReader(cluster, "orders", 1, [])) as reader:
+        assert reader.read_to_the_end() == {b"key": [b"before", b"after"]}
+
+
+def test_open_transaction_is_described_and_terminated(cluster, tool):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "shop"})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce("orders", b"terminated")
+    assert producer.flush(TIMEOUT_S) == 0
+
+    (listed,) = tool("list")
+    expected = {
+        "TransactionalId": "shop",
+        "ProducerId": listed["ProducerId"],
+        "TransactionState": "Ongoing",
+    }
+    assert listed == expected | {"Coordinator": "1"}
+    (described,) = tool("describe", "--transactional-id", "shop")
+    expected |= {"TransactionTimeoutMs": "60000", "TopicPartitions": "orders-0"}
+    assert described.items() >= expected.items()
+    start_offsets = {
+        row["ProducerId"]: row["CurrentTransactionStartOffset"]
+        for row in tool("describe-producers", *PARTITION)
+    }
+    assert start_offsets.pop(listed["ProducerId"]) == "1"
+    assert list(start_offsets.values()) == ["None"]
+    assert tool(*FIND_HANGING) == []
+
+    tool("forceTerminateTransaction", "--transactionalId", "shop")
+
+    with pytest.raises(KafkaException, match="FENCED"):
+        producer.commit_transaction(TIMEOUT_S)
+    assert_only_plain_records_are_read(cluster)
+
+
+def test_hanging_transaction_is_found_and_aborted(cluster, tool, class_path, monkeypatch):
+    monkeypatch.setenv("KAFKA_JARS", class_path.split(":")[1].removesuffix("/*"))
+    records = transactional_batch([b"hanging"], int(time.time() * 1000), 7777, 0, 0)
+    body = {
+        "TransactionalId": "unknown-to-the-coordinator",
+        "Acks": -1,
+        "TimeoutMs": 10_000,
+        "TopicData": [{"Name": "orders", "PartitionData": [{"Index": 0, "Records": records}]}],
+    }
+    response = WireClient(cluster.bootstrap).to_leader(("orders", 0), "Produce", 11, body)
+    assert response["Responses"][0]["PartitionResponses"][0]["ErrorCode"] == 0
+
+    (hanging,) = tool(*FIND_HANGING)
+    assert hanging.items() >= {"Topic": "orders", "ProducerId": "7777", "StartOffset": "1"}.items()
+
+    tool("abort", *PARTITION, "--start-offset", 1)
+
+    assert_only_plain_records_are_read(cluster)
