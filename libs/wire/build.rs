@@ -2,7 +2,8 @@
 //!
 //! `schema/kafka-4.4.txt` yields the API keys, the checker's tables, and the messages that the
 //! `kafka-protocol` crate lacks or has only in an older version. `schema/group-records-4.4.txt`
-//! yields the `__consumer_offsets` records, none of which that crate has.
+//! and `schema/transaction-records-4.3.txt` yield the coordinators' records, none of which that
+//! crate has.
 
 /// Appends a line to the generated code.
 macro_rules! add {
@@ -31,6 +32,7 @@ use table::{Api, Notation};
 
 const APIS: &str = "schema/kafka-4.4.txt";
 const GROUP_RECORDS: &str = "schema/group-records-4.4.txt";
+const TRANSACTION_RECORDS: &str = "schema/transaction-records-4.3.txt";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -45,6 +47,12 @@ fn main() {
         checker::generate(&records, &checker::GROUP_RECORDS),
     );
     write("group_records.rs", records::generate(&records));
+    let records = read(TRANSACTION_RECORDS, &table::RECORDS);
+    write(
+        "transaction_records_checker.rs",
+        checker::generate(&records, &checker::TRANSACTION_RECORDS),
+    );
+    write("transaction_records.rs", records::structs(&records));
 }
 
 fn read(path: &str, notation: &Notation) -> Vec<Api> {

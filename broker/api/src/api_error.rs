@@ -133,6 +133,9 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::MessageTooLarge { .. } => ErrorCode::MessageTooLarge,
         PartitionRejection::UnsupportedCompression { .. } => ErrorCode::UnsupportedCompressionType,
         PartitionRejection::Producer(rejection) => producer_code(rejection),
+        // The retry is verified again, which tells whether the transaction has ended.
+        PartitionRejection::TransactionNotVerified { .. } => ErrorCode::NotEnoughReplicas,
+        PartitionRejection::StaleMarker { .. } => ErrorCode::InvalidProducerEpoch,
         PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,
         PartitionRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,

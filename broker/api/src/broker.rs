@@ -13,7 +13,7 @@ use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
-use millrace_coordinator::GroupCoordinators;
+use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
@@ -36,6 +36,7 @@ pub struct BrokerParts {
     pub metadata: metadata::MetadataHandle,
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
+    pub transactions: Arc<TransactionCoordinators>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
     /// Canceled at shutdown, to end waiting requests.
@@ -52,6 +53,7 @@ pub struct Broker {
     pub metadata: metadata::MetadataHandle,
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
+    pub transactions: Arc<TransactionCoordinators>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
     pub quotas: Quotas,
@@ -87,6 +89,7 @@ impl Broker {
             metadata: parts.metadata,
             replicas: parts.replicas,
             groups: parts.groups,
+            transactions: parts.transactions,
             metrics: parts.metrics,
             stopping: parts.stopping,
             log_limiter: LogLimiter::default(),

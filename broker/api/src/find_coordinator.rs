@@ -1,12 +1,12 @@
-//! FindCoordinator: returns the broker that coordinates a group. Transaction and share group
-//! coordinators are not supported yet.
+//! FindCoordinator: returns the broker that coordinates a group or a transactional ID. Share
+//! groups are not supported yet.
 
 use super::api_error::ApiError;
 use super::broker::Broker;
 use super::topics;
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopic;
-use millrace_coordinator::OFFSETS_TOPIC;
+use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use millrace_group::placement;
 use millrace_metadata::{NewTopic, Placement};
 use millrace_wire::messages::find_coordinator_response::Coordinator;
@@ -112,14 +112,21 @@ async fn find(
     lookup: &mut CoordinatorLookup,
 ) -> Result<MetadataResponseBroker, ApiError> {
     validate_key(key_type, key, ctx.version)?;
-    // Use a fatal error, because clients would retry COORDINATOR_NOT_AVAILABLE forever.
-    let unsupported = |message| Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-    match key_type {
-        KEY_TYPE_GROUP => {}
-        KEY_TYPE_TRANSACTION => return unsupported("transactions are not supported yet"),
-        _ => return unsupported("share groups are not supported yet"),
-    }
-    let topic = offsets_topic(&ctx.broker).await?;
+    let name = match key_type {
+        KEY_TYPE_GROUP => OFFSETS_TOPIC,
+        KEY_TYPE_TRANSACTION => {
+            ctx.broker.check_transactions_enabled()?;
+            TRANSACTION_STATE_TOPIC
+        }
+        // Use a fatal error, because clients would retry COORDINATOR_NOT_AVAILABLE forever.
+        _ => {
+            return Err(ApiError::new(
+                ErrorCode::UnsupportedVersion,
+                "share groups are not supported yet",
+            ));
+        }
+    };
+    let topic = coordinator_topic(&ctx.broker, name).await?;
     let partition = placement::partition_of(key, topic.partitions.len());
     // If the topic was just created, a leader will be elected shortly.
     let started = Instant::now();
@@ -152,9 +159,12 @@ fn leader(broker: &Broker, topic: &Arc<HostedTopic>, partition: i32) -> Option<i
     topics::leader_elsewhere(broker, topic, partition).map(|(leader, _)| leader)
 }
 
-/// Returns the offsets topic, creating it on the first group lookup.
-pub(super) async fn offsets_topic(broker: &Broker) -> Result<Arc<HostedTopic>, ErrorCode> {
-    let hosted_topic = || broker.replicas.hosted().topic(OFFSETS_TOPIC).cloned();
+/// Returns the topic of the group or transaction coordinators, creating it on first use.
+pub(super) async fn coordinator_topic(
+    broker: &Broker,
+    name: &str,
+) -> Result<Arc<HostedTopic>, ErrorCode> {
+    let hosted_topic = || broker.replicas.hosted().topic(name).cloned();
     if let Some(topic) = hosted_topic() {
         return Ok(topic);
     }
@@ -169,38 +179,53 @@ pub(super) async fn offsets_topic(broker: &Broker) -> Result<Arc<HostedTopic>, E
             .discovery()
             .initial_controller_count(),
     );
-    let replicas = u16::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
     let settings = [
         ("cleanup.policy", "compact"),
         ("compression.type", "producer"),
     ];
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let mut configs = BTreeMap::from(settings);
+    let (partitions, replicas) = if name == OFFSETS_TOPIC {
+        (
+            config.offsets_topic_num_partitions,
+            config.offsets_topic_replication_factor,
+        )
+    } else {
+        let min_isr = config.transaction_state_log_min_isr.to_string();
+        configs.insert("min.insync.replicas".to_owned(), min_isr);
+        configs.insert(
+            "unclean.leader.election.enable".to_owned(),
+            "false".to_owned(),
+        );
+        (
+            config.transaction_state_log_num_partitions,
+            config.transaction_state_log_replication_factor,
+        )
+    };
+    let replicas = u16::try_from(replicas).unwrap_or(1);
     let new = NewTopic {
-        name: OFFSETS_TOPIC.to_owned(),
+        name: name.to_owned(),
         id: uuid::random(),
-        partitions: u32::try_from(config.offsets_topic_num_partitions).unwrap_or(1),
+        partitions: u32::try_from(partitions).unwrap_or(1),
         placement: Placement::automatic(
             replicas
                 .min(u16::try_from(brokers).unwrap_or(u16::MAX))
                 .max(1),
             uuid::random().as_u128() as u64,
         ),
-        configs: BTreeMap::from(settings),
+        configs,
     };
     match broker.create_topic(new).await {
         Ok(topic) => tracing::info!(
             partitions = topic.partitions.len(),
-            "created {OFFSETS_TOPIC} on first group lookup"
+            "created {name} on first use"
         ),
         // A concurrent request may have created the topic.
         Err(api_error) if api_error.code == ErrorCode::TopicAlreadyExists => {
             broker.await_replicas().await;
         }
         Err(api_error) => {
-            tracing::warn!(
-                reason = api_error.message,
-                "failed to create {OFFSETS_TOPIC}"
-            );
+            tracing::warn!(reason = api_error.message, "failed to create {name}");
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
     }

@@ -1,10 +1,12 @@
 //! InitProducerId: assigns a unique ID to each idempotent producer (KIP-98). IDs come from blocks
-//! allocated through the metadata quorum.
+//! allocated through the metadata quorum. A transactional producer gets its ID and epoch from its
+//! coordinator.
 
 use super::api_error::ApiError;
 use super::broker::Broker;
-use super::{Reply, RequestContext, code};
+use super::{Reply, RequestContext, code, transactions};
 use millrace_metadata::{MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK};
+use millrace_transaction::ProducerEpoch;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use std::ops::Range;
@@ -13,6 +15,8 @@ use tokio::sync::Mutex;
 
 /// Maximum wait for a new ID block. After that, the client gets a retriable error.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+const FIRST_VERSION_WITH_PRODUCER_FENCED: i16 = 4;
 
 const NO_PRODUCER_ID: i64 = -1;
 const NO_EPOCH: i16 = -1;
@@ -32,6 +36,11 @@ impl Default for ProducerIds {
 
 impl ProducerIds {
     /// Returns a producer ID that is unique in the cluster's lifetime.
+    pub(super) async fn allocate(&self, broker: &Broker) -> Result<i64, ApiError> {
+        let next = tokio::time::timeout(ALLOCATION_TIMEOUT, self.next(broker)).await;
+        next.unwrap_or(Err(ErrorCode::CoordinatorLoadInProgress.into()))
+    }
+
     async fn next(&self, broker: &Broker) -> Result<i64, ApiError> {
         let mut block = self.0.lock().await;
         if let Some(id) = block.next() {
@@ -57,18 +66,10 @@ pub async fn handle(
     request: InitProducerIdRequest,
 ) -> Reply<InitProducerIdResponse> {
     let mut response = InitProducerIdResponse::default();
-    let id = match validate(&request, ctx.broker.config().transaction_max_timeout_ms) {
-        Ok(()) => {
-            let next = ctx.broker.producer_ids.next(&ctx.broker);
-            let next = tokio::time::timeout(ALLOCATION_TIMEOUT, next).await;
-            next.unwrap_or(Err(ErrorCode::CoordinatorLoadInProgress.into()))
-        }
-        Err(error) => Err(error.into()),
-    };
-    match id {
-        Ok(id) => {
-            response.producer_id = ProducerId(id);
-            response.producer_epoch = 0;
+    match init(ctx, &request).await {
+        Ok(producer) => {
+            response.producer_id = ProducerId(producer.id);
+            response.producer_epoch = producer.epoch;
         }
         Err(api_error) => {
             tracing::debug!(
@@ -84,9 +85,34 @@ pub async fn handle(
     Reply::Response(response)
 }
 
-/// Checks that the request comes from an idempotent, non-transactional producer. As in Kafka, a
-/// producer that requests an epoch bump gets a new ID, because no state is kept without a
-/// transactional ID.
+async fn init(
+    ctx: &RequestContext,
+    request: &InitProducerIdRequest,
+) -> Result<ProducerEpoch, ApiError> {
+    let broker = &ctx.broker;
+    validate(request, broker.config().transaction_max_timeout_ms)?;
+    // As in Kafka, an idempotent producer that requests an epoch bump gets a new ID, because no
+    // state is kept for it.
+    let Some(id) = request.transactional_id.as_ref().map(|id| id.as_str()) else {
+        let id = broker.producer_ids.allocate(broker).await?;
+        return Ok(ProducerEpoch { id, epoch: 0 });
+    };
+    broker.check_transactions_enabled()?;
+    let expected = transactions::producer(request.producer_id, request.producer_epoch);
+    let expected = (expected.id != NO_PRODUCER_ID).then_some(expected);
+    let admitted = broker.transactions.admit(id);
+    let result = broker.transaction_step(id, |transactions, step| {
+        if transactions.get(id).is_none() {
+            admitted?;
+        }
+        transactions.init_producer(step, id, request.transaction_timeout_ms, expected)
+    });
+    let knows_producer_fenced = ctx.version >= FIRST_VERSION_WITH_PRODUCER_FENCED;
+    result
+        .await
+        .map_err(|rejection| transactions::error(rejection, knows_producer_fenced).into())
+}
+
 fn validate(request: &InitProducerIdRequest, max_timeout_ms: i32) -> Result<(), ErrorCode> {
     let has_id = request.producer_id.0 != NO_PRODUCER_ID;
     let has_epoch = request.producer_epoch != NO_EPOCH;
@@ -99,8 +125,7 @@ fn validate(request: &InitProducerIdRequest, max_timeout_ms: i32) -> Result<(), 
         Some(_) if !(1..=max_timeout_ms).contains(&request.transaction_timeout_ms) => {
             Err(ErrorCode::InvalidTransactionTimeout)
         }
-        // Transactions are not supported yet. Clients that skip FindCoordinator get the error here.
-        Some(_) => Err(ErrorCode::UnsupportedVersion),
+        Some(_) => Ok(()),
     }
 }
 

@@ -5,6 +5,8 @@
 //! [`Broker::metadata_barrier`]. [`serve`] decodes a request, calls its handler and encodes the
 //! response. Sockets are handled by the network layer.
 
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod add_raft_voter;
 mod alter;
 mod alter_client_quotas;
@@ -32,7 +34,9 @@ mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
+mod describe_transactions;
 mod elect_leaders;
+mod end_txn;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -46,6 +50,7 @@ mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
+mod list_transactions;
 mod loggers;
 mod memory;
 mod metadata;
@@ -62,14 +67,18 @@ mod response_errors;
 mod sync_group;
 mod throttle;
 mod topics;
+mod transactions;
+mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;
 mod update_raft_voter;
 mod voters;
+mod write_txn_markers;
 
 pub use broker::{Broker, BrokerParts};
 pub use fetch::ReadAhead;
 pub use memory::{MemoryPools, request_cost};
+pub use produce::DeferredAppends;
 pub use throttle::{Mute, watch_quotas as follow_quotas};
 
 use bytes::{Buf as _, Bytes};
@@ -102,6 +111,8 @@ pub struct Caller {
     pub mute: Mute,
     /// Records prefetched for the client's next Fetch request.
     pub read_ahead: ReadAhead,
+    /// Orders this connection's transactional appends.
+    pub deferred_appends: DeferredAppends,
     /// The client's software name and version, once reported in ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
 }
@@ -235,6 +246,11 @@ apis! {
     DeleteRecords: DeleteRecordsRequest => delete_records;
     InitProducerId: InitProducerIdRequest => init_producer_id;
     OffsetForLeaderEpoch: OffsetForLeaderEpochRequest => offset_for_leader_epoch;
+    AddPartitionsToTxn: AddPartitionsToTxnRequest => add_partitions_to_txn;
+    AddOffsetsToTxn: AddOffsetsToTxnRequest => add_offsets_to_txn;
+    EndTxn: EndTxnRequest => end_txn;
+    WriteTxnMarkers: WriteTxnMarkersRequest => write_txn_markers;
+    TxnOffsetCommit: TxnOffsetCommitRequest => txn_offset_commit;
     DescribeAcls: DescribeAclsRequest => describe_acls;
     CreateAcls: CreateAclsRequest => create_acls;
     DeleteAcls: DeleteAclsRequest => delete_acls;
@@ -256,6 +272,8 @@ apis! {
     DescribeCluster: DescribeClusterRequest => describe_cluster;
     DescribeProducers: DescribeProducersRequest => describe_producers;
     UnregisterBroker: UnregisterBrokerRequest => unregister_broker;
+    DescribeTransactions: DescribeTransactionsRequest => describe_transactions;
+    ListTransactions: ListTransactionsRequest => list_transactions;
     ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest => consumer_group_heartbeat;
     ConsumerGroupDescribe: ConsumerGroupDescribeRequest => consumer_group_describe;
     GetTelemetrySubscriptions: GetTelemetrySubscriptionsRequest => get_telemetry_subscriptions;

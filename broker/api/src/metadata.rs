@@ -2,14 +2,14 @@
 //! `auto.create.topics.enable` is set.
 
 use super::api_error::ApiError;
-use super::find_coordinator::offsets_topic;
+use super::find_coordinator::coordinator_topic;
 use super::topics::{MAX_PARTITIONS_PER_REQUEST, epoch};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_config::topic_name;
-use millrace_coordinator::OFFSETS_TOPIC;
+use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use millrace_metadata::{self as metadata, MetadataImage, Topic};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
@@ -205,9 +205,9 @@ async fn create_missing(ctx: &RequestContext, topics: &[&MetadataRequestTopic], 
         return;
     }
     let creations = missing.into_iter().map(async |name| {
-        if ***name == *OFFSETS_TOPIC {
-            // The offsets topic has its own configs, so create it as a group lookup would.
-            let _ = offsets_topic(broker).await;
+        if [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&name.as_str()) {
+            // These topics have their own configs, so create them as FindCoordinator would.
+            let _ = coordinator_topic(broker, name).await;
             return;
         }
         let created = match ctx.charge_mutations(partitions, 0) {

@@ -101,17 +101,7 @@ async fn commit(
     let group = request.group_id.as_str();
     let instance_id = optional_name(request.group_instance_id.as_ref());
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
-    let record_bytes = |entry: &CommitPartition| {
-        offset_bytes(
-            group,
-            &entry.topic,
-            entry.metadata.as_deref().unwrap_or_default(),
-        )
-    };
-    let bytes: usize = partitions.iter().map(record_bytes).sum();
-    if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
-        return Err(ErrorCode::InvalidCommitOffsetSize);
-    }
+    reserve(ctx, group, &partitions).await?;
     let growth = coordinator.inspect(|groups| groups.commit_growth(group, &partitions));
     ctx.broker.groups.admit_offsets(growth)?;
     let commit = CommitParams {
@@ -127,4 +117,24 @@ async fn commit(
     coordinator
         .step(|state_machine, now, effects| state_machine.commit(now, effects, group, commit))
         .await?
+}
+
+/// Reserves memory for the records of a commit, and returns their size.
+pub(super) async fn reserve(
+    ctx: &RequestContext,
+    group: &str,
+    partitions: &[CommitPartition],
+) -> Result<usize, ErrorCode> {
+    let record_bytes = |entry: &CommitPartition| {
+        offset_bytes(
+            group,
+            &entry.topic,
+            entry.metadata.as_deref().unwrap_or_default(),
+        )
+    };
+    let bytes: usize = partitions.iter().map(record_bytes).sum();
+    if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
+        return Err(ErrorCode::InvalidCommitOffsetSize);
+    }
+    Ok(bytes)
 }

@@ -14,7 +14,7 @@ use millrace_wire::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use millrace_wire::messages::{OffsetFetchRequest, OffsetFetchResponse, StrBytes, TopicName, Uuid};
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 /// The first version that fetches several groups per request (KIP-709).
 const FIRST_BATCHED_VERSION: i16 = 8;
@@ -33,7 +33,7 @@ pub async fn handle(
     match ctx.version {
         FIRST_BATCHED_VERSION.. => {
             for group in &request.groups {
-                let result = fetch(ctx, group).await;
+                let result = fetch(ctx, group, request.require_stable).await;
                 if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
                     return error.into();
                 }
@@ -42,7 +42,7 @@ pub async fn handle(
         }
         version => {
             let group = to_batched_request(&request, version);
-            let result = fetch(ctx, &group).await;
+            let result = fetch(ctx, &group, request.require_stable).await;
             if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
                 return error.into();
             }
@@ -113,11 +113,12 @@ fn to_legacy_topic(
 async fn fetch(
     ctx: &RequestContext,
     request: &OffsetFetchRequestGroup,
+    require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone());
-    let committed = match committed(ctx, request).await {
+    let (committed, pending) = match committed(ctx, request, require_stable).await {
         Ok(committed) => committed,
         Err(error) => {
             // Java clients before 4.0 rediscover the coordinator only on NOT_COORDINATOR, and treat
@@ -128,7 +129,7 @@ async fn fetch(
             }
             .code();
             // Older versions report the error on each partition.
-            OffsetsByTopic::new()
+            Default::default()
         }
     };
     response.topics = match &request.topics {
@@ -165,18 +166,42 @@ async fn fetch(
             })
             .collect(),
     };
+    if !pending.is_empty() {
+        for topic in &mut response.topics {
+            hide_pending(&hosting, topic, &pending, by_id);
+        }
+    }
     if response.error_code != 0 && ctx.version >= FIRST_VERSION_WITH_GROUP_ERROR {
         response.topics.clear();
     }
     response
 }
 
+/// Replaces the offsets that an open transaction may change with an error (KIP-447).
+fn hide_pending(
+    hosting: &HostedTopics,
+    topic: &mut OffsetFetchResponseTopics,
+    pending: &BTreeSet<(Name, i32)>,
+    by_id: bool,
+) {
+    let Ok((name, _)) = resolve_topic(hosting, &topic.name, &topic.topic_id, by_id) else {
+        return;
+    };
+    for offset in &mut topic.partitions {
+        if pending.contains(&(name.clone(), offset.partition_index)) {
+            *offset = entry(offset.partition_index, None)
+                .with_error_code(ErrorCode::UnstableOffsetCommit.code());
+        }
+    }
+}
+
 /// Returns a copy of the requested topics' offsets, so that building the response does not block
-/// the coordinator.
+/// the coordinator. With `require_stable`, also returns the partitions that have pending offsets.
 async fn committed(
     ctx: &RequestContext,
     request: &OffsetFetchRequestGroup,
-) -> Result<OffsetsByTopic, ErrorCode> {
+    require_stable: bool,
+) -> Result<(OffsetsByTopic, BTreeSet<(Name, i32)>), ErrorCode> {
     let group = request.group_id.as_str();
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     let hosting = ctx.broker.replicas.hosted();
@@ -202,7 +227,11 @@ async fn committed(
     let fetched = coordinator.read(|state_machine| {
         let fetched =
             state_machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
-        fetched.map(|topics| topics.map(copy).unwrap_or_default())
+        let pending = match require_stable {
+            true => state_machine.pending().partitions(group),
+            false => BTreeSet::new(),
+        };
+        fetched.map(|topics| (topics.map(copy).unwrap_or_default(), pending))
     });
     fetched.await?
 }

@@ -28,6 +28,8 @@ macro_rules! error_codes {
 }
 
 error_codes! {
+    AddOffsetsToTxnResponse: error_code;
+    AddPartitionsToTxnResponse: error_code, results_by_transaction.topic_results.results_by_partition.partition_error_code, results_by_topic_v3_and_below.results_by_partition.partition_error_code;
     AddRaftVoterResponse: error_code;
     AlterClientQuotasResponse: entries.error_code;
     AlterConfigsResponse: responses.error_code;
@@ -52,7 +54,9 @@ error_codes! {
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
     DescribeTopicPartitionsResponse: topics.error_code, topics.partitions.error_code;
+    DescribeTransactionsResponse: transaction_states.error_code;
     ElectLeadersResponse: error_code, replica_election_results.partition_result.error_code;
+    EndTxnResponse: error_code;
     FetchResponse: error_code, responses.partitions.error_code;
     FindCoordinatorResponse: error_code, coordinators.error_code;
     GetTelemetrySubscriptionsResponse: error_code;
@@ -65,6 +69,7 @@ error_codes! {
     ListGroupsResponse: error_code;
     ListOffsetsResponse: topics.partitions.error_code;
     ListPartitionReassignmentsResponse: error_code;
+    ListTransactionsResponse: error_code;
     MetadataResponse: topics.error_code, topics.partitions.error_code;
     OffsetCommitResponse: topics.partitions.error_code;
     OffsetDeleteResponse: error_code, topics.partitions.error_code;
@@ -74,9 +79,11 @@ error_codes! {
     PushTelemetryResponse: error_code;
     RemoveRaftVoterResponse: error_code;
     SyncGroupResponse: error_code;
+    TxnOffsetCommitResponse: topics.partitions.error_code;
     UnregisterBrokerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
     UpdateRaftVoterResponse: error_code;
+    WriteTxnMarkersResponse: markers.topics.partitions.error_code;
 }
 
 #[cfg(test)]

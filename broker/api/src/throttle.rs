@@ -289,6 +289,11 @@ impl Throttled for m::DescribeQuorumResponse {
     fn set_throttle_time_ms(&mut self, _: i32) {}
 }
 
+/// This response has no throttle time field.
+impl Throttled for m::WriteTxnMarkersResponse {
+    fn set_throttle_time_ms(&mut self, _: i32) {}
+}
+
 macro_rules! throttled {
     ($($response:ident,)*) => {
         $(impl Throttled for m::$response {
@@ -355,6 +360,8 @@ macro_rules! throttled {
 }
 
 throttled! {
+    AddOffsetsToTxnResponse,
+    AddPartitionsToTxnResponse,
     AddRaftVoterResponse,
     AlterClientQuotasResponse,
     AlterConfigsResponse,
@@ -378,7 +385,9 @@ throttled! {
     DescribeLogDirsResponse,
     DescribeProducersResponse,
     DescribeTopicPartitionsResponse,
+    DescribeTransactionsResponse,
     ElectLeadersResponse,
+    EndTxnResponse,
     FetchResponse,
     FindCoordinatorResponse,
     GetTelemetrySubscriptionsResponse,
@@ -391,6 +400,7 @@ throttled! {
     ListGroupsResponse,
     ListOffsetsResponse,
     ListPartitionReassignmentsResponse,
+    ListTransactionsResponse,
     MetadataResponse,
     OffsetCommitResponse,
     OffsetDeleteResponse,
@@ -400,6 +410,7 @@ throttled! {
     PushTelemetryResponse,
     RemoveRaftVoterResponse,
     SyncGroupResponse,
+    TxnOffsetCommitResponse,
     UnregisterBrokerResponse,
     UpdateFeaturesResponse,
     UpdateRaftVoterResponse,

@@ -39,6 +39,7 @@ pub use quorum::{
 };
 pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, StallReason, ThrottleSpec};
 
+use bytes::Bytes;
 use connections::dispatcher::{self, Dispatcher};
 use connections::metadata_snapshot::MetadataSnapshots;
 use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
@@ -53,6 +54,7 @@ use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
 use quorum::Quorum;
 use snapshot::{SnapshotTransfer, TransferSettings};
 use std::collections::BTreeSet;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -108,7 +110,12 @@ struct Components {
     impact: ImpactReporter,
     snapshot_transfer: SnapshotTransfer,
     metadata_snapshots: Arc<MetadataSnapshots>,
+    transaction_handler: OnceLock<TransactionHandler>,
 }
+
+/// Handles another broker's transaction request, whose format belongs to the coordinator runtime.
+pub type TransactionHandler =
+    Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
 
 impl Cluster {
     /// Creates the components. No messages are exchanged before [`Cluster::join`], because the
@@ -155,6 +162,7 @@ impl Cluster {
                 context.clone(),
                 settings.peers.max_frame_bytes,
             )),
+            transaction_handler: OnceLock::new(),
             context,
             discovery,
             leadership,
@@ -328,6 +336,23 @@ impl Cluster {
 
     pub fn peers(&self) -> &Peers {
         self.context().peers()
+    }
+
+    /// Sets the handler for [`Cluster::transaction_request`]. Until then, responses are empty.
+    pub fn set_transaction_handler(&self, handler: TransactionHandler) {
+        // A broker starts its coordinators only once.
+        let _ = self.components.transaction_handler.set(handler);
+    }
+
+    pub async fn transaction_request(
+        &self,
+        broker: BrokerId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RpcError> {
+        self.peers()
+            .request(broker, dispatcher::TRANSACTION, body, timeout)
+            .await
     }
 
     /// Sets the rate limits for filling new replicas.

@@ -19,6 +19,12 @@ pub enum InjectedBug {
     ReadAboveCommit,
     /// A replica that lost its volume rejoins as the same voter.
     EmptyVoter,
+    /// The leader appends a V1 transactional batch without asking the coordinator.
+    SkipTransactionVerification,
+    /// EndTxn version 5 does not bump the producer epoch.
+    SkipEpochBump,
+    /// The last stable offset includes the first record of the oldest open transaction.
+    LastStableOffByOne,
 }
 
 #[cfg(not(feature = "fault-injection"))]
@@ -41,10 +47,13 @@ mod enabled {
     use std::sync::{Mutex, OnceLock, PoisonError};
     use std::time::{Duration, Instant};
 
-    const ALL: [InjectedBug; 3] = [
+    const ALL: [InjectedBug; 6] = [
         InjectedBug::AckBeforeSync,
         InjectedBug::ReadAboveCommit,
         InjectedBug::EmptyVoter,
+        InjectedBug::SkipTransactionVerification,
+        InjectedBug::SkipEpochBump,
+        InjectedBug::LastStableOffByOne,
     ];
 
     const SYNC_INTERVAL: Duration = Duration::from_secs(1);

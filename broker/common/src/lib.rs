@@ -3,6 +3,7 @@
 //! [`ports`] holds the interfaces between the raft runtime and its log, state machines and
 //! transport, so that storage and RPC can implement them without depending on the runtime.
 
+pub mod aborted;
 pub mod budget;
 pub mod clock;
 pub mod entry;

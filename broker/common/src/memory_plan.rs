@@ -25,6 +25,8 @@ pub enum MemoryHolder {
     FetchSessions,
     GroupOffsets,
     GroupMembers,
+    /// Transactional IDs and the partitions of their transactions.
+    Transactions,
     /// The newest records of each partition.
     TailCache,
     /// RocksDB's block cache.
@@ -47,12 +49,13 @@ impl MemoryHolder {
             MemoryHolder::FetchedRecords => ("fetched_records", 4),
             MemoryHolder::Responses => ("responses", 2),
             MemoryHolder::Codecs => ("codecs", 2),
-            MemoryHolder::FetchSessions => ("fetch_sessions", 2),
+            MemoryHolder::FetchSessions => ("fetch_sessions", 1),
             MemoryHolder::GroupOffsets => ("group_offsets", 4),
             MemoryHolder::GroupMembers => ("group_members", 2),
+            MemoryHolder::Transactions => ("transactions", 2),
             MemoryHolder::TailCache => ("tail_cache", 2),
             MemoryHolder::BlockCache => ("block_cache", 2),
-            MemoryHolder::Compaction => ("compaction", 2),
+            MemoryHolder::Compaction => ("compaction", 1),
         }
     }
 

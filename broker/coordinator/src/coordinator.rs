@@ -1,18 +1,16 @@
-//! The coordinator for one `__consumer_offsets` partition that this broker leads. It runs the state
+//! The coordinator for one partition of an internal topic that this broker leads. It runs the state
 //! machine, appends its records, and releases responses once those records are committed.
 
 use super::log;
+use super::machine::CoordinatorMachine;
 use millrace_common::clock;
 use millrace_common::ports::Ack;
 use millrace_group::Now;
-use millrace_group::catalog::TopicCatalog;
-use millrace_group::effects::{DeferredResponse, Effects, Ticket};
-use millrace_group::settings::CoordinatorSettings;
-use millrace_group::state_machine::GroupStateMachine;
-use millrace_partition::PartitionRejection;
+use millrace_group::effects::{DeferredResponse, Ticket};
+use millrace_partition::{AppendOrigin, PartitionRejection, TransactionGuard};
 use millrace_raft::RaftError;
 use millrace_replica::{self as replica, AppendError};
-use millrace_wire::ErrorCode;
+use millrace_wire::{BatchSettings, ErrorCode};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -73,22 +71,22 @@ impl SharedTimer {
     }
 }
 
-pub struct Coordinator {
-    handle: replica::PartitionHandle,
+pub struct Coordinator<M> {
+    pub(crate) handle: replica::PartitionHandle,
     /// The raft term in which this broker was leader when it loaded the state machine.
     pub term: u64,
     timer: Arc<SharedTimer>,
     /// How long a request waits for its records to commit (`offsets.commit.timeout.ms`).
-    commit_timeout: Duration,
+    pub(crate) commit_timeout: Duration,
     /// The number of voters required for an append, from `min.insync.replicas`.
-    min_voters: usize,
+    pub(crate) min_voters: usize,
     /// Set when an append fails, which leaves the state machine ahead of the log.
     has_failed: Arc<AtomicBool>,
-    inner: Mutex<Inner>,
+    inner: Mutex<Inner<M>>,
 }
 
-struct Inner {
-    state_machine: GroupStateMachine,
+struct Inner<M> {
+    state_machine: M,
     waiting: HashMap<Ticket, oneshot::Sender<(DeferredResponse, CommitBarrier)>>,
     next_ticket: u64,
     barrier: CommitBarrier,
@@ -97,19 +95,19 @@ struct Inner {
 
 /// The last append that must commit before a response is sent, or `None` if there is none.
 #[derive(Clone, Default)]
-struct CommitBarrier(Option<watch::Receiver<AppendOutcome>>);
+pub(crate) struct CommitBarrier(Option<watch::Receiver<AppendOutcome>>);
 
-pub struct CoordinatorParts {
+pub struct CoordinatorParts<M> {
     pub handle: replica::PartitionHandle,
     pub term: u64,
-    pub state_machine: GroupStateMachine,
+    pub state_machine: M,
     pub timer: Arc<SharedTimer>,
     pub commit_timeout: Duration,
     pub min_voters: usize,
 }
 
-impl Coordinator {
-    pub fn new(parts: CoordinatorParts) -> Coordinator {
+impl<M: CoordinatorMachine> Coordinator<M> {
+    pub fn new(parts: CoordinatorParts<M>) -> Coordinator<M> {
         Coordinator {
             handle: parts.handle,
             term: parts.term,
@@ -135,10 +133,9 @@ impl Coordinator {
     /// Runs a step and returns its result once all records up to that step are committed.
     pub async fn step<T>(
         &self,
-        step: impl FnOnce(&mut GroupStateMachine, Now, &mut Effects) -> T,
+        step: impl FnOnce(&mut M, Now, &mut M::Effects) -> T,
     ) -> Result<T, ErrorCode> {
-        let (result, barrier) =
-            self.run_step(|inner, now, effects| step(&mut inner.state_machine, now, effects));
+        let (result, barrier) = self.submit(step);
         self.wait_committed(barrier).await?;
         Ok(result)
     }
@@ -147,24 +144,33 @@ impl Coordinator {
     ///
     /// Leadership is confirmed after the read. A broker that was paused may not know that another
     /// broker has taken over and committed newer records.
-    pub async fn read<T>(
-        &self,
-        step: impl FnOnce(&mut GroupStateMachine) -> T,
-    ) -> Result<T, ErrorCode> {
-        let deadline = tokio::time::Instant::now() + self.commit_timeout;
+    pub async fn read<T>(&self, step: impl FnOnce(&mut M) -> T) -> Result<T, ErrorCode> {
         let result = self.step(|state_machine, _, _| step(state_machine)).await?;
-        match tokio::time::timeout_at(deadline, self.handle.confirm_leadership()).await {
-            Ok(Ok(())) => Ok(result),
+        self.confirm_leadership().await?;
+        Ok(result)
+    }
+
+    pub(crate) async fn confirm_leadership(&self) -> Result<(), ErrorCode> {
+        match tokio::time::timeout(self.commit_timeout, self.handle.confirm_leadership()).await {
+            Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(ErrorCode::NotCoordinator),
             Err(_) => Err(ErrorCode::CoordinatorNotAvailable),
         }
+    }
+
+    /// Runs a step without waiting. Its result must not be acted on before the barrier is passed.
+    pub(crate) fn submit<T>(
+        &self,
+        step: impl FnOnce(&mut M, Now, &mut M::Effects) -> T,
+    ) -> (T, CommitBarrier) {
+        self.run_step(|inner, now, effects| step(&mut inner.state_machine, now, effects))
     }
 
     /// Runs a step whose response may be produced by a later step (JoinGroup, SyncGroup), and waits
     /// for that response.
     pub async fn step_deferred(
         &self,
-        step: impl FnOnce(&mut GroupStateMachine, Now, &mut Effects, Ticket),
+        step: impl FnOnce(&mut M, Now, &mut M::Effects, Ticket),
     ) -> Result<DeferredResponse, ErrorCode> {
         let (response, _) = self.run_step(|inner, now, effects| {
             let (sender, response) = oneshot::channel();
@@ -185,23 +191,19 @@ impl Coordinator {
         Ok(response)
     }
 
-    /// Passes the latest topic catalog to the state machine.
-    pub fn set_catalog(&self, catalog: &Arc<TopicCatalog>) {
-        self.lock().state_machine.set_catalog(catalog);
+    /// Changes the state machine in a way that produces no records.
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut M) -> T) -> T {
+        change(&mut self.lock().state_machine)
     }
 
     /// Fires expired timers and schedules the next deadline.
     pub fn tick(&self) {
-        let ((), _) = self.run_step(|inner, now, effects| inner.state_machine.tick(now, effects));
-    }
-
-    /// Replaces the settings used by later steps.
-    pub fn set_settings(&self, settings: &Arc<CoordinatorSettings>) {
-        self.lock().state_machine.set_settings(settings);
+        let ((), _) =
+            self.run_step(|inner, now, effects| inner.state_machine.on_timer(now, effects));
     }
 
     /// Inspects the state machine, including uncommitted changes. Intended for metrics.
-    pub fn inspect<T>(&self, inspect: impl FnOnce(&GroupStateMachine) -> T) -> T {
+    pub fn inspect<T>(&self, inspect: impl FnOnce(&M) -> T) -> T {
         inspect(&self.lock().state_machine)
     }
 
@@ -213,38 +215,41 @@ impl Coordinator {
         inner.waiting.clear();
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Inner<M>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs a step and submits its records under one lock, so that log order matches step order.
     fn run_step<T>(
         &self,
-        step: impl FnOnce(&mut Inner, Now, &mut Effects) -> T,
+        step: impl FnOnce(&mut Inner<M>, Now, &mut M::Effects) -> T,
     ) -> (T, CommitBarrier) {
         let mut inner = self.lock();
         let now = self.timer.now();
-        let mut effects = Effects::default();
+        let mut effects = M::Effects::default();
         let result = step(&mut inner, now, &mut effects);
-        if !effects.records.is_empty() {
-            self.append(&mut inner, &effects, now);
-        }
+        self.append(&mut inner, &effects, now);
         let barrier = inner.barrier.clone();
-        for (ticket, response) in effects.responses {
+        for (ticket, response) in M::responses(effects) {
             if let Some(waiting) = inner.waiting.remove(&ticket) {
                 // The client may have disconnected.
                 let _ = waiting.send((response, barrier.clone()));
             }
         }
-        self.timer.set(inner.state_machine.next_ms());
+        self.timer.set(inner.state_machine.next_timer_ms());
         (result, barrier)
     }
 
-    fn append(&self, inner: &mut Inner, effects: &Effects, now: Now) {
-        let appends = match log::encode_appends(&effects.records, now) {
+    fn append(&self, inner: &mut Inner<M>, effects: &M::Effects, now: Now) {
+        let appends = M::encode(effects)
+            .map_err(log::Error::from)
+            .and_then(|records| {
+                log::encode_appends(&records, BatchSettings::default(), now.wall_ms)
+            });
+        let appends = match appends {
             Ok(appends) => appends,
             Err(error) => {
-                tracing::error!(%error, "failed to encode group records");
+                tracing::error!(topic = M::TOPIC, %error, "failed to encode coordinator records");
                 self.has_failed.store(true, Ordering::Release);
                 let (_, failed) = watch::channel(Some(Err(ErrorCode::UnknownServerError)));
                 inner.barrier = CommitBarrier(Some(failed));
@@ -257,21 +262,27 @@ impl Coordinator {
         for append in appends {
             let (outcome, barrier) = watch::channel(None);
             let has_failed = self.has_failed.clone();
-            self.handle
-                .append_as_coordinator(self.term, append, now.wall_ms, ack, move |result| {
+            self.handle.append_from(
+                AppendOrigin::Coordinator { term: self.term },
+                TransactionGuard::None,
+                append,
+                now.wall_ms,
+                ack,
+                move |result| {
                     let result = result.map(drop).map_err(|error| {
                         has_failed.store(true, Ordering::Release);
                         log_append_error(&error);
                         to_error_code(&error)
                     });
                     outcome.send_replace(Some(result));
-                });
+                },
+            );
             inner.barrier = CommitBarrier(Some(barrier));
         }
     }
 
     /// Waits until all records that precede a response are committed.
-    async fn wait_committed(&self, barrier: CommitBarrier) -> Result<(), ErrorCode> {
+    pub(crate) async fn wait_committed(&self, barrier: CommitBarrier) -> Result<(), ErrorCode> {
         if let Some(mut outcome) = barrier.0 {
             let done = outcome.wait_for(Option::is_some);
             match tokio::time::timeout(self.commit_timeout, done).await {
@@ -289,13 +300,13 @@ impl Coordinator {
     }
 }
 
-/// Logs a failed append. A leader change is routine, since members rediscover their coordinator.
+/// Logs a failed append. A leader change is routine, since clients rediscover their coordinator.
 fn log_append_error(error: &AppendError) {
     match is_leader_change(error) {
         true => {
-            tracing::info!(%error, "group records not appended because the coordinator is moving")
+            tracing::info!(%error, "records not appended because the coordinator is moving")
         }
-        false => tracing::warn!(%error, "failed to append group records"),
+        false => tracing::warn!(%error, "failed to append coordinator records"),
     }
 }
 
@@ -312,8 +323,8 @@ fn is_leader_change(error: &AppendError) -> bool {
     )
 }
 
-/// Maps an append error to the error code that Kafka returns to group clients.
-fn to_error_code(error: &AppendError) -> ErrorCode {
+/// Maps an append error to the error code that Kafka returns to a coordinator's clients.
+pub(crate) fn to_error_code(error: &AppendError) -> ErrorCode {
     match error {
         error if is_leader_change(error) => ErrorCode::NotCoordinator,
         AppendError::Failed(RaftError::Faulty(_)) | AppendError::DiskFull { .. } => {

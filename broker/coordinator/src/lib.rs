@@ -1,17 +1,25 @@
-//! The coordinator runtime: gives the pure group state machines a log, a clock and clients.
+//! The coordinator runtime: gives the pure group and transaction state machines a log, a clock and
+//! clients.
 //!
-//! [`Groups`] runs one [`coordinator`] for each partition of `__consumer_offsets` that this broker
-//! leads. A coordinator replays its partition when it is elected, then applies requests to its
-//! state machine and appends the resulting records.
+//! [`GroupCoordinators`] and [`TransactionCoordinators`] run one [`coordinator`] for each partition
+//! of `__consumer_offsets` and `__transaction_state` that this broker leads. A coordinator replays
+//! its partition when it is elected, then applies requests to its state machine and appends the
+//! resulting records.
 //!
 //! **Invariant:** a response is sent only after all records appended before it are committed. If an
 //! append fails, the state machine is discarded and rebuilt from the log.
 
 pub mod coordinator;
-mod coordinators;
+mod group_transactions;
+mod groups;
 mod log;
+mod machine;
 mod replication;
 mod settings_cache;
+mod slots;
 mod state_budget;
+mod transactions;
 
-pub use coordinators::{GroupCoordinators, OFFSETS_TOPIC};
+pub use groups::{GroupCoordinators, OFFSETS_TOPIC};
+pub use machine::CoordinatorMachine;
+pub use transactions::{TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite};

@@ -1,13 +1,12 @@
 //! Encodes the coordinator's records into batches, and replays them from its partition.
 
+use crate::machine::{CoordinatorMachine, EncodedRecord};
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
-use millrace_group::Now;
-use millrace_group::state_machine::GroupStateMachine;
 use millrace_partition::FetchIsolation;
 use millrace_replica::{self as replica, ReadError};
 use millrace_wire::batch::split;
-use millrace_wire::group_records::GroupRecord;
+use millrace_wire::control::ControlType;
 use millrace_wire::{BatchBuilder, BatchSettings};
 
 /// Target maximum size of a batch, well below `max.message.bytes`.
@@ -35,20 +34,23 @@ pub enum Error {
 }
 
 /// Encodes records into append payloads. There is only one unless they exceed `MAX_APPEND_BYTES`.
-pub fn encode_appends(records: &[GroupRecord], now: Now) -> Result<Vec<Bytes>, Error> {
+pub fn encode_appends(
+    records: &[EncodedRecord],
+    settings: BatchSettings,
+    now_ms: i64,
+) -> Result<Vec<Bytes>, Error> {
     let mut appends = Vec::new();
     let mut append = BytesMut::new();
-    let mut batch = Batch::default();
-    for record in records {
-        let (key, value) = record.encode()?;
+    let mut batch = Batch::new(settings);
+    for (key, value) in records {
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
         if batch.bytes > 0 && batch.bytes + bytes > MAX_BATCH_BYTES {
-            append.extend_from_slice(&std::mem::take(&mut batch).build()?);
+            append.extend_from_slice(&std::mem::replace(&mut batch, Batch::new(settings)).build()?);
         }
         if append.len() >= MAX_APPEND_BYTES {
             appends.push(std::mem::take(&mut append).freeze());
         }
-        batch.push(now.wall_ms, &key, value.as_deref());
+        batch.push(now_ms, key, value.as_deref());
     }
     if batch.bytes > 0 {
         append.extend_from_slice(&batch.build()?);
@@ -64,16 +66,14 @@ struct Batch {
     bytes: usize,
 }
 
-impl Default for Batch {
-    fn default() -> Batch {
+impl Batch {
+    fn new(settings: BatchSettings) -> Batch {
         Batch {
-            builder: BatchBuilder::new(BatchSettings::default()),
+            builder: BatchBuilder::new(settings),
             bytes: 0,
         }
     }
-}
 
-impl Batch {
     fn push(&mut self, timestamp_ms: i64, key: &[u8], value: Option<&[u8]>) {
         self.bytes += key.len() + value.map_or(0, <[u8]>::len);
         self.builder.push(timestamp_ms, Some(key), value);
@@ -87,7 +87,7 @@ impl Batch {
 /// Replays all records below `end_offset` into the state machine and returns their count. Blocks on
 /// disk I/O.
 pub fn load(
-    state_machine: &mut GroupStateMachine,
+    state_machine: &mut impl CoordinatorMachine,
     handle: &replica::PartitionHandle,
     end_offset: Offset,
 ) -> Result<u64, Error> {
@@ -110,14 +110,15 @@ pub fn load(
     Ok(records)
 }
 
-fn replay(
-    state_machine: &mut GroupStateMachine,
+fn replay<M: CoordinatorMachine>(
+    state_machine: &mut M,
     batch: &millrace_wire::Batch,
 ) -> Result<u64, String> {
-    // Control batches hold transaction markers, and transactional commits are not supported yet.
-    if batch.header().attributes.is_control() {
-        return Ok(0);
-    }
+    let header = batch.header();
+    let producer_id = header
+        .attributes
+        .is_transactional()
+        .then_some(header.producer_id);
     let mut count = 0;
     let records = batch
         .records(MAX_DECOMPRESSED_BYTES)
@@ -126,19 +127,21 @@ fn replay(
         let record = record.map_err(|error| error.to_string())?;
         count += 1;
         let Some(key) = record.key else {
-            tracing::warn!("skipping a __consumer_offsets record that has no key");
+            tracing::warn!(topic = M::TOPIC, "skipping a record that has no key");
             continue;
         };
-        match GroupRecord::decode(key, record.value) {
-            Ok(Some(record)) => state_machine.replay(&record),
-            Ok(None) => {}
-            // Skip the record, as Kafka does, so that one bad record does not affect every group.
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "skipping a __consumer_offsets record that cannot be decoded"
-                )
+        if header.attributes.is_control() {
+            match ControlType::decode_key(&key).map_err(|error| error.to_string())? {
+                ControlType::Commit => state_machine.replay_marker(header.producer_id, true),
+                ControlType::Abort => state_machine.replay_marker(header.producer_id, false),
+                ControlType::Other(_) => {}
             }
+            continue;
+        }
+        let offset = header.base_offset + i64::from(record.offset_delta);
+        // Skip a bad record, as Kafka does, so that it does not affect every other key.
+        if let Err(error) = state_machine.replay_record(offset, producer_id, (key, record.value)) {
+            tracing::error!(topic = M::TOPIC, %error, "skipping a record that cannot be decoded");
         }
     }
     Ok(count)

@@ -1,9 +1,8 @@
-//! Raises the replication factor of `__consumer_offsets` to the configured value.
+//! Raises the replication factor of a coordinator's topic to the configured value.
 //!
-//! The topic is created on the first group request. A new cluster may then have fewer brokers than
+//! The topic is created on the first request. A new cluster may then have fewer brokers than
 //! the configured replication factor, so the missing replicas are added once enough brokers are up.
 
-use super::OFFSETS_TOPIC;
 use millrace_cluster::reconcile::Replicas;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
@@ -16,6 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Periodically adds missing replicas while this broker is the active controller. Runs until the
 /// future is dropped.
 pub(super) async fn maintain_replication_factor(
+    topic: &'static str,
     metadata: metadata::MetadataHandle,
     replicas: Replicas,
     replication_factor: usize,
@@ -28,7 +28,8 @@ pub(super) async fn maintain_replication_factor(
         }
         let is_up = |broker: BrokerId| replicas.cluster().is_up(broker);
         let image = metadata.image();
-        let Some((id, plan)) = plan_missing_replicas(&image, replication_factor, is_up) else {
+        let Some((id, plan)) = plan_missing_replicas(&image, topic, replication_factor, is_up)
+        else {
             continue;
         };
         let partition_in = |image: &MetadataImage, partition: u32| {
@@ -38,7 +39,7 @@ pub(super) async fn maintain_replication_factor(
         tracing::info!(
             partitions = plan.len(),
             replicas = replication_factor,
-            "adding {OFFSETS_TOPIC} replicas on brokers that were unavailable when it was created"
+            "adding {topic} replicas on brokers that were unavailable when it was created"
         );
         for (partition, replicas) in plan {
             // Skip the partition if it has changed since the plan was made.
@@ -54,7 +55,7 @@ pub(super) async fn maintain_replication_factor(
                 tracing::warn!(
                     partition,
                     %error,
-                    "failed to add {OFFSETS_TOPIC} replicas; will retry"
+                    "failed to add {topic} replicas; will retry"
                 );
                 break;
             }
@@ -67,10 +68,11 @@ pub(super) async fn maintain_replication_factor(
 /// nothing to do.
 fn plan_missing_replicas(
     image: &MetadataImage,
+    topic: &str,
     replication_factor: usize,
     is_up: impl Fn(BrokerId) -> bool,
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
-    let topic = image.topic(OFFSETS_TOPIC)?;
+    let topic = image.topic(topic)?;
     let up = image.brokers.keys().copied().filter(|id| is_up(*id));
     let mut replica_counts: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
     let partitions = || (0..).zip(&topic.partitions);
@@ -112,6 +114,7 @@ fn plan_missing_replicas(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::OFFSETS_TOPIC;
     use millrace_common::ports::GroupId;
     use millrace_metadata::{Broker, Partition, Topic};
     use std::sync::Arc;
@@ -154,11 +157,11 @@ mod tests {
     fn missing_replicas_are_spread_across_racks_and_brokers() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "c")];
         let image = image(&brokers, &[&[1], &[1], &[1, 3, 4]]);
-        let (_, plan) =
-            plan_missing_replicas(&image, 3, |_| true).expect("some partitions need replicas");
+        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true)
+            .expect("some partitions need replicas");
         assert_eq!(plan, [(0, vec![1, 3, 4]), (1, vec![1, 3, 4])]);
-        let (_, plan) =
-            plan_missing_replicas(&image, 3, |id| id != 4).expect("some partitions need replicas");
+        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |id| id != 4)
+            .expect("some partitions need replicas");
         assert_eq!(plan, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
         let mut changed = image.clone();
         let topic = Arc::make_mut(
@@ -169,8 +172,8 @@ mod tests {
                 .expect("the topic exists"),
         );
         topic.partitions[0].last_peer = 2;
-        let (_, plan) =
-            plan_missing_replicas(&changed, 3, |_| true).expect("some partitions need replicas");
+        let (_, plan) = plan_missing_replicas(&changed, OFFSETS_TOPIC, 3, |_| true)
+            .expect("some partitions need replicas");
         assert_eq!(
             plan.len(),
             1,
@@ -181,9 +184,12 @@ mod tests {
     #[test]
     fn no_replicas_are_added_if_satisfied_or_brokers_are_too_few() {
         let image = image(&[(1, "a"), (2, "b")], &[&[1], &[1, 2]]);
-        assert_eq!(plan_missing_replicas(&image, 1, |_| true), None);
         assert_eq!(
-            plan_missing_replicas(&image, 3, |_| true),
+            plan_missing_replicas(&image, OFFSETS_TOPIC, 1, |_| true),
+            None
+        );
+        assert_eq!(
+            plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true),
             None,
             "two replicas are less available than one"
         );

@@ -1,4 +1,4 @@
-//! Bounds the memory of one kind of group state, summed over all coordinators on this broker.
+//! Bounds the memory of one kind of state, summed over all coordinators on this broker.
 //!
 //! Measuring the state means walking all of it, so the budget adds the growth of each admitted
 //! request to its last measurement and measures again from time to time. Requests that add nothing
@@ -71,8 +71,8 @@ impl StateBudget {
                 growth_bytes,
                 limit_bytes = self.limit_bytes,
                 more,
-                "rejecting a request that would exceed the memory for consumer groups; delete \
-                 unused groups or raise millrace.memory.bytes"
+                "rejecting a request that would exceed the memory for groups or transactions; \
+                 remove unused ones or raise millrace.memory.bytes"
             );
         }
         false

@@ -18,6 +18,7 @@ pub mod consumer;
 pub mod effects;
 pub mod memory;
 pub mod offsets;
+pub mod pending;
 pub mod placement;
 pub mod settings;
 pub mod state_machine;

@@ -124,7 +124,7 @@ impl CommittedOffset {
         GroupRecord::OffsetCommit(key(group, topic, partition), Some(value))
     }
 
-    fn from_record(value: &OffsetCommitValue) -> CommittedOffset {
+    pub(crate) fn from_record(value: &OffsetCommitValue) -> CommittedOffset {
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,

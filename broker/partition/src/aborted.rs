@@ -1,25 +1,14 @@
-//! The index of aborted transactions, which lets read_committed consumers skip their records
-//! (KIP-98).
+//! The newest part of the index of aborted transactions. Sealing moves entries to the storage
+//! layer, which then holds those whose markers are in sealed runs.
 
 use super::codec::{DecodeError, Reader, encoded_count};
 use crate::cleaner::AbortedRange;
 use bytes::{BufMut, BytesMut};
 use millrace_common::ids::Offset;
 
-const VERSION: u8 = 1;
-const ENTRY_LEN: usize = 4 * 8;
+pub use millrace_common::aborted::AbortedTransaction;
 
-/// An aborted transaction: the records of `producer_id` from `first_offset` up to the abort marker
-/// at `last_offset`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AbortedTransaction {
-    pub producer_id: i64,
-    pub first_offset: Offset,
-    pub last_offset: Offset,
-    /// The last stable offset right after this transaction ended. Every aborted transaction with
-    /// records below it had ended by then.
-    pub last_stable: Offset,
-}
+const VERSION: u8 = 1;
 
 /// The aborted transactions of a partition. Entries are strictly ascending by `last_offset`, and
 /// `last_stable` never decreases.
@@ -59,7 +48,7 @@ impl AbortedIndex {
         found
     }
 
-    /// Removes the transactions that ended below the log start. Returns true if there were any.
+    /// Removes the transactions that ended below `start`. Returns true if there were any.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let removed = self.entries.partition_point(|t| t.last_offset < start);
         self.entries.drain(..removed);
@@ -76,16 +65,13 @@ impl AbortedIndex {
         out.put_u8(VERSION);
         out.put_u32(encoded_count(self.entries.len()));
         for transaction in &self.entries {
-            out.put_i64(transaction.producer_id);
-            out.put_i64(transaction.first_offset.0);
-            out.put_i64(transaction.last_offset.0);
-            out.put_i64(transaction.last_stable.0);
+            out.put_slice(&transaction.encode());
         }
     }
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AbortedIndex, DecodeError> {
         reader.version("aborted transactions", VERSION)?;
-        let count = reader.count("number of aborted transactions", ENTRY_LEN)?;
+        let count = reader.count("number of aborted transactions", AbortedTransaction::LEN)?;
         let mut entries: Vec<AbortedTransaction> = Vec::with_capacity(count);
         for _ in 0..count {
             let transaction = AbortedTransaction {

@@ -7,6 +7,7 @@ use super::batch_effect::effect_of;
 use super::command::{Append, AppendOrigin, PartitionRejection};
 use super::config::TopicConfig;
 use super::producer::ProducerRejection;
+use super::verification::TransactionGuard;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
 use millrace_wire::Batch;
@@ -56,6 +57,7 @@ impl Append {
             max_timestamp_ms,
             now_ms,
             origin,
+            guard: TransactionGuard::None,
         })
     }
 }
@@ -74,9 +76,9 @@ fn check_batch(
             format!("its base offset is {found}, expected 0"),
         ));
     }
-    // Coordinator writes are exempt from the size limit, because a coordinator cannot undo a state
-    // change whose record is too large.
-    let is_limited = !matches!(origin, AppendOrigin::Coordinator { .. });
+    // Coordinator writes and markers are exempt from the size limit, because a coordinator cannot
+    // undo the state change that they record.
+    let is_limited = origin == AppendOrigin::Client;
     if is_limited && header.size_bytes > config.max_message_bytes as usize {
         return Err(PartitionRejection::MessageTooLarge {
             position,

@@ -2,6 +2,7 @@
 
 use super::batch_effect::BatchEffect;
 use super::producer::ProducerRejection;
+use super::verification::TransactionGuard;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_wire::features::MillraceVersion;
@@ -41,6 +42,13 @@ pub struct Append {
     /// The leader's clock, read once per command.
     pub(super) now_ms: i64,
     pub(super) origin: AppendOrigin,
+    pub(super) guard: TransactionGuard,
+}
+
+impl Append {
+    pub fn with_guard(self, guard: TransactionGuard) -> Append {
+        Append { guard, ..self }
+    }
 }
 
 /// The source of an append, which determines the checks that apply.
@@ -112,6 +120,12 @@ pub enum PartitionRejection {
         "an earlier batch of producer {producer_id} was just rejected and must be retried first"
     )]
     AwaitingEarlierBatch { producer_id: i64 },
+    #[error(
+        "the transaction of producer {producer_id} must be verified with its coordinator again"
+    )]
+    TransactionNotVerified { producer_id: i64 },
+    #[error("the marker belongs to an earlier transaction of producer {producer_id}")]
+    StaleMarker { producer_id: i64 },
     #[error("offset {found} is outside the log range {log_start}..={high_watermark}")]
     OffsetOutOfRange {
         found: Offset,

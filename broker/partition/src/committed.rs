@@ -13,6 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
 use millrace_common::ids::Offset;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_wire::batch::{self, split};
 use raft::eraftpb::{Entry, EntryType};
 
@@ -175,9 +176,12 @@ impl CommittedState {
     /// Returns the last stable offset, below which every transaction has ended. It is never below
     /// the log start, even if an open transaction began there.
     pub(super) fn last_stable(&self) -> Offset {
+        let error = i64::from(injected::is_active(InjectedBug::LastStableOffByOne));
         self.producers
             .first_unstable()
-            .map_or(self.high_watermark, |first| first.max(self.log_start))
+            .map_or(self.high_watermark, |first| {
+                (first + error).max(self.log_start)
+            })
     }
 
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<AppliedChanges, PartitionFault> {

@@ -28,6 +28,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 pub mod timestamps;
+pub mod verification;
 pub mod view;
 
 pub use batch_effect::ControlBatchError;
@@ -39,4 +40,5 @@ pub use committed::PartitionFault;
 pub use config::TopicConfig;
 pub use producer::ProducerRejection;
 pub use state::Partition;
+pub use verification::TransactionGuard;
 pub use view::{FetchIsolation, PartitionView, Positions, Role, RoleChanges, WaitError};

@@ -233,6 +233,19 @@ impl Producer {
         }
     }
 
+    /// Checks that a producer that is new to the partition starts at sequence 0. Protocol V2 can
+    /// require this, because each transaction has a new epoch (KIP-890).
+    pub fn check_first_sequence(&self, batch: &ProducerBatch) -> Result<(), ProducerRejection> {
+        let known = Producer {
+            epoch: batch.epoch,
+            ..Producer::unknown()
+        };
+        match self.epoch {
+            NO_EPOCH => known.check_sequence(batch),
+            _ => Ok(()),
+        }
+    }
+
     fn check_sequence(&self, batch: &ProducerBatch) -> Result<(), ProducerRejection> {
         // Accept any first sequence from an unknown producer, because retention may have removed
         // all of its records (KIP-360).

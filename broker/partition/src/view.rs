@@ -5,6 +5,7 @@ use super::aborted::{AbortedIndex, AbortedTransaction};
 use super::command::PartitionRejection;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producer::{ProducerBatch, is_ahead};
+use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_raft::RaftError;
@@ -148,6 +149,8 @@ struct History {
     /// On the leader, this includes the current epoch.
     epochs: LeaderEpochs,
     aborted: AbortedIndex,
+    /// `aborted` has every transaction whose marker is at or above this offset.
+    aborted_from: Offset,
 }
 
 /// The set of partitions whose role has changed. Its size is bounded by the number of partitions.
@@ -190,6 +193,7 @@ struct Shared {
     /// The subscriber to role changes.
     role_changes: OnceLock<(GroupId, Arc<RoleChanges>)>,
     retry_guard: Mutex<RetryOrderGuard>,
+    verifications: Verifications,
 }
 
 /// A shared handle to one partition. Readers block the raft worker only for as long as it takes to
@@ -210,10 +214,15 @@ impl PartitionView {
             shared: Arc::new(Shared {
                 positions: Mutex::new(positions),
                 moved: Notify::new(),
-                history: Mutex::new(History { epochs, aborted }),
+                history: Mutex::new(History {
+                    epochs,
+                    aborted,
+                    aborted_from: positions.high_watermark,
+                }),
                 waiters: Semaphore::new(MAX_WAITERS),
                 role_changes: OnceLock::new(),
                 retry_guard: Mutex::default(),
+                verifications: Verifications::default(),
             }),
         }
     }
@@ -269,9 +278,25 @@ impl PartitionView {
         self.history().epochs.epoch_at(offset)
     }
 
-    /// Returns the aborted transactions with records in `from..to`, for a read_committed fetch.
+    /// Returns the aborted transactions in memory that have records in `from..to`. The storage
+    /// layer may have more.
     pub fn aborted_in(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
         self.history().aborted.overlapping(from, to)
+    }
+
+    /// Like [`PartitionView::aborted_in`], but returns `None` unless the result is complete.
+    pub fn all_aborted_in(&self, from: Offset, to: Offset) -> Option<Vec<AbortedTransaction>> {
+        let history = self.history();
+        (from >= history.aborted_from).then(|| history.aborted.overlapping(from, to))
+    }
+
+    /// Returns the number of aborted transactions in memory.
+    pub fn aborted_count(&self) -> usize {
+        self.history().aborted.entries().len()
+    }
+
+    pub fn verifications(&self) -> &Verifications {
+        &self.shared.verifications
     }
 
     /// Waits until the offset selected by `isolation` is above `offset`. Fails if the leader
@@ -367,8 +392,16 @@ impl PartitionView {
         self.history().aborted.push(transaction);
     }
 
-    pub(super) fn publish_aborted(&self, aborted: &AbortedIndex) {
-        self.history().aborted.clone_from(aborted);
+    pub(super) fn reset_aborted(&self, aborted: &AbortedIndex, complete_from: Offset) {
+        let mut history = self.history();
+        history.aborted.clone_from(aborted);
+        history.aborted_from = complete_from;
+    }
+
+    pub(super) fn trim_aborted(&self, start: Offset) {
+        let mut history = self.history();
+        history.aborted.truncate_from_start(start);
+        history.aborted_from = history.aborted_from.max(start);
     }
 
     fn history(&self) -> MutexGuard<'_, History> {

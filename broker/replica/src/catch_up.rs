@@ -5,7 +5,7 @@
 //! only one thread may do a group's maintenance.
 
 use super::LOCK;
-use super::handle::PartitionHandle;
+use super::handle::{PartitionHandle, ReadError};
 use super::log_dir_host::LogDirHost;
 use super::maintenance::MaintenanceRequest;
 use millrace_common::entry::SnapshotHeader;
@@ -129,9 +129,22 @@ impl PartitionHandle {
         max_bytes: u64,
     ) -> Result<Option<ImportBatch>, storage::Error> {
         let group = self.shared.group;
-        self.shared
+        let exported = self
+            .shared
             .with_log_dir(|log_dir| log_dir.export(group, from, upto, max_bytes))
-            .inspect_err(|error| self.shared.check_corruption(error))
+            .inspect_err(|error| self.shared.check_corruption(error))?;
+        let Some(mut batch) = exported else {
+            return Ok(None);
+        };
+        batch.aborted = match self.aborted_in(from, batch.next_offset) {
+            Ok(aborted) => aborted,
+            Err(ReadError::Storage(error)) => return Err(error),
+            Err(ReadError::OffsetOutOfRange { .. } | ReadError::Records { .. }) => return Ok(None),
+        };
+        batch
+            .aborted
+            .retain(|entry| entry.last_offset < batch.next_offset);
+        Ok(Some(batch))
     }
 
     /// Returns the first offset that must be imported before a snapshot with `header` can be

@@ -82,7 +82,7 @@ pub fn compact(
     config: &TopicConfig,
     params: &CompactionParams,
     producers: &HashMap<i64, LastProducerBatch>,
-    aborted: &dyn Fn(Offset, Offset) -> Vec<AbortedTransaction>,
+    aborted: &dyn Fn(Offset, Offset) -> Result<Vec<AbortedTransaction>, storage::Error>,
     should_continue: &mut dyn FnMut() -> bool,
 ) -> Result<Option<CompactionReport>, Error> {
     let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
@@ -91,7 +91,7 @@ pub fn compact(
     };
     let end = round.last().map_or(cleaned_to, |run| run.next_offset);
     let first = round.first().map_or(cleaned_to, |run| run.base_offset);
-    let aborted: AbortedRanges = aborted(first, end)
+    let aborted: AbortedRanges = aborted(first, end)?
         .into_iter()
         .map(AbortedRange::from)
         .collect();

@@ -4,6 +4,7 @@
 use super::log_dir_host::LogDirHost;
 use super::shared::SharedPartition;
 use bytes::Bytes;
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Ack, GroupId, PeerId};
 use millrace_metadata::BrokerId;
@@ -11,7 +12,7 @@ use millrace_partition::producer::Producer;
 use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};
 use millrace_partition::{
     Append, AppendInfo, AppendOrigin, Command, FetchIsolation, Output, PartitionRejection,
-    PartitionView, Positions, SetLogStart, TopicConfig, WaitError,
+    PartitionView, Positions, SetLogStart, TopicConfig, TransactionGuard, WaitError,
 };
 use millrace_raft::RaftError;
 use millrace_storage as storage;
@@ -150,21 +151,9 @@ impl PartitionHandle {
         ack: Ack,
         callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
     ) {
-        self.append_from(AppendOrigin::Client, batches, now_ms, ack, callback);
-    }
-
-    /// Appends a coordinator's records to an internal topic. The coordinator must have loaded
-    /// everything written before `term`.
-    pub fn append_as_coordinator(
-        &self,
-        term: u64,
-        batches: Bytes,
-        now_ms: i64,
-        ack: Ack,
-        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
-    ) {
         self.append_from(
-            AppendOrigin::Coordinator { term },
+            AppendOrigin::Client,
+            TransactionGuard::None,
             batches,
             now_ms,
             ack,
@@ -172,9 +161,11 @@ impl PartitionHandle {
         );
     }
 
-    fn append_from(
+    /// Like [`PartitionHandle::append_with_callback`], for any origin and guard.
+    pub fn append_from(
         &self,
         origin: AppendOrigin,
+        guard: TransactionGuard,
         batches: Bytes,
         now_ms: i64,
         ack: Ack,
@@ -193,8 +184,8 @@ impl PartitionHandle {
         }
         let log_dir = &self.shared.location().log_dir;
         let has_space = match origin {
-            AppendOrigin::Coordinator { .. } => log_dir.has_space_for_essential_records(),
-            _ => log_dir.has_free_space(),
+            AppendOrigin::Client => log_dir.has_free_space(),
+            _ => log_dir.has_space_for_essential_records(),
         };
         if !has_space {
             self.view().record_retriable_rejection();
@@ -206,7 +197,7 @@ impl PartitionHandle {
             Err(rejection) => return callback(Err(RaftError::Rejected(rejection).into())),
         };
         let view = self.view().clone();
-        let command = Command::Append(append);
+        let command = Command::Append(append.with_guard(guard));
         self.shared.command(command, ack, move |result| {
             view.record_result(&result);
             callback(match result {
@@ -280,6 +271,29 @@ impl PartitionHandle {
                     Err(error.into())
                 }
             },
+        }
+    }
+
+    /// Returns the aborted transactions with records in `from..to`, ordered by marker. Call this
+    /// after reading those records. Blocks on disk I/O.
+    pub fn aborted_in(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, ReadError> {
+        let (group, recent) = (self.shared.group, self.view().aborted_in(from, to));
+        let found = self
+            .shared
+            .with_log_dir(|log_dir| log_dir.aborted_in(group, from, to, recent.clone()))
+            .inspect_err(|error| self.shared.check_corruption(error))?;
+        // Retention may have dropped entries since the records were read.
+        match self.positions().log_start {
+            log_start if from < log_start => Err(ReadError::OffsetOutOfRange {
+                found: from,
+                log_start,
+                upto: to,
+            }),
+            _ => Ok(found),
         }
     }
 

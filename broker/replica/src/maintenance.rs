@@ -49,6 +49,9 @@ const MAX_BUSY_EXPIRE_STEPS: usize = 16;
 /// The pause between releasing two log segments, since each release takes the log's lock.
 const SEGMENT_RELEASE_PAUSE: Duration = Duration::from_millis(2);
 
+/// A partition is sealed early once it has this many aborted transactions in memory.
+const MAX_RECENT_ABORTED: usize = 1024;
+
 /// How often the log size is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -197,6 +200,7 @@ fn run(
         }
         if due(&mut checked_at, BACKGROUND_ERROR_CHECK_INTERVAL) {
             host.column_families.check_background_errors();
+            seal_aborted(host, urgent);
         }
         if failed_at.is_none_or(|at| at.elapsed() >= SEAL_RETRY_BACKOFF) {
             match seal_slice(host, urgent) {
@@ -282,6 +286,17 @@ fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoPro
     Ok(SealSlice::Exhausted)
 }
 
+/// Seals the partitions that have many aborted transactions in memory, which moves those to disk.
+fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
+    let partitions = host.partitions().into_iter();
+    let due = partitions.filter(|shared| shared.view.aborted_count() >= MAX_RECENT_ABORTED);
+    let ids: Vec<GroupId> = due.map(|shared| shared.group).collect();
+    if !ids.is_empty() {
+        // `seal` logs its errors, and the next check retries.
+        let _ = seal(host, ids, SealScope::All, urgent);
+    }
+}
+
 /// Frees the oldest segment from groups that cannot be sealed, and returns how many pinned it.
 fn unpin(host: &LogDirHost, stuck: &[GroupId], urgent: &AtomicBool) -> Result<u64, NoProgress> {
     if stuck.is_empty() || !host.log_dir.over_budget() {
@@ -352,6 +367,13 @@ pub(super) fn seal(
                 .set_write_allowance(Some(throttle.allowance()));
         });
     host.log_thread.set_write_allowance(None);
+    for checkpoint in checkpoints.iter().filter(|it| !it.aborted.is_empty()) {
+        if let Ok(sealed_end) = host.log_dir.sealed_end_offset(checkpoint.group) {
+            host.visit(vec![checkpoint.group], move |_, visit| {
+                visit.machine.release_aborted(sealed_end);
+            });
+        }
+    }
     match sealed.and_then(|report| release_segments(host).map(|()| report)) {
         Ok(SealReport {
             groups,
@@ -517,7 +539,10 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             return;
         }
         let producers = host.last_producer_batches(shared.group);
-        let aborted = |from, to| shared.view.aborted_in(from, to);
+        let aborted = |from, to| {
+            let recent = shared.view.aborted_in(from, to);
+            host.log_dir.aborted_in(shared.group, from, to, recent)
+        };
         match compaction::compact(
             &host.log_dir,
             shared.group,
@@ -581,6 +606,7 @@ impl LogDirHost {
                     applied: visit.applied,
                     conf_state,
                     state_machine: machine,
+                    aborted: visit.machine.recent_aborted().to_vec(),
                 });
             }
             Err(error) => tracing::error!(%group, %error, "cannot take a checkpoint"),

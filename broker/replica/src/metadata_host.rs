@@ -201,6 +201,7 @@ impl MetadataHost {
             match machine.snapshot() {
                 Ok(machine) => {
                     let _ = to.send(Checkpoint {
+                        aborted: Vec::new(),
                         group: GROUP,
                         applied: status.applied,
                         conf_state: status.membership,

@@ -415,6 +415,7 @@ fn switch(
                 applied,
                 conf_state: status.membership,
                 state_machine: snapshot,
+                aborted: machine.recent_aborted().to_vec(),
             },
         ),
         Err(fault) => Err(TakeOverError::Aborted(storage::Error::Group {

@@ -101,7 +101,8 @@ impl SharedPartition {
         let location = self.location();
         // On a full disk, replicated records would use up the space that deletion needs. The leader
         // sends them again.
-        if !location.log_dir.has_space_for_essential_records() && has_records(&message) {
+        let bytes = message.entries.iter().map(|entry| entry.data.len() as u64);
+        if !location.log_dir.admit_replicated_records(bytes.sum()) && has_records(&message) {
             return;
         }
         let _ = location.raft.message(self.group, message);
@@ -213,13 +214,15 @@ impl SharedPartition {
                 // After an earlier fault, the state machine cannot be trusted.
                 if let Some(status) = worker.status(group)
                     && !matches!(status.role, RaftRole::Offline(_))
-                    && let Some(Ok(state_machine)) = worker.machine_mut(group).map(|m| m.snapshot())
+                    && let Some(machine) = worker.machine_mut(group)
+                    && let Ok(state_machine) = machine.snapshot()
                 {
                     let _ = last_checkpoint.set(Checkpoint {
                         group,
                         applied: status.applied,
                         conf_state: status.membership,
                         state_machine,
+                        aborted: machine.recent_aborted().to_vec(),
                     });
                 }
                 worker.take_offline(group, &reason);

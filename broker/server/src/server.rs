@@ -15,7 +15,7 @@ use millrace_common::log_filter::LogFilter;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, Listener, TlsSettings};
-use millrace_coordinator::GroupCoordinators;
+use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, Endpoint, MetadataCommand, MetadataRejection, features};
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress};
@@ -186,6 +186,15 @@ impl Server {
             stop.clone(),
             &tasks,
         );
+        let transactions = TransactionCoordinators::start(
+            replicas.clone(),
+            metadata.clone(),
+            groups.clone(),
+            config.clone(),
+            plan,
+            stop.clone(),
+            &tasks,
+        );
         let limits = Arc::new(limits(&config));
         let broker = Arc::new(Broker::new(BrokerParts {
             config,
@@ -194,6 +203,7 @@ impl Server {
             metadata,
             replicas,
             groups,
+            transactions,
             metrics,
             memory,
             stopping: stop.clone(),

@@ -37,7 +37,8 @@ impl LogDir {
     /// there is any, and more while they fit in `max_bytes`. Returns `None` if the log start offset
     /// has advanced past `from`.
     ///
-    /// The caller guarantees that `from < upto` and that everything below `upto` is committed.
+    /// The caller guarantees that `from < upto` and that everything below `upto` is committed. It
+    /// also fills in [`ImportBatch::aborted`], part of which is in the state machine.
     pub fn export(
         &self,
         id: GroupId,
@@ -194,6 +195,7 @@ fn empty_batch(at: Offset) -> ImportBatch {
         base_offset: at,
         next_offset: at,
         entries: Vec::new(),
+        aborted: Vec::new(),
     }
 }
 

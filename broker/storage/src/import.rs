@@ -13,6 +13,7 @@ use super::keys;
 use super::log_dir::{LOCK_POISONED, LogDir};
 use super::rows::SealedRun;
 use bytes::Bytes;
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -26,6 +27,8 @@ pub struct ImportBatch {
     pub next_offset: Offset,
     /// The entries with their base offsets, in ascending order.
     pub entries: Vec<(Offset, Bytes)>,
+    /// The aborted transactions whose markers are among the entries, in ascending order.
+    pub aborted: Vec<AbortedTransaction>,
 }
 
 impl LogDir {
@@ -129,7 +132,9 @@ impl LogDir {
             // The ingested records are now orphans. They are swept before the next run is created.
             return Err(Error::Moving(id));
         }
-        self.commit_rows(&mut rows, &[(keys::run(id, &run), Some(run.encode()))])?;
+        let mut changes = crate::aborted::rows(id, &run, &import.aborted);
+        changes.push((keys::run(id, &run), Some(run.encode())));
+        self.commit_rows(&mut rows, &changes)?;
         sealed.runs.push(run);
         sealed.swept = true;
         Ok(true)

@@ -5,6 +5,7 @@
 //! | records, packed | group u64, generation u32, base offset u64 | the entry's batches |
 //! | rows | `g` group u64 | [`super::rows::GroupRow`] |
 //! | rows | `r` group u64, generation u32, base offset u64 | [`super::rows::SealedRun`] |
+//! | rows | `a` group u64, last marker offset u64 | aborted transactions |
 //! | rows | `x` group u64 | empty: the group is being deleted |
 //! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
@@ -18,6 +19,7 @@ use millrace_common::ports::GroupId;
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 const GROUP: u8 = b'g';
 const RUN: u8 = b'r';
+const ABORTED: u8 = b'a';
 const DELETING: u8 = b'x';
 const ARRIVING: u8 = b'm';
 const LEAVING: u8 = b'l';
@@ -45,6 +47,20 @@ pub fn runs() -> (Vec<u8>, Vec<u8>) {
 /// Returns the key range of one group's run rows.
 pub fn runs_of(group: GroupId) -> (Vec<u8>, Vec<u8>) {
     (prefixed(RUN, group), prefixed(RUN, GroupId(group.0 + 1)))
+}
+
+pub fn aborted(group: GroupId, last_offset: Offset) -> Vec<u8> {
+    let mut key = prefixed(ABORTED, group);
+    key.extend(last_offset.0.to_be_bytes());
+    key
+}
+
+/// Returns the key range of one group's aborted transactions.
+pub fn aborted_of(group: GroupId) -> (Vec<u8>, Vec<u8>) {
+    (
+        prefixed(ABORTED, group),
+        prefixed(ABORTED, GroupId(group.0 + 1)),
+    )
 }
 
 pub fn deleting(group: GroupId) -> Vec<u8> {

@@ -8,6 +8,7 @@
 //!
 //! - [`seal`] moves committed entries from the log into sealed runs.
 //! - [`read`] finds records in either place.
+//! - `aborted` stores the index of aborted transactions for sealed runs.
 //! - [`retention`] and [`compact`] reclaim space.
 //! - [`export`] and [`import`] transfer records to another replica.
 //! - [`moving`] moves a replica to another log directory.
@@ -17,6 +18,7 @@
 //! **Invariant:** this layer does not decide what an offset means to a client. Record batches pass
 //! through it as bytes.
 
+mod aborted;
 pub mod cache;
 pub mod column_families;
 pub mod compact;

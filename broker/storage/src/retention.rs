@@ -119,6 +119,7 @@ impl LogDir {
             if !removed.is_empty() {
                 let mut update = RowUpdate::new(group.clone(), checkpoint);
                 update.removed = removed.clone();
+                update.aborted_removals = self.aborted_removals(checkpoint.group, &removed)?;
                 updates.push(update);
                 expired.push((group, removed));
             }

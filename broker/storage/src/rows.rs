@@ -6,6 +6,7 @@
 use super::column_families::PACKED_FAMILIES;
 use super::log::Position;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, HardState};
@@ -190,6 +191,17 @@ impl MoveId {
             false => Err(RowError::Malformed),
         }
     }
+}
+
+pub(crate) fn encode_aborted(entries: &[AbortedTransaction]) -> Vec<u8> {
+    let mut out = BytesMut::new();
+    out.put_u8(VERSION);
+    out.extend(entries.iter().flat_map(AbortedTransaction::encode));
+    append_checksum(out)
+}
+
+pub(crate) fn decode_aborted(row: &[u8]) -> Result<Vec<AbortedTransaction>, RowError> {
+    AbortedTransaction::decode_all(verify_row(row)?).ok_or(RowError::Malformed)
 }
 
 fn append_checksum(mut out: BytesMut) -> Vec<u8> {

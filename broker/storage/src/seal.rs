@@ -20,6 +20,7 @@ use super::log::Position;
 use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir, finish_deletion};
 use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -44,6 +45,8 @@ pub struct Checkpoint {
     pub conf_state: ConfState,
     /// The state machine snapshot. It starts with a [`SnapshotHeader`].
     pub state_machine: Bytes,
+    /// The aborted transactions in the state machine, ordered by marker.
+    pub aborted: Vec<AbortedTransaction>,
 }
 
 impl Checkpoint {
@@ -88,6 +91,8 @@ pub(super) struct RowUpdate<'a> {
     pub through_index: u64,
     pub added: Vec<SealedRun>,
     pub removed: Vec<SealedRun>,
+    /// Deletes the aborted transactions of `removed`.
+    pub aborted_removals: Vec<RowChange>,
 }
 
 impl LogDir {
@@ -394,6 +399,7 @@ impl<'a> RowUpdate<'a> {
             through_index: 0,
             added: Vec::new(),
             removed: Vec::new(),
+            aborted_removals: Vec::new(),
         }
     }
 
@@ -447,6 +453,10 @@ impl<'a> RowUpdate<'a> {
                 .iter()
                 .map(|run| (keys::run(id, run), Some(run.encode()))),
         );
+        changes.extend(self.aborted_removals.iter().cloned());
+        for run in &self.added {
+            changes.extend(crate::aborted::rows(id, run, &self.checkpoint.aborted));
+        }
         true
     }
 

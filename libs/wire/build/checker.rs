@@ -27,6 +27,11 @@ pub const GROUP_RECORDS: TableNames = TableNames {
     messages: "crate::group_records",
 };
 
+pub const TRANSACTION_RECORDS: TableNames = TableNames {
+    messages: "crate::transaction_records",
+    ..GROUP_RECORDS
+};
+
 pub fn generate(apis: &[Api], names: &TableNames) -> String {
     let mut code = String::new();
     for message in apis.iter().flat_map(|api| [&api.request, &api.response]) {

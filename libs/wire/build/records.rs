@@ -6,7 +6,7 @@ use crate::names::snake;
 use crate::table::Api;
 use std::fmt::Write;
 
-pub fn generate(records: &[Api]) -> String {
+pub fn structs(records: &[Api]) -> String {
     let mut code = String::new();
     for record in records {
         for message in [&record.request, &record.response] {
@@ -18,6 +18,11 @@ pub fn generate(records: &[Api]) -> String {
             add!(code, "pub use {module}::{name};");
         }
     }
+    code
+}
+
+pub fn generate(records: &[Api]) -> String {
+    let mut code = structs(records);
     add!(code, "group_records! {{");
     for (at, record) in records.iter().enumerate() {
         let (name, key, last) = (&record.name, record.key, record.stable.last);

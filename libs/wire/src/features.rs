@@ -20,10 +20,12 @@ pub enum MillraceVersion {
     Base = 0,
     /// Adds the metadata record of an unclean leader election.
     UncleanElection = 1,
+    /// Adds transactions: their inter-broker requests and the stored index of aborted transactions.
+    Transactions = 2,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::UncleanElection;
+    pub const LATEST: MillraceVersion = MillraceVersion::Transactions;
 
     pub const fn level(self) -> i16 {
         self as i16
@@ -56,7 +58,21 @@ pub const GROUP_VERSION: Feature = Feature {
     legacy_level: 1,
 };
 
-pub const SUPPORTED: [Feature; 3] = [GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION];
+/// Level 2 tells clients to use the second transaction protocol (KIP-890). The broker itself picks
+/// the protocol by each request's version.
+pub const TRANSACTION_VERSION: Feature = Feature {
+    name: "transaction.version",
+    min: 0,
+    max: 2,
+    legacy_level: 0,
+};
+
+pub const SUPPORTED: [Feature; 4] = [
+    GROUP_VERSION,
+    METADATA_VERSION,
+    MILLRACE_VERSION,
+    TRANSACTION_VERSION,
+];
 
 pub fn find(name: &str) -> Option<Feature> {
     SUPPORTED.into_iter().find(|feature| feature.name == name)

@@ -70,7 +70,7 @@ impl GroupRecord {
 }
 
 /// Reads the two-byte prefix: the record type of a key, or the version of a value.
-fn number(bytes: &mut Bytes, message: &'static str) -> Result<i16, Error> {
+pub(crate) fn number(bytes: &mut Bytes, message: &'static str) -> Result<i16, Error> {
     match bytes.len() {
         2.. => Ok(bytes.get_i16()),
         remaining => Err(Error::Malformed {
@@ -86,7 +86,7 @@ fn number(bytes: &mut Bytes, message: &'static str) -> Result<i16, Error> {
     }
 }
 
-fn decode<M: Decodable>(
+pub(crate) fn decode<M: Decodable>(
     body: &mut Bytes,
     version: i16,
     check: impl FnOnce(&[u8]) -> Result<(), Error>,
@@ -100,7 +100,7 @@ fn decode<M: Decodable>(
     })
 }
 
-fn encode<M: Encodable>(
+pub(crate) fn encode<M: Encodable>(
     prefix: i16,
     body: &M,
     version: i16,

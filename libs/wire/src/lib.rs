@@ -45,6 +45,7 @@ mod parts;
 pub mod properties;
 pub mod record;
 mod scan;
+pub mod transaction_records;
 pub mod uuid;
 mod varint;
 

@@ -476,7 +476,7 @@ async fn add_records(
         prefetch_next(ctx, replica, range, &records);
     }
     if range.mark == FetchIsolation::LastStable {
-        data.aborted_transactions = Some(aborted_transactions(replica, from, &records));
+        data.aborted_transactions = Some(aborted_transactions(replica, from, &records).await?);
     }
     let is_truncated = is_limited && next_offset(&records, from) < limit;
     data.records = Some(records);
@@ -585,13 +585,22 @@ fn set_positions(data: &mut PartitionData, positions: &Positions) {
 }
 
 /// Returns the aborted transactions in the range, sorted by first offset as clients require.
-fn aborted_transactions(
+async fn aborted_transactions(
     replica: &LocalReplica,
     from: Offset,
     records: &Bytes,
-) -> Vec<AbortedTransaction> {
+) -> Result<Vec<AbortedTransaction>, ApiError> {
     let to = next_offset(records, from);
-    let mut found = replica.handle.view().aborted_in(from, to);
+    let mut found = match replica.handle.view().all_aborted_in(from, to) {
+        Some(found) => found,
+        None => {
+            let handle = replica.handle.clone();
+            let work = tokio::task::spawn_blocking(move || handle.aborted_in(from, to));
+            work.await.map_err(|error| {
+                ApiError::new(ErrorCode::UnknownServerError, error.to_string())
+            })??
+        }
+    };
     found.sort_by_key(|transaction| transaction.first_offset);
     let entry = |transaction: &millrace_partition::aborted::AbortedTransaction| {
         let mut entry = AbortedTransaction::default();
@@ -599,7 +608,7 @@ fn aborted_transactions(
         entry.first_offset = transaction.first_offset.0;
         entry
     };
-    found.iter().map(entry).collect()
+    Ok(found.iter().map(entry).collect())
 }
 
 #[cfg(test)]

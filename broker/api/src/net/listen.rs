@@ -234,6 +234,7 @@ impl BoundListener {
                         address,
                         mute: Default::default(),
                         read_ahead: Default::default(),
+                        deferred_appends: Default::default(),
                         software: Default::default(),
                     });
                     let served = serve_connection(

@@ -2,13 +2,16 @@
 //!
 //! All appends of a request are submitted to the replica engine before
 //! [`RequestContext::mark_started`] is called. Pipelined requests on a connection are therefore
-//! appended in order, even while several of them wait for the disk.
+//! appended in order, even while several of them wait for the disk. Transactional batches
+//! that must wait for their coordinator are the exception: see `transactional.rs`.
 
 mod records;
 mod rejection;
 mod single_batch;
+mod transactional;
 
 pub use records::ValidationPool;
+pub use transactional::DeferredAppends;
 
 use super::topics::{self, LocalReplica};
 use super::{Reply, RequestContext};
@@ -17,7 +20,7 @@ use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::clock;
 use millrace_common::ports::Ack;
 use millrace_metadata::is_internal;
-use millrace_partition::AppendInfo;
+use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
 use millrace_replica::AppendError;
@@ -34,6 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use transactional::{TransactionalAppends, TransactionalBatch};
 
 /// The first version that identifies topics by ID.
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
@@ -58,6 +62,8 @@ enum AppendState {
         /// When to stop waiting for replication.
         deadline: Option<Instant>,
     },
+    /// A transactional batch, which gets one of the other states once it is verified.
+    Deferred(oneshot::Receiver<AppendState>),
 }
 
 pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<ProduceResponse> {
@@ -70,6 +76,8 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut record_errors_left = MAX_RECORD_ERRORS;
+    let mut transactional =
+        TransactionalAppends::new(request.transactional_id.as_deref(), ctx.version);
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -92,7 +100,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 now_ms,
                 timeout,
             };
-            let mut state = start_append(ctx, found, data, params).await;
+            let mut state = start_append(ctx, found, data, params, &mut transactional).await;
             if let AppendState::Rejected { rejected, .. } = &mut state {
                 record_errors_left -= rejected.truncate_record_errors(record_errors_left);
             }
@@ -100,6 +108,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         }
         started.push((name, topic_id, appends));
     }
+    transactional.submit(ctx);
     ctx.mark_started();
     if acks == 0 {
         return unacknowledged(started);
@@ -189,6 +198,7 @@ async fn start_append(
     topic: Result<&Arc<HostedTopic>, ErrorCode>,
     data: PartitionProduceData,
     params: AppendParams,
+    transactional: &mut TransactionalAppends,
 ) -> AppendState {
     let index = data.index;
     let (leader_replica, batch, ack) = match check(ctx, topic, data, params.acks) {
@@ -207,6 +217,7 @@ async fn start_append(
         }
     };
     let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
+    let producer = batch.as_ref().ok().and_then(transactional::producer_of);
     let validated = match batch {
         Ok(batch) => records::validate_batch(&ctx.broker.validation, batch, policy).await,
         Err(rejected) => Err(rejected),
@@ -216,7 +227,20 @@ async fn start_append(
             rejected,
             log_start: Some(leader_replica.handle.positions().log_start.0),
         },
-        Ok(batch) => append(leader_replica, batch, ack, params),
+        Ok(batch) => match producer {
+            None => append(leader_replica, batch, ack, params, TransactionGuard::None),
+            Some(producer) => transactional.add(
+                &ctx.broker,
+                producer,
+                TransactionalBatch {
+                    leader_replica,
+                    index,
+                    batch,
+                    ack,
+                    params,
+                },
+            ),
+        },
     }
 }
 
@@ -226,20 +250,26 @@ fn append(
     batch: Bytes,
     ack: Ack,
     params: AppendParams,
+    guard: TransactionGuard,
 ) -> AppendState {
     let (sender, completion) = oneshot::channel();
     let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
     let is_replicated = leader_replica.handle.members().len() > 1;
-    leader_replica
-        .handle
-        .append_with_callback(batch, params.now_ms, ack, move |result| {
+    leader_replica.handle.append_from(
+        AppendOrigin::Client,
+        guard,
+        batch,
+        params.now_ms,
+        ack,
+        move |result| {
             if let Ok(appended) = &result {
                 let records = appended.last_offset.0 - appended.base_offset.0 + 1;
                 counters.produced(bytes, records.unsigned_abs());
             }
             // The receiver is gone with `acks=0` or after the request timed out.
             let _ = sender.send(result);
-        });
+        },
+    );
     // As in Kafka, the timeout bounds the wait for other replicas, not the local disk write.
     let deadline = match ack {
         Ack::Committed { .. } if is_replicated => Some(Instant::now() + params.timeout),
@@ -278,14 +308,6 @@ fn check(
             reason,
         ));
     }
-    let is_transactional = |batch: &Batch| batch.header().attributes.is_transactional();
-    if batch.as_ref().is_ok_and(is_transactional) {
-        let reason =
-            "The batch is transactional, but this partition is not part of an open transaction.";
-        return Err(
-            ProduceRejection::without_log_start(ErrorCode::InvalidTxnState, reason).with_message(),
-        );
-    }
     let partition = &topic.topic.partitions[data.index as usize];
     let replicas = partition.replicas.len();
     let min_isr = (topic.config.min_insync_replicas as usize).min(replicas);
@@ -313,8 +335,18 @@ fn check(
     Ok((leader_replica, batch, ack))
 }
 
-async fn finish_append(index: i32, state: AppendState) -> PartitionProduceResponse {
+async fn finish_append(index: i32, mut state: AppendState) -> PartitionProduceResponse {
+    if let AppendState::Deferred(verified) = &mut state
+        && let Ok(verified) = verified.await
+    {
+        state = verified;
+    }
     let (leader_replica, completion, deadline) = match state {
+        // The broker is shutting down.
+        AppendState::Deferred(_) => {
+            return ProduceRejection::from(ErrorCode::NotLeaderOrFollower)
+                .into_response(index, None);
+        }
         AppendState::Rejected {
             rejected,
             log_start,

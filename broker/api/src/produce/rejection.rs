@@ -198,6 +198,8 @@ impl From<AppendError> for ProduceRejection {
             AppendError::Failed(RaftError::Rejected(rejection)) => match rejection {
                 PartitionRejection::NotLeader { .. }
                 | PartitionRejection::AwaitingEarlierBatch { .. }
+                | PartitionRejection::TransactionNotVerified { .. }
+                | PartitionRejection::StaleMarker { .. }
                 | PartitionRejection::CorruptBatch { .. }
                 | PartitionRejection::CorruptRecords { .. }
                 | PartitionRejection::MessageTooLarge { .. } => (false, false),

@@ -35,6 +35,7 @@ pub(crate) const RESTART_IMPACT: u16 = 8;
 pub(crate) const PING: u16 = 9;
 pub(crate) const SURVEY_REPLICA: u16 = 10;
 pub(crate) const METADATA_SNAPSHOT: u16 = 11;
+pub(crate) const TRANSACTION: u16 = 12;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -253,6 +254,13 @@ impl PeerHandler for Dispatcher {
                             &cluster.leadership.survey_replica(group, peer).await,
                         ));
                     }
+                }
+                TRANSACTION => {
+                    let response = match cluster.transaction_handler.get() {
+                        Some(handler) => handler(body).await,
+                        None => Bytes::new(),
+                    };
+                    responder.send(response);
                 }
                 PING => responder.send(encode(&())),
                 _ => tracing::debug!(from, kind, "ignoring a request of unknown kind"),

@@ -3,11 +3,13 @@
 //! ```text
 //! request        = checksum u32 (CRC-32C of the rest), header length u32, header, data
 //! header         = JSON, to which later releases may add fields
-//! transfer batch = entry, entry, ...
+//! transfer batch = entry, entry, ..., [aborted]
 //! entry          = base offset i64, length u32, record batches
+//! aborted        = -1 i64, length u32, aborted transactions
 //! ```
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
@@ -17,6 +19,9 @@ use serde::{Deserialize, Serialize};
 
 /// The size of an entry's header in a transfer batch.
 const ENTRY_HEADER_BYTES: usize = 8 + 4;
+
+/// Stands in place of a base offset before the aborted transactions.
+const ABORTED_SECTION: Offset = Offset(-1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum TransferRequest {
@@ -149,6 +154,11 @@ pub(super) fn pack(import: &ImportBatch) -> Bytes {
         out.put_u32(data.len() as u32);
         out.put_slice(data);
     }
+    if !import.aborted.is_empty() {
+        out.put_i64(ABORTED_SECTION.0);
+        out.put_u32((import.aborted.len() * AbortedTransaction::LEN) as u32);
+        out.extend(import.aborted.iter().flat_map(AbortedTransaction::encode));
+    }
     out.freeze()
 }
 
@@ -160,6 +170,7 @@ pub(super) fn unpack(
     mut encoded: Bytes,
 ) -> Result<ImportBatch, MalformedRequest> {
     let mut entries = Vec::new();
+    let mut aborted = Vec::new();
     let mut at = base;
     while !encoded.is_empty() {
         if encoded.len() < ENTRY_HEADER_BYTES {
@@ -170,6 +181,14 @@ pub(super) fn unpack(
             return Err(MalformedRequest::TruncatedEntry);
         }
         let data = encoded.split_to(length);
+        if entry == ABORTED_SECTION {
+            aborted =
+                AbortedTransaction::decode_all(&data).ok_or(MalformedRequest::TruncatedEntry)?;
+            if !aborted.is_sorted_by(|a, b| a.last_offset < b.last_offset) {
+                return Err(MalformedRequest::Order(entry));
+            }
+            continue;
+        }
         if entry < at || data.is_empty() {
             return Err(MalformedRequest::Order(entry));
         }
@@ -192,6 +211,7 @@ pub(super) fn unpack(
             base_offset: base,
             next_offset: next,
             entries,
+            aborted,
         }),
     }
 }
@@ -207,6 +227,7 @@ mod tests {
     fn import(base: i64, entries: &[(u8, u8)]) -> ImportBatch {
         let mut at = base;
         let mut import = ImportBatch {
+            aborted: Vec::new(),
             base_offset: Offset(base),
             next_offset: Offset(base),
             entries: Vec::new(),

@@ -125,6 +125,15 @@ metrics! {
     GROUP_LAG: Gauge "millrace_group_lag_records" ["group", "topic"]
         "Consumer lag: records between a group's committed offsets and the end of the topic's \
          partitions, for the partitions that this broker leads.",
+    TRANSACTIONS: Gauge "millrace_transactions" ["state"]
+        "Transactional IDs coordinated by this broker, by the state of their latest transaction. \
+         Open transactions have the state Ongoing.",
+    OLDEST_TRANSACTION_AGE: Gauge "millrace_oldest_transaction_age_seconds" []
+        "The age of the oldest unfinished transaction that this broker coordinates, or 0.",
+    LAST_STABLE_OFFSET_LAG: Gauge "millrace_last_stable_offset_lag_records" []
+        "The most records that an open transaction hides from read_committed consumers in any \
+         partition that this broker leads."
+        ; "kafka.cluster:type=Partition,name=LastStableOffsetLag",
     CLIENT_INSTANCES: Gauge "millrace_client_instances" []
         "Active clients that have requested their telemetry subscriptions (KIP-714)."
         ; "kafka.server:type=client-metrics,name=ClientMetricsInstanceCount",

@@ -4,6 +4,12 @@ use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
 use crate::StepContext;
 use millrace_wire::ErrorCode;
 
+impl MemberIdentity<'_> {
+    pub fn is_anonymous(&self) -> bool {
+        self.generation < 0 && self.member_id.is_empty() && self.instance_id.is_none()
+    }
+}
+
 impl ClassicGroup {
     /// Checks that a commit comes from a member of the current generation or, if the group is
     /// empty, from an admin tool or a consumer with manual assignment.
@@ -17,10 +23,7 @@ impl ClassicGroup {
         if identity.generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(());
         }
-        let is_anonymous = identity.generation < 0
-            && identity.member_id.is_empty()
-            && identity.instance_id.is_none();
-        if is_anonymous {
+        if identity.is_anonymous() {
             // Transactional producers that predate KIP-447 do not identify the member.
             return match is_transactional {
                 true => Ok(()),

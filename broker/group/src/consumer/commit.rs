@@ -42,6 +42,17 @@ impl ConsumerGroup {
         }
     }
 
+    pub fn check_transactional_commit(
+        &self,
+        identity: MemberIdentity<'_>,
+    ) -> Result<CommitValidator<'_>, ErrorCode> {
+        match identity.is_anonymous() {
+            // Transactional producers that predate KIP-447 do not identify the member.
+            true => Ok(CommitValidator::AcceptAll),
+            false => self.check_commit(identity, MIN_VERSION_WITH_MEMBER_EPOCH),
+        }
+    }
+
     /// Validates an OffsetFetch. A member must send its current epoch, and a non-member a negative
     /// one.
     pub fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {

@@ -38,7 +38,8 @@ pub fn matches(pattern: &str, catalog: &TopicCatalog) -> BTreeSet<Name> {
     topics.map(|topic| topic.name.clone()).collect()
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
+/// Compiles a pattern that must match a whole name.
+pub fn compile(pattern: &str) -> Result<Regex, String> {
     let pattern = expand_quotes(pattern);
     let build = |pattern: &str| {
         let built = RegexBuilder::new(pattern)

@@ -98,9 +98,11 @@ impl GroupStateMachine {
             return Err(ErrorCode::NonEmptyGroup);
         }
         let id = id.clone();
+        let tombstones = group.tombstones(&id);
+        self.delete_pending(effects, &id, |_| true);
         self.offsets
             .remove_if(&id, &mut effects.records, |_, _, _| true);
-        effects.records.extend(group.tombstones(&id));
+        effects.records.extend(tombstones);
         self.groups.remove(&id);
         Ok(())
     }

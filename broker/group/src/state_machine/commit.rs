@@ -44,6 +44,18 @@ impl GroupStateMachine {
         group: &str,
         commit: CommitParams<'_>,
     ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        self.commit_for(now, effects, group, commit, None)
+    }
+
+    /// Commits offsets, inside the transaction of `producer_id` if there is one.
+    pub(super) fn commit_for(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        commit: CommitParams<'_>,
+        producer_id: Option<i64>,
+    ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
         let id = match self.groups.get_key_value(group) {
             Some((id, _)) => id.clone(),
             // A client that is not a member commits under this group ID, so create an empty group.
@@ -62,8 +74,11 @@ impl GroupStateMachine {
         let validator = match self.group_with_context(now, effects, &id) {
             None => return Err(ErrorCode::UnknownServerError),
             Some((Group::Classic(group), mut ctx)) => {
-                group.check_commit(&mut ctx, commit.identity, false)?;
+                group.check_commit(&mut ctx, commit.identity, producer_id.is_some())?;
                 CommitValidator::AcceptAll
+            }
+            Some((Group::Consumer(group), _)) if producer_id.is_some() => {
+                group.check_transactional_commit(commit.identity)?
             }
             Some((Group::Consumer(group), _)) => {
                 group.check_commit(commit.identity, commit.version)?
@@ -102,8 +117,17 @@ impl GroupStateMachine {
             };
             let record = committed.record(&id, &entry.topic, entry.partition);
             effects.records.push(record);
-            self.offsets
-                .set(&id, entry.topic, entry.partition, committed);
+            let (topic, partition) = (entry.topic, entry.partition);
+            match producer_id {
+                Some(producer_id) => {
+                    self.pending
+                        .add(producer_id, &id, topic, partition, committed)
+                }
+                None => {
+                    self.pending.supersede(&id, &topic, partition, u64::MAX);
+                    self.offsets.set(&id, topic, partition, committed);
+                }
+            }
             results.push(None);
         }
         Ok(results)
@@ -148,6 +172,9 @@ impl GroupStateMachine {
                 results.push(Some(ErrorCode::GroupSubscribedToTopic));
                 continue;
             }
+            self.delete_pending(effects, &id, |it| {
+                it.partition == *partition && it.topic == *topic
+            });
             if self.offsets.remove(&id, topic, *partition).is_some() {
                 effects.records.push(tombstone(&id, topic, *partition));
             }

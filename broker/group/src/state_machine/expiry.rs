@@ -3,6 +3,7 @@
 use super::{Group, GroupStateMachine};
 use crate::classic::ClassicGroupState;
 use crate::effects::Effects;
+use crate::offsets::CommittedOffset;
 use crate::{Name, Now};
 use uuid::Uuid;
 
@@ -20,12 +21,17 @@ enum ExpiryRule {
 impl GroupStateMachine {
     /// Deletes the offsets of deleted topics. Offsets of a new topic with the same name are kept.
     pub fn delete_topic_offsets(&mut self, effects: &mut Effects, topics: &[(Name, Uuid)]) {
-        for id in self.groups.keys() {
+        let is_deleted = |topic: &str, committed: &CommittedOffset| {
+            let is_match = |(name, id): &(Name, Uuid)| **name == *topic && committed.belongs_to(id);
+            topics.iter().any(is_match)
+        };
+        for id in self.groups.keys().cloned().collect::<Vec<_>>() {
+            self.delete_pending(effects, &id, |it| is_deleted(&it.topic, &it.committed));
+            // A tombstone would also delete a pending offset for a new topic of the same name.
+            let pending = self.pending.partitions(&id);
             self.offsets
-                .remove_if(id, &mut effects.records, |topic, _, committed| {
-                    let is_deleted =
-                        |(name, id): &(Name, Uuid)| **name == *topic && committed.belongs_to(id);
-                    topics.iter().any(is_deleted)
+                .remove_if(&id, &mut effects.records, |topic, partition, committed| {
+                    is_deleted(topic, committed) && !pending.contains(&(topic.into(), partition))
                 });
         }
     }
@@ -42,6 +48,9 @@ impl GroupStateMachine {
         let Some(group) = self.groups.get(id) else {
             return;
         };
+        if self.pending.has_group(id) {
+            return;
+        }
         let rule = expiry_rule(group);
         let topics = group.subscribed_topics();
         let is_empty = group.is_empty();

@@ -6,7 +6,8 @@ use crate::memory::{group_bytes, offset_bytes};
 impl GroupStateMachine {
     /// Returns the cost of all groups and their committed offsets.
     pub fn offset_bytes(&self) -> usize {
-        let mut bytes = self.groups.keys().map(|id| group_bytes(id)).sum();
+        let mut bytes: usize = self.groups.keys().map(|id| group_bytes(id)).sum();
+        bytes += self.pending.bytes();
         for (group, topics) in self.offsets.groups() {
             for (topic, partitions) in topics {
                 for committed in partitions.values() {

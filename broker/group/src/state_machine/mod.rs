@@ -10,6 +10,7 @@ mod consumer;
 mod expiry;
 mod memory;
 mod replay;
+mod transaction;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
 pub use commit::{CommitParams, CommitPartition};
@@ -21,6 +22,7 @@ use super::classic::{
 use super::consumer::{ConsumerGroup, GroupState};
 use super::effects::{Effects, JoinResult, SyncResult};
 use super::offsets::OffsetStore;
+use super::pending::PendingOffsets;
 use super::settings::CoordinatorSettings;
 use super::timers::{Timer, Timers};
 use super::{GroupRejection, Name, Now, StepContext};
@@ -35,6 +37,7 @@ pub struct GroupStateMachine {
     catalog: Arc<TopicCatalog>,
     groups: HashMap<Name, Group>,
     offsets: OffsetStore,
+    pending: PendingOffsets,
     timers: Timers,
 }
 
@@ -106,6 +109,7 @@ impl GroupStateMachine {
             catalog,
             groups: HashMap::new(),
             offsets: OffsetStore::default(),
+            pending: PendingOffsets::default(),
             timers: Timers::default(),
         }
     }

@@ -5,7 +5,7 @@ use crate::classic::ClassicGroup;
 use crate::consumer::ConsumerGroup;
 use crate::effects::Effects;
 use crate::{Name, Now, StepContext};
-use millrace_wire::group_records::{GroupRecord, OffsetCommitKey};
+use millrace_wire::group_records::GroupRecord;
 
 impl GroupStateMachine {
     /// Applies the next record of the log.
@@ -16,8 +16,14 @@ impl GroupStateMachine {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 self.offsets.replay(key, value.as_ref());
-                let has_value = value.is_some();
-                self.ensure_group_for_offset(key, has_value);
+                let (group, topic, partition) = (&*key.group, &*key.topic, key.partition);
+                if value.is_some() {
+                    self.pending.supersede(group, topic, partition, u64::MAX);
+                    self.ensure_group(group);
+                } else {
+                    self.pending
+                        .remove_if(group, |it| it.partition == partition && *it.topic == *topic);
+                }
             }
             GroupRecord::GroupMetadata(key, value) => {
                 let id = Name::from(&*key.group);
@@ -41,9 +47,9 @@ impl GroupStateMachine {
 
     /// Creates an empty group for offsets that have no group record, as when a group never had
     /// members.
-    fn ensure_group_for_offset(&mut self, key: &OffsetCommitKey, has_value: bool) {
-        if has_value && !self.groups.contains_key(&*key.group) {
-            let id = Name::from(&*key.group);
+    pub(super) fn ensure_group(&mut self, group: &str) {
+        if !self.groups.contains_key(group) {
+            let id = Name::from(group);
             // With no state timestamp, each offset expires by its own commit time.
             let group = ClassicGroup::new(id.clone(), -1);
             self.groups.insert(id, Group::Classic(group));

@@ -76,7 +76,7 @@ impl Partition {
         let batches = std::mem::take(&mut append.batches);
         let time = self.log_append_time_ms(append);
         let part = self
-            .check_producers(tail, producers, &placed.batches, append.origin)
+            .check_producers(tail, producers, &placed.batches, append)
             .and_then(|changed| {
                 let (data, output) = self.assign(tail, &placed, batches, time)?;
                 let part = MergedAppend {

@@ -10,6 +10,8 @@
 mod coalesce;
 mod prepare;
 
+use super::aborted::AbortedTransaction;
+use super::batch_effect::BatchEffect;
 use super::cleaner::LastProducerBatch;
 use super::command::{AppendOrigin, Command, Output, PartitionRejection};
 use super::committed::{CommittedState, PartitionFault};
@@ -20,6 +22,7 @@ use super::producers::IdleProducers;
 use super::tail::{PendingEntry, UncommittedTail};
 use super::view::{PartitionView, Positions, Role};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
 
@@ -32,6 +35,8 @@ pub struct Partition {
     /// Present while this replica is the leader.
     tail: Option<UncommittedTail>,
     pending: Option<PendingEntry>,
+    /// The producers whose transactions `pending` ends, each with the last epoch that it ends.
+    pending_ends: Vec<(i64, i16)>,
     idle: IdleProducers,
     view: PartitionView,
 }
@@ -78,6 +83,7 @@ impl Partition {
             committed,
             tail: None,
             pending: None,
+            pending_ends: Vec::new(),
             idle: IdleProducers::default(),
             view,
         }
@@ -106,6 +112,19 @@ impl Partition {
     /// Returns the committed state of each producer (DescribeProducers).
     pub fn producers(&self) -> impl Iterator<Item = (i64, &Producer)> {
         self.committed.producers.iter()
+    }
+
+    /// Returns the aborted transactions that are still in memory.
+    pub fn recent_aborted(&self) -> &[AbortedTransaction] {
+        self.committed.aborted.entries()
+    }
+
+    /// Drops the aborted transactions with markers below `sealed_end` from memory, once the storage
+    /// layer has them. Replicas do this at different times.
+    pub fn release_aborted(&mut self, sealed_end: Offset) {
+        if self.committed.aborted.truncate_from_start(sealed_end) {
+            self.view.trim_aborted(sealed_end);
+        }
     }
 
     /// Returns the last batch of each producer. Log compaction keeps the headers of these batches.
@@ -154,6 +173,7 @@ impl Partition {
     fn set_role(&mut self, term: u64, role: Role, tail: Option<UncommittedTail>) {
         self.pending = None;
         self.tail = tail;
+        self.view.verifications().cancel_all();
         let epochs = match &self.tail {
             Some(tail) => &tail.epochs,
             None => &self.committed.epochs,
@@ -187,6 +207,26 @@ impl Partition {
     }
 }
 
+/// Returns the producers whose transactions the command ends, each with the last epoch that it
+/// ends. A V2 marker already has the epoch of the producer's next transaction.
+fn ended_transactions(command: &Command) -> Vec<(i64, i16)> {
+    let Command::Append(append) = command else {
+        return Vec::new();
+    };
+    let AppendOrigin::TransactionMarkers {
+        transaction_version,
+    } = append.origin
+    else {
+        return Vec::new();
+    };
+    let bump = i16::from(transaction_version >= 2);
+    let ended = append.effects.iter().filter_map(|effect| match effect {
+        BatchEffect::Marker(marker) => Some((marker.producer_id, marker.epoch - bump)),
+        BatchEffect::Plain | BatchEffect::Records(_) => None,
+    });
+    ended.collect()
+}
+
 impl StateMachine for Partition {
     type Command = Command;
     type Output = Output;
@@ -208,6 +248,7 @@ impl StateMachine for Partition {
             .filter(|tail| tail.term == term)
             .ok_or(PartitionRejection::NotLeader { term })?;
         self.check_version(&command)?;
+        self.pending_ends = ended_transactions(&command);
         let (prepared, pending) = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
@@ -266,6 +307,9 @@ impl StateMachine for Partition {
         };
         debug_assert_eq!(tail.term, term);
         tail.push(index, pending);
+        for (producer_id, last_epoch) in self.pending_ends.drain(..) {
+            self.view.verifications().cancel(producer_id, last_epoch);
+        }
         let log_end = tail.log_end;
         self.view.publish(|positions| positions.log_end = log_end);
     }
@@ -301,15 +345,16 @@ impl StateMachine for Partition {
         } else if changes.is_new_epoch || changes.is_new_log_start {
             self.view.publish_epochs(&self.committed.epochs);
         }
-        if changes.is_new_log_start {
-            self.view.publish_aborted(&self.committed.aborted);
-        }
         // Publish aborts before the last stable offset advances, so that a reader sees every abort
         // below it.
         for aborted in changes.aborted {
             self.view.publish_abort(aborted);
         }
         self.publish_committed(entry.term);
+        // Trim after the log start has advanced, so that a reader can tell what may be missing.
+        if changes.is_new_log_start {
+            self.view.trim_aborted(self.committed.log_start);
+        }
         Ok(())
     }
 
@@ -327,7 +372,8 @@ impl StateMachine for Partition {
         self.pending = None;
         self.idle = IdleProducers::default();
         self.view.publish_epochs(&self.committed.epochs);
-        self.view.publish_aborted(&self.committed.aborted);
+        self.view
+            .reset_aborted(&self.committed.aborted, self.committed.high_watermark);
         // The log restarts after the snapshot.
         let high_watermark = self.committed.high_watermark;
         self.view.publish(|positions| {

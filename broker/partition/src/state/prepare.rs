@@ -7,8 +7,9 @@ use crate::append;
 use crate::batch_effect::BatchEffect;
 use crate::command::{Append, AppendInfo, AppendOrigin, Output, PartitionRejection, SetLogStart};
 use crate::config::TimestampType;
-use crate::producer::{Producer, RecentBatch};
+use crate::producer::{Producer, ProducerBatch, RecentBatch};
 use crate::tail::{PendingEntry, UncommittedTail};
+use crate::verification::TransactionGuard;
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
@@ -37,7 +38,7 @@ impl Partition {
         {
             return Ok((prepared, None));
         }
-        let producers = self.check_producers(tail, &[], &placed.batches, append.origin)?;
+        let producers = self.check_producers(tail, &[], &placed.batches, &append)?;
         let may_grow = may_grow(&append);
         let time = self.log_append_time_ms(&append);
         let (data, output) = self.assign(tail, &placed, append.batches, time)?;
@@ -152,6 +153,46 @@ impl Partition {
         })
     }
 
+    fn check_verified(&self, batch: &ProducerBatch) -> Result<(), PartitionRejection> {
+        let producer_id = batch.producer_id;
+        if self
+            .view
+            .verifications()
+            .is_verified(producer_id, batch.epoch)
+        {
+            return Ok(());
+        }
+        self.view.record_retriable_rejection();
+        Err(PartitionRejection::TransactionNotVerified { producer_id })
+    }
+
+    fn check_marker_guard(
+        &self,
+        tail: &UncommittedTail,
+        producer_id: i64,
+        guard: TransactionGuard,
+    ) -> Result<(), PartitionRejection> {
+        let TransactionGuard::Marker {
+            leader_epoch,
+            prepared_at,
+        } = guard
+        else {
+            return Ok(());
+        };
+        // Verifications do not survive a leader change, so an older marker cannot be judged.
+        if leader_epoch != tail.leader_epoch {
+            return Err(PartitionRejection::NotLeader { term: tail.term });
+        }
+        match self
+            .view
+            .verifications()
+            .has_later_transaction(producer_id, prepared_at)
+        {
+            true => Err(PartitionRejection::StaleMarker { producer_id }),
+            false => Ok(()),
+        }
+    }
+
     /// Validates `batches` against producer state and returns each producer's state after them.
     /// `pending` holds the producer states of the entry being built.
     pub(super) fn check_producers(
@@ -159,8 +200,9 @@ impl Partition {
         tail: &UncommittedTail,
         pending: &[(i64, Producer)],
         batches: &[BatchEffect],
-        origin: AppendOrigin,
+        append: &Append,
     ) -> Result<Vec<(i64, Producer)>, PartitionRejection> {
+        let (origin, guard) = (append.origin, append.guard);
         let mut producers: Vec<(i64, Producer)> = Vec::new();
         let is_client = origin == AppendOrigin::Client;
         for batch in batches {
@@ -177,9 +219,16 @@ impl Partition {
                         return Err(PartitionRejection::AwaitingEarlierBatch { producer_id });
                     }
                     producer.check(batch, is_client)?;
+                    if let TransactionGuard::Verified { is_v2 } = guard {
+                        self.check_verified(batch)?;
+                        if is_v2 && is_client {
+                            producer.check_first_sequence(batch)?;
+                        }
+                    }
                     producer.record(batch);
                 }
                 BatchEffect::Marker(marker) => {
+                    self.check_marker_guard(tail, marker.producer_id, guard)?;
                     let version = match origin {
                         AppendOrigin::TransactionMarkers {
                             transaction_version,

@@ -78,6 +78,7 @@ pub fn all(admin: &Admin, quorum: Option<&LocalQuorumStatus>) -> Vec<MetricFamil
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker);
+        super::transactions::transactions(&mut families, &broker);
         super::clients::clients(&mut families, &broker);
         directories(&mut families, &broker);
         super::cluster::cluster(&mut families, &broker, quorum);
@@ -157,6 +158,7 @@ fn memory(families: &mut Vec<MetricFamily>, broker: &Broker) {
         (MemoryHolder::FetchSessions, broker.sessions.used_bytes()),
         (MemoryHolder::GroupOffsets, broker.groups.offset_bytes()),
         (MemoryHolder::GroupMembers, broker.groups.membership_bytes()),
+        (MemoryHolder::Transactions, broker.transactions.bytes()),
         (MemoryHolder::TailCache, tail_cache),
         (MemoryHolder::BlockCache, block_cache),
     ];

@@ -22,6 +22,7 @@ mod liveness;
 mod probes;
 mod process;
 mod restart_impact;
+mod transactions;
 
 use http::HttpPort;
 use liveness::Liveness;

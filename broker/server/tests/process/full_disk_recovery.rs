@@ -178,6 +178,7 @@ fn replication_does_not_use_up_the_reserve_of_a_follower() {
 
         let filler = mounted.join("filler");
         fill_with_a_file(&filler);
+        wait_until("the full disk to be noticed", || !follower.has_free_space());
         for n in 0..250 {
             wait_until("an append", || {
                 leader().is_some_and(|one| append(one, n).is_ok())

@@ -63,6 +63,19 @@ impl LogDir {
         self.is_reserve_intact() || self.written_bytes().saturating_sub(since) < allowed
     }
 
+    /// Decides whether a follower accepts `bytes` of records from its leader. On a nearly full disk
+    /// it accepts only a little per write, because a burst could use up the reserve before
+    /// [`LogDir::has_space_for_essential_records`] notices.
+    pub fn admit_replicated_records(&self, bytes: u64) -> bool {
+        let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
+        self.has_space_for_essential_records()
+            && (self.has_free_space()
+                || self
+                    .admitted_since_refresh
+                    .fetch_add(bytes, Ordering::Relaxed)
+                    < allowed)
+    }
+
     /// Returns true if there is enough free space for new records. Deletions, reads, votes and
     /// transaction markers continue without it.
     pub fn has_free_space(&self) -> bool {
@@ -75,6 +88,7 @@ impl LogDir {
     /// To avoid flapping, records are accepted again only when the free space exceeds the minimum
     /// by one sixteenth. They are never accepted while the reserve is in use.
     pub fn refresh_free_space(&self) {
+        self.admitted_since_refresh.store(0, Ordering::Relaxed);
         let is_reserve_intact = self.is_reserve_intact();
         if is_reserve_intact {
             self.written_with_reserve_intact

@@ -117,6 +117,8 @@ pub struct LogDir {
     reserve: Option<SpaceReserve>,
     /// The value of [`LogDir::written_bytes`] when the reserve was last seen intact.
     written_with_reserve_intact: AtomicU64,
+    /// The replicated bytes admitted to a nearly full disk since its free space was last checked.
+    admitted_since_refresh: AtomicU64,
     pub(super) counters: Counters,
 }
 
@@ -197,6 +199,7 @@ impl LogDir {
             accepts_records: AtomicBool::new(true),
             reserve: None,
             written_with_reserve_intact: AtomicU64::new(0),
+            admitted_since_refresh: AtomicU64::new(0),
             counters: Counters::default(),
         };
         for (id, entries) in rejected {
@@ -355,6 +358,7 @@ impl LogDir {
             changes.push((keys::group(*id), None));
             changes.push((keys::deleting(*id), Some(Vec::new())));
             changes.push((keys::leaving(*id), None));
+            changes.extend(self.row_removals(keys::aborted_of(*id))?);
             let runs = sealed.runs.iter();
             changes.extend(runs.map(|run| (keys::run(*id, run), None)));
         }

@@ -218,6 +218,8 @@ impl GroupStorage {
             applied: row.applied,
             conf_state: row.conf_state.clone(),
             state_machine: row.state_machine.clone(),
+            // This checkpoint is never used to seal records.
+            aborted: Vec::new(),
         }
     }
 }

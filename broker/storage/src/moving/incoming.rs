@@ -7,6 +7,7 @@ use crate::keys;
 use crate::log_dir::{GroupStorage, LOCK_POISONED, LogDir, finish_deletion};
 use crate::rows::{MoveId, SealedRun};
 use bytes::Bytes;
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
@@ -115,11 +116,16 @@ impl LogDir {
         if missing.is_empty() {
             return Ok(CopyStep::Complete);
         }
-        let (mut step, mut bytes) = (Vec::new(), 0);
+        let (mut step, mut aborted, mut bytes) = (Vec::new(), Vec::new(), 0);
         for run in missing {
             if bytes >= COPY_STEP_BYTES {
                 break;
             }
+            // Read these first, so that they are complete if the run still exists afterward.
+            from.scan_aborted(id, run.base_offset, run.next_offset, &mut |entry| {
+                aborted.push(entry);
+                true
+            })?;
             match from.read_whole_run(id, &run)? {
                 Some(entries) => step.push((run, entries)),
                 // Retention or log compaction has just dropped the run.
@@ -127,7 +133,7 @@ impl LogDir {
             }
             bytes += run.bytes;
         }
-        self.store_runs(id, step, throttle)?;
+        self.store_runs(id, step, &aborted, throttle)?;
         Ok(CopyStep::Partial(bytes))
     }
 
@@ -166,6 +172,7 @@ impl LogDir {
         &self,
         id: GroupId,
         step: Vec<(SealedRun, Vec<(Offset, Bytes)>)>,
+        aborted: &[AbortedTransaction],
         throttle: &mut dyn FnMut(u64),
     ) -> Result<(), Error> {
         let _placement = self.placement_lock.read().expect(LOCK_POISONED);
@@ -207,7 +214,12 @@ impl LogDir {
         }
         let _rows = self.lock_rows()?;
         let row = |run: &SealedRun| (keys::run(id, run), Some(run.encode()));
-        let changes: Vec<RowChange> = added.iter().map(row).collect();
+        let mut changes: Vec<RowChange> = added.iter().map(row).collect();
+        changes.extend(
+            added
+                .iter()
+                .flat_map(|run| crate::aborted::rows(id, run, aborted)),
+        );
         self.column_families.put(&changes)?;
         self.column_families.flush()?;
         self.with_incoming(id, |arrival| {
@@ -220,10 +232,8 @@ impl LogDir {
     /// Drops copied runs: first their rows, then their files.
     fn drop_copied_runs(&self, id: GroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
         let _rows = self.lock_rows()?;
-        let changes: Vec<RowChange> = obsolete
-            .iter()
-            .map(|run| (keys::run(id, run), None))
-            .collect();
+        let mut changes = self.aborted_removals(id, obsolete)?;
+        changes.extend(obsolete.iter().map(|run| (keys::run(id, run), None)));
         self.column_families.put(&changes)?;
         self.column_families.flush()?;
         self.with_incoming(id, |arrival| {
@@ -277,13 +287,8 @@ impl LogDir {
     }
 
     pub(crate) fn run_removals(&self, id: GroupId) -> Result<Vec<RowChange>, Error> {
-        let (from, to) = keys::runs_of(id);
-        let mut changes = Vec::new();
-        self.column_families
-            .scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
-                changes.push((key.to_vec(), None));
-                true
-            })?;
+        let mut changes = self.row_removals(keys::runs_of(id))?;
+        changes.extend(self.row_removals(keys::aborted_of(id))?);
         Ok(changes)
     }
 }

@@ -176,6 +176,7 @@ impl Harness {
         };
         let machine = Bytes::copy_from_slice(&header.encode());
         Checkpoint {
+            aborted: Vec::new(),
             group: group(id),
             applied,
             conf_state: log.conf_state(),

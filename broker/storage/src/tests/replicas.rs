@@ -363,6 +363,7 @@ fn a_write_of_a_deleted_group_does_not_fail_the_others() {
 
 fn import(from: i64, to: i64) -> ImportBatch {
     ImportBatch {
+        aborted: Vec::new(),
         base_offset: Offset(from),
         next_offset: Offset(to),
         entries: (from..to)

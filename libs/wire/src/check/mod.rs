@@ -176,7 +176,25 @@ pub(crate) fn group_record_value(
     version: i16,
     last: i16,
 ) -> impl FnOnce(&[u8]) -> Result<(), Error> {
-    let value = &schema::group_records::VALUES[at];
+    record_value(&schema::group_records::VALUES[at], version, last)
+}
+
+pub(crate) fn transaction_record_key(body: &[u8]) -> Result<(), Error> {
+    check_body(&schema::transaction_records::KEYS[0], 0, body, true).map(drop)
+}
+
+pub(crate) fn transaction_record_value(
+    version: i16,
+    last: i16,
+) -> impl FnOnce(&[u8]) -> Result<(), Error> {
+    record_value(&schema::transaction_records::VALUES[0], version, last)
+}
+
+fn record_value(
+    value: &'static Message,
+    version: i16,
+    last: i16,
+) -> impl FnOnce(&[u8]) -> Result<(), Error> {
     move |body| match version {
         _ if (0..=last).contains(&version) => check_body(value, version, body, true).map(drop),
         _ => Err(Error::UnknownRecordVersion {

@@ -61,3 +61,9 @@ pub mod group_records {
 
     include!(concat!(env!("OUT_DIR"), "/group_records_checker.rs"));
 }
+
+pub mod transaction_records {
+    use super::{Field, Kind, Message, Structure};
+
+    include!(concat!(env!("OUT_DIR"), "/transaction_records_checker.rs"));
+}

@@ -126,6 +126,7 @@ impl Harness {
             log_start,
         };
         Ok(Checkpoint {
+            aborted: Vec::new(),
             group: GroupId(id),
             applied: log.last_index(),
             conf_state: log.conf_state(),

@@ -1,0 +1,47 @@
+//! DescribeTransactions: reports the producer and latest transaction of transactional IDs (KIP-664).
+
+use super::{Reply, RequestContext, code, text};
+use millrace_transaction::Transaction;
+use millrace_wire::ErrorCode;
+use millrace_wire::messages::describe_transactions_response::{TopicData, TransactionState};
+use millrace_wire::messages::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName,
+};
+
+pub async fn handle(
+    ctx: &RequestContext,
+    request: DescribeTransactionsRequest,
+) -> Reply<DescribeTransactionsResponse> {
+    let mut response = DescribeTransactionsResponse::default();
+    for id in request.transactional_ids {
+        let described = ctx.broker.transactions.inspect(&id, |transaction| {
+            transaction
+                .map(entry)
+                .ok_or(ErrorCode::TransactionalIdNotFound)
+        });
+        let entry = described.await.flatten();
+        let entry =
+            entry.unwrap_or_else(|error| TransactionState::default().with_error_code(code(error)));
+        let entry = entry.with_transactional_id(id);
+        if let Err(error) = ctx.count_entry(&entry).await {
+            return error.into();
+        }
+        response.transaction_states.push(entry);
+    }
+    Reply::Response(response)
+}
+
+fn entry(transaction: &Transaction) -> TransactionState {
+    let topics = transaction.partitions.iter().map(|(topic, partitions)| {
+        TopicData::default()
+            .with_topic(TopicName(text(&**topic)))
+            .with_partitions(partitions.iter().copied().collect())
+    });
+    TransactionState::default()
+        .with_transaction_state(text(transaction.state.name()))
+        .with_transaction_timeout_ms(transaction.timeout_ms)
+        .with_transaction_start_time_ms(transaction.start_ms)
+        .with_producer_id(ProducerId(transaction.producer.id))
+        .with_producer_epoch(transaction.producer.epoch)
+        .with_topics(topics.collect())
+}

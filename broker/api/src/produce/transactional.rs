@@ -1,0 +1,197 @@
+//! Transactional batches, which are appended only after the coordinator has confirmed that their
+//! transaction includes the partition.
+//!
+//! That takes a round trip for the first batch of each partition. It runs in a separate task, so
+//! the connection keeps reading requests. Each such task waits for the connection's previous one,
+//! which keeps a producer's batches in order.
+
+use super::rejection::ProduceRejection;
+use super::{AppendParams, AppendState, append};
+use crate::topics::LocalReplica;
+use crate::{Broker, RequestContext};
+use bytes::Bytes;
+use millrace_common::injected::{self, InjectedBug};
+use millrace_common::ports::Ack;
+use millrace_coordinator::TransactionalWrite;
+use millrace_partition::TransactionGuard;
+use millrace_transaction::{Name, ProducerEpoch, Protocol};
+use millrace_wire::messages::StrBytes;
+use millrace_wire::{Batch, ErrorCode};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+const FIRST_VERSION_WITH_ABORTABLE: i16 = 11;
+const FIRST_V2_VERSION: i16 = 12;
+
+/// Completes when a connection's latest deferred batches have been submitted.
+#[derive(Clone, Debug, Default)]
+pub struct DeferredAppends(Arc<Mutex<Option<oneshot::Receiver<()>>>>);
+
+pub(super) struct TransactionalBatch {
+    pub leader_replica: LocalReplica,
+    pub index: i32,
+    pub batch: Bytes,
+    pub ack: Ack,
+    pub params: AppendParams,
+}
+
+/// The transactional batches of one request.
+pub(super) struct TransactionalAppends {
+    transactional_id: Option<Name>,
+    version: i16,
+    producer: Option<ProducerEpoch>,
+    batches: Vec<(TransactionalBatch, oneshot::Sender<AppendState>)>,
+}
+
+/// Returns the batch's producer if the batch is transactional.
+pub(super) fn producer_of(batch: &Batch) -> Option<ProducerEpoch> {
+    let header = batch.header();
+    // The partition rejects a transactional batch without a producer ID.
+    (header.attributes.is_transactional() && header.has_producer_id()).then_some(ProducerEpoch {
+        id: header.producer_id,
+        epoch: header.producer_epoch,
+    })
+}
+
+impl TransactionalAppends {
+    pub fn new(transactional_id: Option<&StrBytes>, version: i16) -> TransactionalAppends {
+        TransactionalAppends {
+            transactional_id: transactional_id.map(|id| id.as_str().into()),
+            version,
+            producer: None,
+            batches: Vec::new(),
+        }
+    }
+
+    pub fn add(
+        &mut self,
+        broker: &Broker,
+        producer: ProducerEpoch,
+        batch: TransactionalBatch,
+    ) -> AppendState {
+        if self.transactional_id.is_none() {
+            return rejected(ErrorCode::TransactionalIdAuthorizationFailed.into());
+        }
+        if *self.producer.get_or_insert(producer) != producer {
+            let reason =
+                "The transactional batches of a request must have one producer ID and epoch.";
+            return rejected(with_reason(ErrorCode::InvalidProducerIdMapping, reason));
+        }
+        if let Err(error) = broker.check_transactions_enabled() {
+            return rejected(with_reason(error.code, &error.message));
+        }
+        let (sender, state) = oneshot::channel();
+        self.batches.push((batch, sender));
+        AppendState::Deferred(state)
+    }
+
+    /// Appends the batches now if they are all verified and next in order, and otherwise later.
+    pub fn submit(self, ctx: &RequestContext) {
+        let (Some(transactional_id), Some(producer)) = (self.transactional_id, self.producer)
+        else {
+            return;
+        };
+        let (batches, version) = (self.batches, self.version);
+        let protocol = Protocol::of(version, FIRST_V2_VERSION);
+        let skips = protocol == Protocol::V1
+            && injected::is_active(InjectedBug::SkipTransactionVerification);
+        let guard = match skips {
+            true => TransactionGuard::None,
+            false => TransactionGuard::Verified {
+                is_v2: protocol == Protocol::V2,
+            },
+        };
+        let mut latest = ctx
+            .caller
+            .deferred_appends
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        latest.take_if(|latest| latest.try_recv() != Err(TryRecvError::Empty));
+        let is_verified = batches.iter().all(|(it, _)| {
+            it.leader_replica
+                .handle
+                .view()
+                .verifications()
+                .is_verified(producer.id, producer.epoch)
+        });
+        if skips || (is_verified && latest.is_none()) {
+            for (batch, state) in batches {
+                let _ = state.send(batch.append(guard));
+            }
+            return;
+        }
+        let (done, next) = oneshot::channel();
+        let (previous, broker) = (latest.replace(next), ctx.broker.clone());
+        let write = TransactionalWrite {
+            transactional_id,
+            producer,
+            protocol,
+        };
+        tokio::spawn(async move {
+            if let Some(previous) = previous {
+                let _ = previous.await;
+            }
+            // If the connection has closed, its memory reservation no longer covers the batches.
+            if batches.iter().all(|(_, state)| state.is_closed()) {
+                return;
+            }
+            let leaders = batches.iter().map(|(it, _)| {
+                let replica = &it.leader_replica;
+                (&*replica.topic.topic.name, it.index, replica.handle.view())
+            });
+            let leaders: Vec<_> = leaders.collect();
+            let results = broker.transactions.verify(&write, &leaders).await;
+            for ((batch, state), result) in batches.into_iter().zip(results) {
+                let _ = state.send(match result {
+                    Ok(()) => batch.append(guard),
+                    Err(error) => batch.reject(error, version),
+                });
+            }
+            drop(done);
+        });
+    }
+}
+
+impl TransactionalBatch {
+    fn append(self, guard: TransactionGuard) -> AppendState {
+        append(
+            self.leader_replica,
+            self.batch,
+            self.ack,
+            self.params,
+            guard,
+        )
+    }
+
+    fn reject(self, error: ErrorCode, version: i16) -> AppendState {
+        rejected(match error {
+            // Every producer retries this error without looking up its coordinator again.
+            ErrorCode::CoordinatorNotAvailable => {
+                self.leader_replica
+                    .handle
+                    .view()
+                    .record_retriable_rejection();
+                let reason =
+                    "The transaction coordinator could not confirm the transaction in time.";
+                with_reason(ErrorCode::NotEnoughReplicas, reason)
+            }
+            ErrorCode::TransactionAbortable if version < FIRST_VERSION_WITH_ABORTABLE => {
+                let reason = "The batch is transactional, but this partition is not part of an open transaction.";
+                with_reason(ErrorCode::InvalidTxnState, reason)
+            }
+            error => error.into(),
+        })
+    }
+}
+
+fn with_reason(code: ErrorCode, reason: &str) -> ProduceRejection {
+    ProduceRejection::without_log_start(code, reason).with_message()
+}
+
+fn rejected(rejected: ProduceRejection) -> AppendState {
+    AppendState::Rejected {
+        rejected,
+        log_start: None,
+    }
+}

@@ -1,0 +1,270 @@
+//! The group coordinators on this broker: one for each `__consumer_offsets` partition that it
+//! leads, loaded when it becomes leader.
+
+use super::coordinator::Coordinator;
+use super::replication;
+use super::settings_cache::SettingsCache;
+use super::slots::CoordinatorSlots;
+use super::state_budget::StateBudget;
+use futures_util::future::join_all;
+use millrace_cluster::reconcile::Replicas;
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_config::BrokerConfig;
+use millrace_group::catalog::TopicCatalog;
+use millrace_group::effects::Effects;
+use millrace_group::settings::CoordinatorSettings;
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_metadata::{self as metadata, MetadataImage};
+use millrace_wire::ErrorCode;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use uuid::Uuid;
+
+pub(crate) type GroupCoordinator = Coordinator<GroupStateMachine>;
+
+/// The internal topic that stores group metadata and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// How often to check for changes in leadership, settings and topics.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Loads and unloads coordinators as leadership changes, and routes each group to its coordinator.
+pub struct GroupCoordinators {
+    replicas: Replicas,
+    metadata: metadata::MetadataHandle,
+    /// The most recently seen metadata image and the catalog built from it.
+    catalog: Mutex<(Arc<MetadataImage>, Arc<TopicCatalog>)>,
+    settings_cache: Mutex<SettingsCache>,
+    expiry_interval: Duration,
+    offset_budget: StateBudget,
+    member_budget: StateBudget,
+    slots: CoordinatorSlots<GroupStateMachine>,
+}
+
+impl GroupCoordinators {
+    /// Starts the background tasks, which track this broker's leaderships until `stop` is canceled.
+    pub fn start(
+        replicas: Replicas,
+        metadata: metadata::MetadataHandle,
+        config: Arc<BrokerConfig>,
+        memory: MemoryPlan,
+        stop: CancellationToken,
+        tasks: &TaskTracker,
+    ) -> Arc<GroupCoordinators> {
+        let ms = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(1).max(1));
+        let replication_factor =
+            usize::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
+        let image = metadata.image();
+        let catalog = Arc::new(TopicCatalog::from_image(&image));
+        let budget = |holder| StateBudget::new(holder, memory.share(holder));
+        let groups = Arc::new(GroupCoordinators {
+            offset_budget: budget(MemoryHolder::GroupOffsets),
+            member_budget: budget(MemoryHolder::GroupMembers),
+            slots: CoordinatorSlots::new(
+                replicas.clone(),
+                ms(config.offsets_commit_timeout_ms.into()),
+            ),
+            replicas,
+            metadata: metadata.clone(),
+            catalog: Mutex::new((image, catalog)),
+            expiry_interval: ms(config.offsets_retention_check_interval_ms),
+            settings_cache: Mutex::new(SettingsCache::new(metadata.clone(), config)),
+        });
+        let replicated = replication::maintain_replication_factor(
+            OFFSETS_TOPIC,
+            metadata,
+            groups.replicas.clone(),
+            replication_factor,
+        );
+        tasks.spawn(stop.clone().run_until_cancelled_owned(replicated));
+        tasks.spawn(groups.clone().run(stop));
+        groups
+    }
+
+    /// Returns the group's coordinator, or `NOT_COORDINATOR` if it is on another broker.
+    pub async fn coordinator_for(&self, group: &str) -> Result<Arc<GroupCoordinator>, ErrorCode> {
+        let partition = self.slots.partition_for(group)?;
+        self.coordinator_at(partition).await
+    }
+
+    pub(crate) async fn coordinator_at(
+        &self,
+        partition: i32,
+    ) -> Result<Arc<GroupCoordinator>, ErrorCode> {
+        let coordinator = self
+            .slots
+            .get(partition, &|| self.new_state_machine())
+            .await?;
+        let catalog = self.catalog();
+        coordinator.update(|state_machine| state_machine.set_catalog(&catalog));
+        Ok(coordinator)
+    }
+
+    /// Returns the coordinators of all partitions that this broker leads.
+    pub async fn all(&self) -> Result<Vec<Arc<GroupCoordinator>>, ErrorCode> {
+        self.slots.all(&|| self.new_state_machine()).await
+    }
+
+    /// Returns the coordinators that are loaded and have not failed.
+    pub fn ready(&self) -> Vec<Arc<GroupCoordinator>> {
+        self.slots.ready()
+    }
+
+    fn new_state_machine(&self) -> GroupStateMachine {
+        GroupStateMachine::new(self.settings(), self.catalog())
+    }
+
+    /// Returns the catalog for the latest metadata image.
+    pub fn catalog(&self) -> Arc<TopicCatalog> {
+        let image = self.metadata.image();
+        let mut cached = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
+        if image.version > cached.0.version {
+            if !TopicCatalog::is_same(&image, &cached.0) {
+                cached.1 = Arc::new(TopicCatalog::from_image(&image));
+            }
+            cached.0 = image;
+        }
+        cached.1.clone()
+    }
+
+    /// Returns the estimated memory of all committed offsets on this broker.
+    pub fn offset_bytes(&self) -> usize {
+        self.measure(GroupStateMachine::offset_bytes)
+    }
+
+    /// Returns the estimated memory of all group members on this broker.
+    pub fn membership_bytes(&self) -> usize {
+        self.measure(GroupStateMachine::membership_bytes)
+    }
+
+    fn measure(&self, bytes: fn(&GroupStateMachine) -> usize) -> usize {
+        self.ready()
+            .iter()
+            .map(|coordinator| coordinator.inspect(bytes))
+            .sum()
+    }
+
+    /// Checks that the committed offsets may grow by this much. Must not be called within a step.
+    pub fn admit_offsets(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .offset_budget
+            .admit(growth_bytes, Instant::now(), || self.offset_bytes());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::InvalidCommitOffsetSize)
+    }
+
+    /// Checks that the group members may grow by this much. Must not be called within a step.
+    pub fn admit_members(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .member_budget
+            .admit(growth_bytes, Instant::now(), || self.membership_bytes());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::GroupMaxSizeReached)
+    }
+
+    async fn run(self: Arc<GroupCoordinators>, stop: CancellationToken) {
+        let mut poll = tokio::time::interval(POLL_INTERVAL);
+        let mut expiry = tokio::time::interval(self.expiry_interval);
+        expiry.reset();
+        let mut topics = HashMap::new();
+        loop {
+            let due = self
+                .slots
+                .timer
+                .deadline()
+                .map(tokio::time::Instant::from_std);
+            let timer = async {
+                match due {
+                    Some(due) => tokio::time::sleep_until(due).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = stop.cancelled() => break,
+                () = timer => self.tick(),
+                () = self.slots.timer.rescheduled.notified() => {}
+                _ = poll.tick() => {
+                    self.slots.refresh_leadership(&|| self.new_state_machine());
+                    self.set_settings();
+                    self.handle_deleted_topics(&mut topics).await;
+                }
+                _ = expiry.tick() => self.for_each(|state_machine, now, effects| state_machine.expire(now, effects)).await,
+            }
+        }
+        self.slots.unload_all();
+    }
+
+    /// Fires the expired timers of every coordinator and schedules the next deadline.
+    fn tick(&self) {
+        self.slots.timer.reset();
+        for coordinator in self.ready() {
+            coordinator.tick();
+        }
+    }
+
+    /// Applies dynamic broker and group settings to all loaded coordinators. A coordinator that is
+    /// still loading receives them on the next poll.
+    fn set_settings(&self) {
+        let settings = self.settings();
+        for coordinator in self.ready() {
+            coordinator.update(|state_machine| state_machine.set_settings(&settings));
+        }
+    }
+
+    fn settings(&self) -> Arc<CoordinatorSettings> {
+        let mut settings_cache = self
+            .settings_cache
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        settings_cache.settings()
+    }
+
+    /// Deletes the committed offsets of deleted topics, so that a topic recreated under the same
+    /// name starts without offsets.
+    async fn handle_deleted_topics(&self, previous: &mut HashMap<Arc<str>, Uuid>) {
+        let hosting = self.replicas.hosted();
+        let exists = |name: &Arc<str>, id: &Uuid| {
+            let topic = hosting.topic(name);
+            topic.is_some_and(|topic| topic.topic.id == *id)
+        };
+        let deleted: Vec<(Arc<str>, Uuid)> = previous
+            .iter()
+            .filter(|(name, id)| !exists(name, id))
+            .map(|(name, id)| (name.clone(), *id))
+            .collect();
+        if deleted.is_empty() && previous.len() == hosting.topics.len() {
+            return;
+        }
+        *previous = hosting
+            .topics
+            .iter()
+            .map(|(name, topic)| (name.clone(), topic.topic.id))
+            .collect();
+        if !deleted.is_empty() {
+            self.for_each(|state_machine, _, effects| {
+                state_machine.delete_topic_offsets(effects, &deleted)
+            })
+            .await;
+        }
+    }
+
+    /// Runs a step on all coordinators concurrently, so that a coordinator that cannot commit does
+    /// not delay the others or their timers.
+    async fn for_each(
+        &self,
+        step: impl Fn(&mut GroupStateMachine, millrace_group::Now, &mut Effects),
+    ) {
+        let ready = self.ready();
+        let steps = ready.iter().map(async |coordinator| {
+            if let Err(error) = coordinator.step(&step).await {
+                tracing::warn!(%error, "failed to delete obsolete committed offsets");
+            }
+        });
+        join_all(steps).await;
+    }
+}

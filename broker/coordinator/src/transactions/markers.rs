@@ -1,0 +1,300 @@
+//! Finishes prepared transactions: writes a marker to each of their partitions, in parallel and
+//! with one request for each broker, and then records the completion.
+//!
+//! **Invariant:** a prepared transaction's markers are retried until they are all written or the
+//! coordinator is unloaded. Its successor then starts over.
+
+use super::rpc::{RPC_TIMEOUT, Request};
+use super::{TransactionCoordinator, TransactionCoordinators};
+use crate::OFFSETS_TOPIC;
+use crate::coordinator::CommitBarrier;
+use futures_util::future::join_all;
+use millrace_common::clock;
+use millrace_common::ports::Ack;
+use millrace_metadata::{BrokerId, ConfigResource, MetadataCommand};
+use millrace_partition::epochs::leader_epoch_of;
+use millrace_partition::{AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard};
+use millrace_raft::RaftError;
+use millrace_replica::AppendError;
+use millrace_transaction::{Marker, Name, Partitions};
+use millrace_wire::ErrorCode;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+const MIN_RETRY_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_RETRY_BACKOFF: Duration = Duration::from_millis(200);
+
+/// How often a warning is logged for a transaction whose markers cannot be written.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct MarkerRequest {
+    marker: Marker,
+    coordinator_epoch: i32,
+    /// The topic, index and expected leader epoch of each partition.
+    partitions: Vec<(Name, i32, i32)>,
+}
+
+impl TransactionCoordinators {
+    fn completing(&self) -> MutexGuard<'_, HashMap<Name, watch::Receiver<()>>> {
+        self.completing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the ID's prepared transaction to complete. Returns false after `deadline`.
+    pub(super) async fn await_completion(&self, id: &str, deadline: Instant) -> bool {
+        let completing = self.completing().get(id).cloned();
+        match completing {
+            Some(mut done) => drop(tokio::time::timeout_at(deadline, done.changed()).await),
+            // The markers are done already, or a new coordinator has not started on them yet.
+            None => tokio::time::sleep(Duration::from_millis(1)).await,
+        }
+        Instant::now() < deadline
+    }
+
+    /// Starts the task that finishes a transaction once its decision is committed.
+    pub(super) fn spawn_completion(
+        self: &Arc<Self>,
+        coordinator: Arc<TransactionCoordinator>,
+        barrier: CommitBarrier,
+        (id, marker, partitions): (Name, Marker, Partitions),
+    ) {
+        let (done, waiters) = watch::channel(());
+        self.completing().insert(id.clone(), waiters.clone());
+        let this = self.clone();
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
+            while coordinator.wait_committed(barrier.clone()).await.is_err() {
+                if coordinator.has_failed() {
+                    break;
+                }
+                tokio::time::sleep(MAX_RETRY_BACKOFF).await;
+            }
+            if this
+                .write_all_markers(&coordinator, &id, marker, partitions)
+                .await
+            {
+                this.submit(&coordinator, |transactions, step| {
+                    transactions.complete(step, &id, &marker)
+                });
+            }
+            let mut completing = this.completing();
+            if completing
+                .get(&id)
+                .is_some_and(|it| it.same_channel(&waiters))
+            {
+                completing.remove(&id);
+            }
+            drop(done);
+        }));
+    }
+
+    /// Returns true once every partition has the marker, or false if the coordinator has failed.
+    async fn write_all_markers(
+        &self,
+        coordinator: &TransactionCoordinator,
+        id: &str,
+        marker: Marker,
+        mut remaining: Partitions,
+    ) -> bool {
+        let coordinator_epoch = leader_epoch_of(coordinator.term).unwrap_or(0);
+        let (mut backoff, mut warned_at) = (MIN_RETRY_BACKOFF, Instant::now());
+        while !coordinator.has_failed() {
+            self.remove_deleted(&mut remaining).await;
+            let requests = self
+                .by_leader(&remaining)
+                .into_iter()
+                .map(|(broker, partitions)| {
+                    self.send_markers(
+                        broker,
+                        MarkerRequest {
+                            marker,
+                            coordinator_epoch,
+                            partitions,
+                        },
+                    )
+                });
+            for (topic, index) in join_all(requests).await.into_iter().flatten() {
+                remaining.entry(topic).or_default().remove(&index);
+            }
+            remaining.retain(|_, indexes| !indexes.is_empty());
+            if remaining.is_empty() {
+                return true;
+            }
+            if warned_at.elapsed() >= WARNING_INTERVAL {
+                warned_at = Instant::now();
+                tracing::warn!(
+                    transactional_id = id,
+                    example = ?remaining.first_key_value(),
+                    "cannot write transaction markers to all partitions; will keep retrying"
+                );
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = MAX_RETRY_BACKOFF.min(2 * backoff);
+        }
+        false
+    }
+
+    /// Removes the partitions that no longer exist.
+    async fn remove_deleted(&self, partitions: &mut Partitions) {
+        let count = |topic: &str| {
+            self.metadata
+                .image()
+                .topic(topic)
+                .map_or(0, |it| it.partitions.len())
+        };
+        let exists =
+            |topic: &str, index: &i32| usize::try_from(*index).is_ok_and(|it| it < count(topic));
+        if partitions
+            .iter()
+            .all(|(topic, all)| all.last().is_none_or(|it| exists(topic, it)))
+        {
+            return;
+        }
+        // A partition may also be too new for this broker's metadata, so catch up first.
+        let barrier = self.metadata.submit(MetadataCommand::ChangeConfigs {
+            resource: ConfigResource::AllBrokers,
+            changes: BTreeMap::new(),
+        });
+        if let Ok(Ok(_)) = tokio::time::timeout(RPC_TIMEOUT, barrier).await {
+            for (topic, indexes) in partitions {
+                indexes.retain(|index| exists(topic, index));
+            }
+        }
+    }
+
+    /// Groups the partitions by leader, leaving out those that have none.
+    fn by_leader(&self, partitions: &Partitions) -> BTreeMap<BrokerId, Vec<(Name, i32, i32)>> {
+        let hosted = self.replicas.hosted();
+        let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (name, indexes) in partitions {
+            for index in indexes {
+                if let Some((broker, epoch)) =
+                    hosted.topic(name).and_then(|it| self.leader_of(it, *index))
+                {
+                    by_leader
+                        .entry(broker)
+                        .or_default()
+                        .push((name.clone(), *index, epoch));
+                }
+            }
+        }
+        by_leader
+    }
+
+    /// Returns the partitions that no longer need the marker.
+    async fn send_markers(&self, broker: BrokerId, request: MarkerRequest) -> Vec<(Name, i32)> {
+        match broker == self.replicas.cluster().me() {
+            true => self.handle_markers(&request).await,
+            false => self
+                .call(broker, Request::WriteMarkers(request))
+                .await
+                .unwrap_or_default(),
+        }
+    }
+
+    pub(super) async fn handle_markers(&self, request: &MarkerRequest) -> Vec<(Name, i32)> {
+        let writes = request
+            .partitions
+            .iter()
+            .map(async |(topic, index, leader_epoch)| {
+                let write = self.write_marker(
+                    topic,
+                    *index,
+                    *leader_epoch,
+                    request.marker,
+                    request.coordinator_epoch,
+                );
+                // Leave time for the response, so that one slow partition does not fail the others.
+                match tokio::time::timeout(RPC_TIMEOUT * 3 / 4, write).await {
+                    // A higher epoch or a later transaction means that this one has ended already.
+                    Ok(Ok(()) | Err(ErrorCode::InvalidProducerEpoch)) => {
+                        Some((topic.clone(), *index))
+                    }
+                    Ok(Err(_)) | Err(_) => None,
+                }
+            });
+        join_all(writes).await.into_iter().flatten().collect()
+    }
+
+    /// Appends a marker to a partition that this broker leads, and waits until it is committed.
+    /// `leader_epoch` is ignored for an administrator's marker.
+    pub async fn write_marker(
+        &self,
+        topic: &str,
+        index: i32,
+        leader_epoch: i32,
+        marker: Marker,
+        coordinator_epoch: i32,
+    ) -> Result<(), ErrorCode> {
+        let hosted = self.replicas.hosted();
+        let hosted = hosted
+            .topic(topic)
+            .filter(|hosted| hosted.has_partition(index));
+        let hosted = hosted.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let handle = hosted
+            .partition(index)
+            .filter(|it| it.positions().is_serving_leader());
+        let handle = handle.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let now_ms = clock::now_ms();
+        let batch = marker.batch(coordinator_epoch, now_ms);
+        let origin = AppendOrigin::TransactionMarkers {
+            transaction_version: marker.protocol as u8,
+        };
+        let guard = marker
+            .prepared_at
+            .map_or(TransactionGuard::None, |prepared_at| {
+                TransactionGuard::Marker {
+                    leader_epoch,
+                    prepared_at,
+                }
+            });
+        let appended = if topic == OFFSETS_TOPIC {
+            let coordinator = self.groups.coordinator_at(index).await;
+            let coordinator = coordinator.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+            coordinator.write_marker(marker, (origin, guard), batch)
+        } else {
+            let replicas = hosted.topic.partitions[index.unsigned_abs() as usize]
+                .replicas
+                .len();
+            let voters = replicas.min(hosted.config.min_insync_replicas as usize);
+            let (sender, appended) = oneshot::channel();
+            handle.append_from(
+                origin,
+                guard,
+                batch,
+                now_ms,
+                Ack::Committed { voters },
+                |result| {
+                    let _ = sender.send(result);
+                },
+            );
+            appended
+        };
+        let appended = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        appended.map(drop).map_err(|error| marker_error(&error))
+    }
+}
+
+fn marker_error(error: &AppendError) -> ErrorCode {
+    match error {
+        AppendError::Failed(RaftError::Rejected(rejection)) => match rejection {
+            PartitionRejection::Producer(ProducerRejection::TransactionCoordinatorFenced {
+                ..
+            }) => ErrorCode::TransactionCoordinatorFenced,
+            PartitionRejection::Producer(_) | PartitionRejection::StaleMarker { .. } => {
+                ErrorCode::InvalidProducerEpoch
+            }
+            PartitionRejection::InvalidRecord { .. } => ErrorCode::InvalidRecord,
+            _ => ErrorCode::NotLeaderOrFollower,
+        },
+        AppendError::DiskFull { .. } | AppendError::Failed(RaftError::Faulty(_)) => {
+            ErrorCode::KafkaStorageError
+        }
+        AppendError::Failed(_) | AppendError::TooLarge { .. } => ErrorCode::NotLeaderOrFollower,
+    }
+}

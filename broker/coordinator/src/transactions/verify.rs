@@ -1,0 +1,128 @@
+//! The partition leader's request to the coordinator before a producer's first transactional write.
+//! See [`millrace_partition::verification`].
+
+use super::rpc::Request;
+use super::{TRANSACTION_STATE_TOPIC, TransactionCoordinators};
+use millrace_group::placement::partition_of;
+use millrace_partition::PartitionView;
+use millrace_transaction::{Name, Partitions, ProducerEpoch, Protocol, Rejection};
+use millrace_wire::ErrorCode;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a write waits for a coordinator that is moving or loading, and how often it retries.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(1);
+const VERIFY_RETRY_BACKOFF: Duration = Duration::from_millis(10);
+
+/// The transaction that a Produce or TxnOffsetCommit request claims to belong to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionalWrite {
+    pub transactional_id: Name,
+    pub producer: ProducerEpoch,
+    pub protocol: Protocol,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct VerifyRequest {
+    write: TransactionalWrite,
+    partitions: Partitions,
+}
+
+/// The coordinator's log position and the partitions that are not in the transaction, or an error
+/// code.
+type VerifyResponse = Result<(i64, Partitions), i16>;
+
+impl TransactionCoordinators {
+    /// Verifies (V1) or adds (V2) those of the local leaders that the producer has not written to
+    /// in this transaction. Returns one result for each. `COORDINATOR_NOT_AVAILABLE` stands for
+    /// every error after which the write may be retried.
+    pub async fn verify(
+        self: &Arc<Self>,
+        write: &TransactionalWrite,
+        leaders: &[(&str, i32, &PartitionView)],
+    ) -> Vec<Result<(), ErrorCode>> {
+        let ProducerEpoch { id, epoch } = write.producer;
+        let retriable = Err(ErrorCode::CoordinatorNotAvailable);
+        let mut results = vec![retriable; leaders.len()];
+        let deadline = Instant::now() + VERIFY_TIMEOUT;
+        loop {
+            let (mut pending, mut partitions) = (Vec::new(), Partitions::new());
+            for ((topic, index, view), result) in leaders.iter().zip(&mut results) {
+                if view.verifications().is_verified(id, epoch) {
+                    *result = Ok(());
+                } else if *result == retriable {
+                    pending.push((*topic, index, view.verifications().begin(id, epoch), result));
+                    partitions
+                        .entry(Name::from(*topic))
+                        .or_default()
+                        .insert(*index);
+                }
+            }
+            if pending.is_empty() {
+                return results;
+            }
+            let write = write.clone();
+            let response = self.send_verify(VerifyRequest { write, partitions }).await;
+            for (topic, index, verification, result) in pending {
+                *result = match &response {
+                    Err(code) => Err(*code),
+                    Ok((_, missing)) if missing.get(topic).is_some_and(|it| it.contains(index)) => {
+                        Err(ErrorCode::TransactionAbortable)
+                    }
+                    Ok((position, _)) if verification.confirm(*position) => Ok(()),
+                    Ok(_) => retriable,
+                };
+            }
+            if !results.contains(&retriable) || Instant::now() >= deadline {
+                return results;
+            }
+            tokio::time::sleep(VERIFY_RETRY_BACKOFF).await;
+        }
+    }
+
+    async fn send_verify(
+        self: &Arc<Self>,
+        request: VerifyRequest,
+    ) -> Result<(i64, Partitions), ErrorCode> {
+        let unavailable = ErrorCode::CoordinatorNotAvailable;
+        let hosted = self.replicas.hosted();
+        let topic = hosted.topic(TRANSACTION_STATE_TOPIC).ok_or(unavailable)?;
+        let partition = partition_of(&request.write.transactional_id, topic.partitions.len());
+        let (broker, _) = self.leader_of(topic, partition).ok_or(unavailable)?;
+        let response = match broker == self.replicas.cluster().me() {
+            true => self.handle_verify(&request).await,
+            false => self
+                .call(broker, Request::Verify(request))
+                .await
+                .ok_or(unavailable)?,
+        };
+        response.map_err(|code| match ErrorCode::from(code) {
+            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
+            code if code.is_retriable() => unavailable,
+            code => code,
+        })
+    }
+
+    pub(super) async fn handle_verify(self: &Arc<Self>, request: &VerifyRequest) -> VerifyResponse {
+        let VerifyRequest { write, partitions } = request;
+        let (id, producer) = (&*write.transactional_id, write.producer);
+        let result = match write.protocol {
+            Protocol::V1 => {
+                self.request(id, |transactions, _| {
+                    Ok((
+                        transactions.log_end(),
+                        transactions.verify(id, producer, partitions)?,
+                    ))
+                })
+                .await
+            }
+            Protocol::V2 => {
+                let added = self.add_partitions(id, producer, partitions).await;
+                added.map(|position| (position, Partitions::new()))
+            }
+        };
+        result.map_err(|rejection: Rejection| rejection.code().code())
+    }
+}

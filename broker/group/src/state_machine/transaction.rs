@@ -1,0 +1,64 @@
+//! TxnOffsetCommit, and the markers that end its transactions.
+
+use super::{CommitParams, GroupStateMachine};
+use crate::effects::Effects;
+use crate::offsets::{CommittedOffset, tombstone};
+use crate::pending::{PendingOffset, PendingOffsets};
+use crate::{Name, Now};
+use millrace_wire::ErrorCode;
+use millrace_wire::group_records::GroupRecord;
+use std::ops::Range;
+
+impl GroupStateMachine {
+    /// Like [`Self::commit`], but the offsets stay pending until the producer's transaction ends.
+    /// The records must be appended in a transactional batch of that producer.
+    pub fn commit_in_transaction(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        commit: CommitParams<'_>,
+        producer_id: i64,
+    ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        self.commit_for(now, effects, group, commit, Some(producer_id))
+    }
+
+    pub fn pending(&self) -> &PendingOffsets {
+        &self.pending
+    }
+
+    /// Commits or discards those pending offsets of a producer that have these sequence numbers.
+    pub fn end_transaction(&mut self, producer_id: i64, sequences: Range<u64>, is_commit: bool) {
+        for (group, it) in self.pending.end(producer_id, sequences, is_commit) {
+            self.ensure_group(&group);
+            self.offsets
+                .set(&group, it.topic, it.partition, it.committed);
+        }
+    }
+
+    /// Applies the next record of the log, which is in a transactional batch.
+    pub fn replay_in_transaction(&mut self, producer_id: i64, record: &GroupRecord) {
+        if let GroupRecord::OffsetCommit(key, Some(value)) = record {
+            let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
+            self.ensure_group(&group);
+            let committed = CommittedOffset::from_record(value);
+            self.pending
+                .add(producer_id, &group, topic, key.partition, committed);
+        }
+    }
+
+    /// Deletes pending offsets. Their tombstones keep a replay from restoring them.
+    pub(super) fn delete_pending(
+        &mut self,
+        effects: &mut Effects,
+        group: &str,
+        should_remove: impl Fn(&PendingOffset) -> bool,
+    ) {
+        for (topic, partition) in self.pending.remove_if(group, should_remove) {
+            self.pending
+                .remove_if(group, |it| it.partition == partition && it.topic == topic);
+            self.offsets.remove(group, &topic, partition);
+            effects.records.push(tombstone(group, &topic, partition));
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The stored index of aborted transactions.
+//!
+//! **Invariant:** the index holds exactly the transactions whose abort markers are in sealed runs.
+//! Its rows are written and deleted in the same update as those runs. Newer transactions are in the
+//! partition's state machine. Log compaction keeps abort markers, so it does not change the index.
+
+use crate::column_families::{ColumnFamily, RowChange};
+use crate::error::Error;
+use crate::keys;
+use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::rows::{SealedRun, decode_aborted, encode_aborted};
+use millrace_common::aborted::AbortedTransaction;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+
+const ENTRIES_PER_ROW: usize = 128;
+
+/// Returns the rows for those of `aborted` whose markers are in `run`.
+pub(crate) fn rows(id: GroupId, run: &SealedRun, aborted: &[AbortedTransaction]) -> Vec<RowChange> {
+    let index_of = |offset| aborted.partition_point(|entry| entry.last_offset < offset);
+    let in_run = &aborted[index_of(run.base_offset)..index_of(run.next_offset)];
+    let row = |entries: &[AbortedTransaction]| {
+        let last = entries[entries.len() - 1].last_offset;
+        (keys::aborted(id, last), Some(encode_aborted(entries)))
+    };
+    in_run.chunks(ENTRIES_PER_ROW).map(row).collect()
+}
+
+impl LogDir {
+    /// Returns the offset after the group's last sealed run.
+    pub fn sealed_end_offset(&self, id: GroupId) -> Result<Offset, Error> {
+        let group = self.group(id)?;
+        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        Ok(sealed.sealed_end_offset())
+    }
+
+    /// Returns the aborted transactions with records in `from..to`, ordered by marker.
+    ///
+    /// `recent` is the state machine's result for the same range. It must be taken before this
+    /// call, because entries move from the state machine to the stored index.
+    pub fn aborted_in(
+        &self,
+        id: GroupId,
+        from: Offset,
+        to: Offset,
+        recent: Vec<AbortedTransaction>,
+    ) -> Result<Vec<AbortedTransaction>, Error> {
+        let sealed_end = self.sealed_end_offset(id)?;
+        let mut found = Vec::new();
+        self.scan_aborted(id, from, sealed_end, &mut |entry| {
+            found.extend(Some(entry).filter(|entry| entry.first_offset < to));
+            // After that, no entry can have records below `to`.
+            entry.last_stable < to
+        })?;
+        found.extend(
+            recent
+                .into_iter()
+                .filter(|entry| entry.last_offset >= sealed_end),
+        );
+        Ok(found)
+    }
+
+    /// Visits the stored entries with markers in `from..to`, until `visit` returns false.
+    pub(crate) fn scan_aborted(
+        &self,
+        id: GroupId,
+        from: Offset,
+        to: Offset,
+        visit: &mut dyn FnMut(AbortedTransaction) -> bool,
+    ) -> Result<(), Error> {
+        if from >= to {
+            return Ok(());
+        }
+        // A row's key is its last marker, so the row that contains `to` has a larger key.
+        let (start, end) = (keys::aborted(id, from), keys::aborted_of(id).1);
+        let mut result = Ok(());
+        self.column_families
+            .scan(
+                ColumnFamily::Rows,
+                &start,
+                &end,
+                0,
+                &mut |key, value| match decode_aborted(value) {
+                    Ok(entries) => entries
+                        .into_iter()
+                        .filter(|entry| entry.last_offset >= from)
+                        .all(|entry| entry.last_offset < to && visit(entry)),
+                    Err(error) => {
+                        let key = key.to_vec();
+                        result = Err(Error::Row { key, error });
+                        false
+                    }
+                },
+            )?;
+        result
+    }
+
+    /// Returns the changes that delete the entries of `runs`.
+    pub(crate) fn aborted_removals(
+        &self,
+        id: GroupId,
+        runs: &[SealedRun],
+    ) -> Result<Vec<RowChange>, Error> {
+        let mut changes = Vec::new();
+        for run in runs {
+            let range = (
+                keys::aborted(id, run.base_offset),
+                keys::aborted(id, run.next_offset),
+            );
+            changes.extend(self.row_removals(range)?);
+        }
+        Ok(changes)
+    }
+
+    /// Returns the changes that delete all rows in a key range.
+    pub(crate) fn row_removals(
+        &self,
+        (from, to): (Vec<u8>, Vec<u8>),
+    ) -> Result<Vec<RowChange>, Error> {
+        let mut changes = Vec::new();
+        self.column_families
+            .scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
+                changes.push((key.to_vec(), None));
+                true
+            })?;
+        Ok(changes)
+    }
+}

@@ -1,0 +1,54 @@
+//! InitProducerId: gives a transactional ID's producer its epoch, and fences earlier producers.
+
+use crate::{
+    ProducerEpoch, Rejection, Step, Transaction, TransactionState, TransactionStateMachine,
+};
+use millrace_wire::ErrorCode;
+
+impl TransactionStateMachine {
+    /// `expected` is the epoch of a running producer that recovers from an error (KIP-360). A new
+    /// producer sends none, and fences all others.
+    pub fn init_producer(
+        &mut self,
+        step: &mut Step,
+        id: &str,
+        timeout_ms: i32,
+        expected: Option<ProducerEpoch>,
+    ) -> Result<ProducerEpoch, Rejection> {
+        let new_id = step.new_producer_id.ok_or(Rejection::NeedsProducerId);
+        let Some(current) = self.get(id) else {
+            let producer = ProducerEpoch::first(new_id?);
+            self.write(step, id, Some(Transaction::new(producer, timeout_ms)));
+            return Ok(producer);
+        };
+        if current.state.is_prepared() {
+            return Err(Rejection::Completing);
+        }
+        let is_ongoing = current.state == TransactionState::Ongoing;
+        // The sender missed the last bump, so it receives that epoch and no further one.
+        let missed_bump = expected.is_some_and(|expected| {
+            !is_ongoing
+                && current.recoverable_epoch == Some(expected.epoch)
+                && current.directly_follows(expected)
+        });
+        if !missed_bump && expected.is_some_and(|expected| expected != current.producer) {
+            return Err(ErrorCode::ProducerFenced.into());
+        }
+        if is_ongoing {
+            self.abort_and_bump(step, id, expected.is_some());
+            return Err(ErrorCode::ConcurrentTransactions.into());
+        }
+        let mut next = Transaction {
+            previous_id: current.previous_id,
+            recoverable_epoch: expected.map(|expected| expected.epoch),
+            ..Transaction::new(current.producer, timeout_ms)
+        };
+        match next.producer.epoch.checked_add(i16::from(!missed_bump)) {
+            Some(epoch @ ..=ProducerEpoch::LAST) => next.producer.epoch = epoch,
+            _ => next.replace_producer_id(new_id?),
+        }
+        let producer = next.producer;
+        self.write(step, id, Some(next));
+        Ok(producer)
+    }
+}

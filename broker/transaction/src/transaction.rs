@@ -1,0 +1,232 @@
+//! The state of one transactional ID, and its record in `__transaction_state`.
+
+use crate::Name;
+use bytes::Bytes;
+use millrace_wire::messages::StrBytes;
+use millrace_wire::transaction_records::TransactionLogValue;
+use millrace_wire::transaction_records::transaction_log_value::PartitionsSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Partition indexes by topic name.
+pub type Partitions = BTreeMap<Name, BTreeSet<i32>>;
+
+/// The tagged field that stores `recoverable_epoch`. Kafka keeps that epoch only in memory, and its
+/// tools skip unknown tags.
+const RECOVERABLE_EPOCH_TAG: i32 = 10_000;
+
+/// The estimated memory of a transactional ID, a topic in its transaction, and a partition.
+const ID_BYTES: usize = 256;
+const TOPIC_BYTES: usize = 256;
+const PARTITION_BYTES: usize = 8;
+
+/// A producer ID and one of its epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProducerEpoch {
+    pub id: i64,
+    pub epoch: i16,
+}
+
+impl ProducerEpoch {
+    /// The last epoch that a producer may write with. The one after it is reserved for the markers
+    /// that end or fence its transaction.
+    pub const LAST: i16 = i16::MAX - 1;
+
+    pub(crate) fn first(id: i64) -> ProducerEpoch {
+        ProducerEpoch { id, epoch: 0 }
+    }
+
+    pub(crate) fn is_exhausted(self) -> bool {
+        self.epoch >= ProducerEpoch::LAST
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Protocol {
+    V1 = 1,
+    /// Partitions are added implicitly, and ending a transaction bumps the epoch (KIP-890).
+    V2 = 2,
+}
+
+impl Protocol {
+    /// Returns the protocol of a request, for an API that uses V2 from `first_v2_version` on.
+    pub fn of(version: i16, first_v2_version: i16) -> Protocol {
+        match version >= first_v2_version {
+            true => Protocol::V2,
+            false => Protocol::V1,
+        }
+    }
+}
+
+/// The discriminants are Kafka's stored status values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionState {
+    Empty = 0,
+    Ongoing = 1,
+    PrepareCommit = 2,
+    PrepareAbort = 3,
+    CompleteCommit = 4,
+    CompleteAbort = 5,
+}
+
+impl TransactionState {
+    pub const ALL: [TransactionState; 6] = [
+        Self::Empty,
+        Self::Ongoing,
+        Self::PrepareCommit,
+        Self::PrepareAbort,
+        Self::CompleteCommit,
+        Self::CompleteAbort,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Empty => "Empty",
+            Self::Ongoing => "Ongoing",
+            Self::PrepareCommit => "PrepareCommit",
+            Self::PrepareAbort => "PrepareAbort",
+            Self::CompleteCommit => "CompleteCommit",
+            Self::CompleteAbort => "CompleteAbort",
+        }
+    }
+
+    /// Returns true if the outcome is decided but the markers are still being written.
+    pub fn is_prepared(self) -> bool {
+        matches!(self, Self::PrepareCommit | Self::PrepareAbort)
+    }
+
+    pub fn is_unfinished(self) -> bool {
+        self == Self::Ongoing || self.is_prepared()
+    }
+
+    pub(crate) fn is_commit(self) -> bool {
+        matches!(self, Self::PrepareCommit | Self::CompleteCommit)
+    }
+}
+
+/// A transactional ID's producer and its latest transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transaction {
+    pub producer: ProducerEpoch,
+    /// The producer ID that ran out of epochs before the current one.
+    pub(crate) previous_id: Option<i64>,
+    /// The producer ID that takes over when the prepared transaction completes.
+    pub(crate) next_id: Option<i64>,
+    /// The epoch before the last bump, if its holder was not fenced and may have missed the bump.
+    pub(crate) recoverable_epoch: Option<i16>,
+    pub timeout_ms: i32,
+    pub state: TransactionState,
+    pub partitions: Partitions,
+    /// When the latest transaction began, or -1 in state `Empty`.
+    pub start_ms: i64,
+    pub(crate) update_ms: i64,
+    /// The protocol that ended the latest transaction.
+    pub(crate) protocol: Protocol,
+    /// The position of the latest record in the coordinator's log.
+    pub(crate) position: i64,
+}
+
+impl Transaction {
+    pub(crate) fn new(producer: ProducerEpoch, timeout_ms: i32) -> Transaction {
+        Transaction {
+            producer,
+            previous_id: None,
+            next_id: None,
+            recoverable_epoch: None,
+            timeout_ms,
+            state: TransactionState::Empty,
+            partitions: Partitions::new(),
+            start_ms: -1,
+            update_ms: -1,
+            protocol: Protocol::V1,
+            position: -1,
+        }
+    }
+
+    /// Returns true if the last epoch bump, or the change of producer ID, replaced `producer`.
+    pub(crate) fn directly_follows(&self, producer: ProducerEpoch) -> bool {
+        match producer.id == self.producer.id {
+            true => i32::from(producer.epoch) + 1 == i32::from(self.producer.epoch),
+            false => {
+                self.previous_id == Some(producer.id)
+                    && producer.epoch == ProducerEpoch::LAST
+                    && self.producer.epoch == 0
+            }
+        }
+    }
+
+    /// Continues under a new producer ID, because the current one has no epochs left.
+    pub(crate) fn replace_producer_id(&mut self, id: i64) {
+        self.previous_id = Some(self.producer.id);
+        self.producer = ProducerEpoch::first(id);
+    }
+
+    pub fn contains(&self, topic: &str, partition: i32) -> bool {
+        let partitions = self.partitions.get(topic);
+        partitions.is_some_and(|partitions| partitions.contains(&partition))
+    }
+
+    /// Estimates the memory of a transactional ID with these partitions.
+    pub fn bytes(id: &str, partitions: &Partitions) -> usize {
+        let topics = partitions.iter();
+        let bytes =
+            topics.map(|(name, all)| TOPIC_BYTES + name.len() + all.len() * PARTITION_BYTES);
+        ID_BYTES + id.len() + bytes.sum::<usize>()
+    }
+
+    pub(crate) fn to_record(&self) -> TransactionLogValue {
+        let topics = self.partitions.iter().map(|(topic, partitions)| {
+            PartitionsSchema::default()
+                .with_topic(StrBytes::from_string(topic.to_string()))
+                .with_partition_ids(partitions.iter().copied().collect())
+        });
+        let is_empty = self.state == TransactionState::Empty;
+        let mut value = TransactionLogValue::default()
+            .with_producer_id(self.producer.id)
+            .with_producer_epoch(self.producer.epoch)
+            .with_previous_producer_id(self.previous_id.unwrap_or(-1))
+            .with_next_producer_id(self.next_id.unwrap_or(-1))
+            .with_transaction_timeout_ms(self.timeout_ms)
+            .with_transaction_status(self.state as i8)
+            .with_transaction_partitions((!is_empty).then(|| topics.collect()))
+            .with_transaction_last_update_timestamp_ms(self.update_ms)
+            .with_transaction_start_timestamp_ms(self.start_ms)
+            .with_client_transaction_version(self.protocol as i16);
+        if let Some(epoch) = self.recoverable_epoch {
+            let epoch = Bytes::copy_from_slice(&epoch.to_be_bytes());
+            value
+                .unknown_tagged_fields
+                .insert(RECOVERABLE_EPOCH_TAG, epoch);
+        }
+        value
+    }
+
+    /// Returns `None` if the record has a state that is never stored.
+    pub(crate) fn from_record(value: &TransactionLogValue, position: i64) -> Option<Transaction> {
+        let topics = value.transaction_partitions.iter().flatten().map(|topic| {
+            (
+                Name::from(&*topic.topic),
+                topic.partition_ids.iter().copied().collect(),
+            )
+        });
+        let recoverable = value.unknown_tagged_fields.get(&RECOVERABLE_EPOCH_TAG);
+        Some(Transaction {
+            producer: ProducerEpoch {
+                id: value.producer_id,
+                epoch: value.producer_epoch,
+            },
+            previous_id: Some(value.previous_producer_id).filter(|id| *id >= 0),
+            next_id: Some(value.next_producer_id).filter(|id| *id >= 0),
+            recoverable_epoch: recoverable
+                .and_then(|bytes| bytes.first_chunk())
+                .map(|bytes| i16::from_be_bytes(*bytes)),
+            timeout_ms: value.transaction_timeout_ms,
+            state: *TransactionState::ALL.get(usize::try_from(value.transaction_status).ok()?)?,
+            partitions: topics.collect(),
+            start_ms: value.transaction_start_timestamp_ms,
+            update_ms: value.transaction_last_update_timestamp_ms,
+            protocol: Protocol::of(value.client_transaction_version, 2),
+            position,
+        })
+    }
+}
