@@ -1,7 +1,7 @@
 //! Kafka tools that Millrace does not include, and what to use instead.
 
 /// Each tool's name and its alternative.
-const ALTERNATIVES: [(&str, &str); 14] = [
+const ALTERNATIVES: [(&str, &str); 13] = [
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", CONNECT),
     ("connect-plugin-path", CONNECT),
@@ -40,7 +40,6 @@ const ALTERNATIVES: [(&str, &str); 14] = [
         "use kafka-consumer-groups --reset-offsets and kafka-topics --delete, or Apache Kafka's \
          own tool, which works with Millrace",
     ),
-    ("kafka-transactions", "transactions are not supported yet"),
     (
         "kafka-replica-verification",
         "replicas cannot be compared by fetching from followers; each replica verifies the data it \

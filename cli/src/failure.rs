@@ -1,6 +1,7 @@
 //! Tool failures: the text to print, the stream it goes to, and the exit code.
 
 use millrace_client::Error;
+use millrace_client::producer::TransactionError;
 use millrace_client::wire::ErrorCode;
 use std::io;
 
@@ -61,6 +62,15 @@ impl From<io::Error> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         Failure::on_stderr(describe_error(&error))
+    }
+}
+
+impl From<TransactionError> for Failure {
+    fn from(error: TransactionError) -> Failure {
+        Failure::on_stderr(match error.cause().and_then(exception_class) {
+            Some(class) => format!("{class}: {error}"),
+            None => error.to_string(),
+        })
     }
 }
 

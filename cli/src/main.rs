@@ -34,6 +34,7 @@ mod storage;
 mod table;
 mod text_file;
 mod topics;
+mod transactions;
 mod verifiable;
 mod zookeeper;
 
@@ -88,6 +89,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-server-stop" => server::stop,
     "kafka-storage" => storage::run,
     "kafka-topics" => topics::run,
+    "kafka-transactions" => transactions::run,
     "kafka-verifiable-consumer" => verifiable::consumer::run,
     "kafka-verifiable-producer" => verifiable::producer::run,
     "zookeeper-server-start" => zookeeper::start,

@@ -5,6 +5,7 @@ pub mod end_to_end;
 pub mod producer;
 mod records;
 mod stats;
+mod transactions;
 
 const MIB: f64 = 1024.0 * 1024.0;
 

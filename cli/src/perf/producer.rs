@@ -3,10 +3,11 @@
 use super::expand_multi_values;
 use super::records::{KeyGenerator, PayloadGenerator, read_payloads};
 use super::stats::Stats;
+use super::transactions::{self, TestProducer};
 use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::{Failure, describe_error};
 use crate::{Output, clock, connect};
-use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use millrace_client::producer::{Delivery, ProducerConfig, ProducerRecord};
 use millrace_client::properties::Properties;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -106,12 +107,14 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "transactional-id",
             "id",
-            "Transactions are not supported yet.",
+            "Send in transactions with this ID, overriding the transactional.id setting. (default \
+             with --transaction-duration-ms: performance-producer- and a random suffix)",
         ),
         value(
             "transaction-duration-ms",
             "ms",
-            "Transactions are not supported yet.",
+            "Send in transactions, and commit each one after this time. (default with a \
+             transactional ID: 3000)",
         ),
         value(
             "warmup-records",
@@ -152,9 +155,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     properties.extend(connect::properties_file(&args, "command-config")?);
     properties.extend(connect::property_pairs(&args, "producer-props")?);
     properties.extend(connect::property_pairs(&args, "command-property")?);
-    if args.has("transactional-id") || args.has("transaction-duration-ms") {
-        return Err(usage_error("transactions are not supported yet"));
-    }
+    let transaction_duration = transactions::apply_options(&args, &mut properties)?;
     let client = connect::client(
         args.value("bootstrap-server")?,
         &properties,
@@ -162,7 +163,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     )?;
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
-    let producer = Producer::new(client, config)?;
+    let producer = TestProducer::start(client, config, transaction_duration).await?;
     let mut results = TestResults::new(&workload);
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES / MAX_BURST_RECORDS);
     let send_task = tokio::spawn(send(workload, producer, pending));
@@ -174,8 +175,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     results.print_summary(out)?;
     if is_interrupted {
         send_task.abort();
-    } else if let Ok(Err(error)) = send_task.await {
-        return Err(Failure::on_stderr(describe_error(&error)));
+    } else if let Ok(Err(failure)) = send_task.await {
+        return Err(failure);
     }
     if args.has("print-metrics") {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
@@ -285,10 +286,20 @@ fn number<T: std::str::FromStr>(text: &str, name: &str) -> Result<T, Failure> {
 type PendingDelivery = (Delivery, (u64, Instant));
 
 async fn send(
-    mut workload: Workload,
-    producer: Producer,
+    workload: Workload,
+    mut producer: TestProducer,
     pending: mpsc::Sender<Vec<PendingDelivery>>,
-) -> Result<(), millrace_client::Error> {
+) -> Result<(), Failure> {
+    let sent = send_records(workload, &mut producer, pending).await;
+    let closed = producer.close().await;
+    sent.and(closed)
+}
+
+async fn send_records(
+    mut workload: Workload,
+    producer: &mut TestProducer,
+    pending: mpsc::Sender<Vec<PendingDelivery>>,
+) -> Result<(), Failure> {
     let start = Instant::now();
     let start_ms = clock::now_ms();
     let due =
@@ -334,9 +345,7 @@ async fn send(
         }
         sent?;
     }
-    drop(pending);
-    producer.close().await;
-    Ok(())
+    producer.commit().await
 }
 
 fn ms_between(from: Instant, to: Instant) -> u64 {

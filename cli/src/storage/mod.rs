@@ -67,9 +67,9 @@ const SPEC: ToolSpec = ToolSpec {
         value(
             "feature",
             "name=level",
-            "The level at which a new cluster starts, for millrace.version or group.version. The \
-             default is the highest. Give every node the same levels. Can be repeated. Short form: \
-             -f.",
+            "The level at which a new cluster starts, for millrace.version, group.version or \
+             transaction.version. The default is the highest. Give every node the same levels. Can \
+             be repeated. Short form: -f.",
         ),
     ],
 };

@@ -139,14 +139,19 @@ fn format_validates_and_stores_feature_levels() {
         assert!(failure.stderr.contains(reason), "{}", failure.stderr);
     }
     node.check(
-        &format!("-t {ID} --feature millrace.version=0 -f transaction.version=2"),
+        &format!(
+            "-t {ID} --feature millrace.version=0 -f transaction.version=1 -f share.version=1"
+        ),
         expect![[r#"
-            Ignoring transaction.version, which has no effect in Millrace.
+            Ignoring share.version, which has no effect in Millrace.
             Formatting metadata directory DIR/a.
             Formatting data directory DIR/b.
         "#]],
     );
-    let expected = [("millrace.version".to_owned(), 0)].into();
+    let expected = [("millrace.version", 0), ("transaction.version", 1)];
+    let expected = expected
+        .map(|(name, level)| (name.to_owned(), level))
+        .into();
     assert_eq!(node.meta("a").initial_features, expected);
 }
 

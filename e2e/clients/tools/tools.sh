@@ -146,6 +146,21 @@ expect_output "transactions: describes a partition's producers" \
     $TOOLS.TransactionsCommand "${server[@]}" describe-producers --topic "$console_topic" \
     --partition 0
 
+transactions=("$TOOLS.TransactionsCommand" "${server[@]}")
+transactional_id=$run_id-transactional
+expect_output "producer-perf-test: sends in transactions" '^100 records sent' -- \
+    $TOOLS.ProducerPerformance "${server[@]}" --topic "$topic" --num-records 100 \
+    --record-size 10 --throughput -1 --transactional-id "$transactional_id"
+expect_output "transactions: lists a transactional ID" \
+    "^$transactional_id$tab$node *${tab}[0-9]+ *${tab}CompleteCommit" -- \
+    "${transactions[@]}" list --transactional-id-pattern "$run_id-.*"
+expect_output "transactions: searches a broker for hanging transactions" '^Topic.*StartOffset' -- \
+    "${transactions[@]}" find-hanging --broker-id "$node"
+expect_output "transactions: terminates a transactional ID" -- \
+    "${transactions[@]}" forceTerminateTransaction --transactionalId "$transactional_id"
+expect_output "transactions: describes a transactional ID" "$transactional_id$tab.*${tab}Empty" -- \
+    "${transactions[@]}" describe --transactional-id "$transactional_id"
+
 expect_output "topics: deletes a topic" -- "${topics[@]}" --delete --topic "$topic"
 expect_error "topics: deleting an unknown topic fails" "Topic '$run_id-none' does not exist" \
     "${topics[@]}" --delete --topic "$run_id-none"

@@ -5,7 +5,7 @@ use crate::connection::Connection;
 use crate::metadata::{Metadata, Topic};
 use crate::wire::messages::metadata_request::MetadataRequestTopic;
 use crate::wire::messages::traits::Request;
-use crate::wire::messages::{MetadataRequest, StrBytes, TopicName};
+use crate::wire::messages::{MetadataRequest, StrBytes, TopicName, TransactionalId};
 use crate::{ClientConfig, Error};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -267,6 +267,11 @@ fn request_topic(name: &str) -> MetadataRequestTopic {
     let mut topic = MetadataRequestTopic::default();
     topic.name = Some(topic_name(name));
     topic
+}
+
+/// Converts a transactional ID to its protocol type.
+pub(crate) fn transactional_id(id: &str) -> TransactionalId {
+    TransactionalId(StrBytes::from_string(id.to_owned()))
 }
 
 /// Converts a topic name to its protocol type.

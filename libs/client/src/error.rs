@@ -33,6 +33,9 @@ pub enum Error {
     Records(String),
     #[error("{0}")]
     Invalid(String),
+    /// The result of a record that was still queued when its transaction failed or was aborted.
+    #[error("the record was discarded because its transaction failed or was aborted")]
+    TransactionAborted,
     #[error("the client was closed before the operation completed")]
     Closed,
 }
@@ -74,6 +77,7 @@ impl Error {
             | Error::Group(_)
             | Error::Records(_)
             | Error::Invalid(_)
+            | Error::TransactionAborted
             | Error::Closed => false,
         }
     }

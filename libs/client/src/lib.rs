@@ -2,7 +2,7 @@
 //!
 //! - [`Client`]: broker connections, API version negotiation and cached cluster [`Metadata`].
 //! - [`admin`]: administrative operations, as methods on [`Client`].
-//! - [`producer`]: batching, compression, ordered retries and idempotence.
+//! - [`producer`]: batching, compression, ordered retries, idempotence and transactions.
 //! - [`consumer`]: manual assignment or consumer groups, with seeking and `read_committed`.
 //! - [`connection`]: a single connection with pipelined requests and in-order responses.
 //! - [`properties`]: client settings in the form Kafka's tools accept, from files or options.
@@ -17,6 +17,7 @@ mod client;
 pub mod config;
 pub mod connection;
 pub mod consumer;
+mod coordinator;
 mod error;
 mod metadata;
 pub mod producer;

@@ -3,6 +3,7 @@
 use super::groups::{group_id, missing_group_result};
 use crate::client::{Client, topic_name};
 use crate::connection::Connection;
+use crate::coordinator::{CoordinatorConnection, CoordinatorType};
 use crate::wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -19,13 +20,14 @@ use crate::{Error, TopicPartition};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The last request versions that identify topics by name. Later versions use topic IDs.
 const MAX_OFFSET_FETCH_VERSION: i16 = 9;
 const MAX_OFFSET_COMMIT_VERSION: i16 = 9;
 
 /// The generation sent by a client that is not a group member.
-const NO_GENERATION: i32 = -1;
+pub(crate) const NO_GENERATION: i32 = -1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
@@ -76,6 +78,18 @@ impl Client {
             fetch_offsets(&connection, group, partitions, false).await
         })
         .await
+    }
+
+    /// Like [`Client::list_group_offsets`], but waits until no open transaction has pending offsets
+    /// for the partitions (KIP-447). Exactly-once processing must resume from these offsets.
+    pub async fn list_stable_group_offsets(
+        &self,
+        group: &str,
+        partitions: Option<&[TopicPartition]>,
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+        let coordinator =
+            CoordinatorConnection::new(self.clone(), CoordinatorType::Group, group.to_owned());
+        fetch_stable_offsets(&coordinator, partitions, self.config().api_timeout).await
     }
 
     /// Sets the offsets of a group that has no members. Returns one result per partition.
@@ -135,7 +149,7 @@ impl Client {
     }
 }
 
-fn by_topic<'a>(
+pub(crate) fn by_topic<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> BTreeMap<&'a str, Vec<i32>> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
@@ -203,6 +217,22 @@ pub(crate) async fn fetch_offsets(
         offsets.insert(tp, committed);
     }
     Ok(offsets)
+}
+
+/// Fetches committed offsets, retrying for up to `limit` while a transaction has pending ones.
+pub(crate) async fn fetch_stable_offsets(
+    coordinator: &CoordinatorConnection,
+    partitions: Option<&[TopicPartition]>,
+    limit: Duration,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+    let attempt = || async {
+        let connection = coordinator.connection().await?;
+        let response = fetch_offsets(&connection, coordinator.key(), partitions, true);
+        coordinator.with_request_timeout(response).await
+    };
+    coordinator
+        .retry("fetching committed offsets", limit, attempt)
+        .await
 }
 
 fn fetch_request(

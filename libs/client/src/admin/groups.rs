@@ -5,6 +5,7 @@
 
 use crate::client::{Client, TopicSelection};
 use crate::connection::Connection;
+use crate::coordinator::CoordinatorType;
 use crate::wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription};
 use crate::wire::messages::leave_group_request::MemberIdentity;
 use crate::wire::messages::{
@@ -127,12 +128,17 @@ pub enum MemberRef {
 }
 
 impl Client {
-    /// Sends one FindCoordinator request for a group to any broker. Does not retry.
-    pub(crate) async fn lookup_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
+    /// Sends one FindCoordinator request to any broker. Does not retry.
+    pub(crate) async fn lookup_coordinator(
+        &self,
+        key_type: CoordinatorType,
+        key: &str,
+    ) -> Result<Coordinator, Error> {
         let connection = self.any_broker().await?;
         let version = connection.negotiated_version::<FindCoordinatorRequest>(i16::MAX)?;
-        let key = StrBytes::from_string(group.to_owned());
+        let key = StrBytes::from_string(key.to_owned());
         let mut request = FindCoordinatorRequest::default();
+        request.key_type = key_type as i8;
         match version {
             ..4 => request.key = key,
             4.. => request.coordinator_keys = vec![key],
@@ -160,7 +166,7 @@ impl Client {
 
     pub async fn find_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
         self.retry("findCoordinator", async || {
-            self.lookup_coordinator(group).await
+            self.lookup_coordinator(CoordinatorType::Group, group).await
         })
         .await
     }
@@ -174,14 +180,25 @@ impl Client {
         mut operation: impl AsyncFnMut(Connection, Coordinator) -> Result<T, Error>,
     ) -> Result<T, Error> {
         self.retry(operation_name, async || {
-            let coordinator = self.lookup_coordinator(group).await?;
-            if !self.metadata().brokers.contains_key(&coordinator.broker) {
-                self.refresh(TopicSelection::None, false).await?;
-            }
-            let connection = self.broker(coordinator.broker).await?;
+            let (connection, coordinator) = self
+                .connect_to_coordinator(CoordinatorType::Group, group)
+                .await?;
             operation(connection, coordinator).await
         })
         .await
+    }
+
+    /// Looks up a coordinator and returns the shared connection to its broker. Does not retry.
+    pub(super) async fn connect_to_coordinator(
+        &self,
+        key_type: CoordinatorType,
+        key: &str,
+    ) -> Result<(Connection, Coordinator), Error> {
+        let coordinator = self.lookup_coordinator(key_type, key).await?;
+        if !self.metadata().brokers.contains_key(&coordinator.broker) {
+            self.refresh(TopicSelection::None, false).await?;
+        }
+        Ok((self.broker(coordinator.broker).await?, coordinator))
     }
 
     /// Lists the groups of all brokers, sorted by name.

@@ -8,10 +8,12 @@ mod configs;
 pub(crate) mod group_offsets;
 pub(crate) mod groups;
 mod offsets;
+mod producers;
 mod quorum;
 mod quotas;
 mod replicas;
 mod topics;
+mod transactions;
 
 pub use cluster::{ClusterDescription, DescribedBroker, LogDir, LogDirReplica};
 pub use configs::{
@@ -22,10 +24,12 @@ pub use groups::{
     Coordinator, DescribedGroup, GroupFilter, GroupMember, GroupState, ListedGroup, MemberRef,
 };
 pub use offsets::{FoundOffset, OffsetSpec};
+pub use producers::{AbortMarker, ActiveProducer};
 pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeType, VoterEndpoint};
 pub use quotas::{QuotaChange, QuotaEntity, QuotaMatch};
 pub use replicas::{ElectionType, Reassignment};
 pub use topics::{NewPartitions, NewTopic, TopicRef};
+pub use transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
 
 use crate::Error;
 use crate::client::{Client, TopicSelection};
@@ -47,6 +51,6 @@ impl Client {
 }
 
 /// Converts a timeout to the protocol's 32-bit milliseconds, saturating.
-fn millis(timeout: Duration) -> i32 {
+pub(crate) fn millis(timeout: Duration) -> i32 {
     i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
 }

@@ -56,7 +56,7 @@ pub struct FoundOffset {
     pub timestamp_ms: i64,
 }
 
-type ResultsByPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
+pub(super) type ResultsByPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
 
 impl Client {
     /// Looks up offsets on each partition's leader. Retries after leader changes until
@@ -250,7 +250,7 @@ impl Client {
         Ok(found)
     }
 
-    async fn refresh_topics_of<T>(
+    pub(super) async fn refresh_topics_of<T>(
         &self,
         items: &[T],
         partition: impl Fn(&T) -> &TopicPartition,
@@ -265,7 +265,7 @@ impl Client {
     }
 
     /// Groups items by partition leader. Items without a known leader get an error in `failed`.
-    fn group_by_leader<T: Clone, V>(
+    pub(super) fn group_by_leader<T: Clone, V>(
         &self,
         items: &[T],
         partition: impl Fn(&T) -> &TopicPartition,
@@ -296,7 +296,7 @@ impl Client {
 
 /// Moves final results into `found` and removes their items from `remaining`. If any item needs a
 /// retry, returns one of the retriable errors.
-async fn collect_final_results<T, V>(
+pub(super) async fn collect_final_results<T, V>(
     found: &mut ResultsByPartition<V>,
     results: ResultsByPartition<V>,
     remaining: &mut Vec<T>,

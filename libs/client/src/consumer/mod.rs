@@ -16,7 +16,7 @@ mod group;
 mod records;
 
 pub use config::{ConsumerConfig, Isolation, OffsetReset};
-pub use group::{GroupConfig, GroupConsumer};
+pub use group::{GroupConfig, GroupConsumer, GroupMetadata};
 pub use records::ConsumerRecord;
 
 use crate::client::TopicSelection;
@@ -150,7 +150,7 @@ impl Consumer {
 
     /// Returns each partition's next offset after the records that `poll` has returned. Omits
     /// partitions whose start offset is not resolved yet.
-    fn consumed_offsets(&self) -> BTreeMap<TopicPartition, i64> {
+    pub fn consumed_offsets(&self) -> BTreeMap<TopicPartition, i64> {
         let positions = self.positions.iter();
         let mut consumed_offsets: BTreeMap<TopicPartition, i64> = positions
             .filter_map(|(tp, position)| Some((tp.clone(), position.next_offset?)))

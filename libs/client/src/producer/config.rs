@@ -44,7 +44,8 @@ pub struct ProducerConfig {
     /// The limit on the total size of pending records, at which `send` waits (`buffer.memory`).
     pub buffer_bytes: usize,
     pub max_request_bytes: usize,
-    /// How long `send` may wait (`max.block.ms`).
+    /// How long `send` may wait, and how long a request to a coordinator is retried
+    /// (`max.block.ms`).
     pub max_block: Duration,
     /// The time limit from `send` to the final result, including retries (`delivery.timeout.ms`).
     pub delivery_timeout: Duration,
@@ -53,6 +54,12 @@ pub struct ProducerConfig {
     pub retries: u32,
     pub max_in_flight: usize,
     pub idempotence: bool,
+    /// Required by [`TransactionalProducer`](super::TransactionalProducer), and rejected by
+    /// [`Producer`](super::Producer).
+    pub transactional_id: Option<String>,
+    /// How long a transaction may stay open before the coordinator aborts it
+    /// (`transaction.timeout.ms`).
+    pub transaction_timeout: Duration,
 }
 
 impl Default for ProducerConfig {
@@ -70,6 +77,8 @@ impl Default for ProducerConfig {
             retries: i32::MAX as u32,
             max_in_flight: 5,
             idempotence: true,
+            transactional_id: None,
+            transaction_timeout: Duration::from_secs(60),
         }
     }
 }
@@ -94,6 +103,7 @@ impl ProducerConfig {
         duration("max.block.ms", &mut self.max_block)?;
         duration("delivery.timeout.ms", &mut self.delivery_timeout)?;
         duration("request.timeout.ms", &mut self.ack_timeout)?;
+        duration("transaction.timeout.ms", &mut self.transaction_timeout)?;
         let size = |name: &str, field: &mut usize| -> Result<(), Error> {
             if let Some(size) = properties.number::<usize>(name)? {
                 *field = size;
@@ -110,10 +120,8 @@ impl ProducerConfig {
         if let Some(retries) = properties.number::<u32>("retries")? {
             self.retries = retries;
         }
-        if properties.get("transactional.id").is_some() {
-            return Err(Error::Invalid(
-                "transactional.id: transactions are not supported yet".to_owned(),
-            ));
+        if let Some(id) = properties.get("transactional.id") {
+            self.transactional_id = Some(id.trim().to_owned());
         }
         match properties.boolean("enable.idempotence")? {
             Some(enabled) => self.idempotence = enabled,
@@ -146,6 +154,20 @@ impl ProducerConfig {
             && let Some(conflict) = self.idempotence_conflict()
         {
             return Err(Error::Invalid(conflict.to_owned()));
+        }
+        if self.transactional_id.as_deref() == Some("") {
+            return Err(Error::Invalid(
+                "transactional.id must not be empty".to_owned(),
+            ));
+        }
+        if self.transactional_id.is_some() && !self.idempotence {
+            let conflict = self
+                .idempotence_conflict()
+                .map(|conflict| format!(", and {conflict}"));
+            return Err(Error::Invalid(format!(
+                "transactional.id requires enable.idempotence=true{}",
+                conflict.unwrap_or_default()
+            )));
         }
         if self.max_in_flight == 0 || self.max_request_bytes == 0 || self.buffer_bytes == 0 {
             return Err(Error::Invalid(
@@ -197,10 +219,19 @@ mod tests {
     }
 
     #[test]
+    fn transactions_require_an_id_and_idempotence() {
+        let config = applied("transactional.id=t\ntransaction.timeout.ms=7").expect("fine");
+        assert_eq!(config.transactional_id.as_deref(), Some("t"));
+        assert_eq!(config.transaction_timeout, Duration::from_millis(7));
+        assert!(applied("transactional.id=").is_err());
+        assert!(applied("transactional.id=t\nacks=1").is_err());
+        assert!(applied("transactional.id=t\nenable.idempotence=false").is_err());
+    }
+
+    #[test]
     fn unknown_values_are_rejected() {
         assert!(applied("acks=2").is_err());
         assert!(applied("compression.type=brotli").is_err());
-        assert!(applied("transactional.id=t").is_err());
         assert_eq!(
             applied("compression.type=lz4").expect("lz4").compression,
             Compression::Lz4

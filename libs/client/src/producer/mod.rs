@@ -6,6 +6,7 @@
 //! - `queue`: a pure state machine for one partition's batches, which decides what can be sent and
 //!   how to handle each response.
 //! - `sender`: the task that sends ready batches.
+//! - `transaction`: [`TransactionalProducer`], which adds transactions on top of [`Producer`].
 //!
 //! **Invariant:** within a partition, records are written in the order in which they were sent,
 //! regardless of retries. With idempotence, each is written exactly once (KIP-98, KIP-360).
@@ -14,8 +15,12 @@ mod config;
 pub mod partitioner;
 mod queue;
 mod sender;
+mod transaction;
 
 pub use config::{Acks, ProducerConfig};
+pub use queue::ProducerIdentity;
+pub(crate) use transaction::init_producer_id;
+pub use transaction::{TransactionError, TransactionProtocol, TransactionalProducer};
 
 use crate::client::TopicSelection;
 use crate::{Client, Error, Metadata, TopicPartition};
@@ -29,6 +34,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tracing::warn;
+use transaction::TransactionManager;
 
 #[derive(Clone, Debug, Default)]
 pub struct ProducerRecord {
@@ -156,6 +162,8 @@ struct Shared {
     client: Client,
     config: ProducerConfig,
     queues: Mutex<Queues>,
+    /// `Some` for a transactional producer. Its state is locked after `queues`, never before.
+    transactions: Option<Arc<TransactionManager>>,
     /// Wakes the sender when there may be something to send.
     wake_sender: Notify,
     /// Notified when buffer memory is freed or the producer fails.
@@ -184,15 +192,29 @@ impl Producer {
     /// Creates a producer and spawns its sender task. Must be called within a Tokio runtime.
     pub fn new(client: Client, config: ProducerConfig) -> Result<Producer, Error> {
         config.validate()?;
+        if let Some(id) = &config.transactional_id {
+            return Err(Error::Invalid(format!(
+                "transactional.id={id}: this producer does not use transactions; remove the setting"
+            )));
+        }
+        Ok(Producer::start(client, config, None))
+    }
+
+    fn start(
+        client: Client,
+        config: ProducerConfig,
+        transactions: Option<Arc<TransactionManager>>,
+    ) -> Producer {
         let shared = Arc::new(Shared {
             client,
             config,
             queues: Mutex::default(),
+            transactions,
             wake_sender: Notify::new(),
             memory_freed: Notify::new(),
         });
         let sender = tokio::spawn(sender::run(Arc::clone(&shared)));
-        Ok(Producer { shared, sender })
+        Producer { shared, sender }
     }
 
     pub fn config(&self) -> &ProducerConfig {
@@ -414,11 +436,11 @@ impl Producer {
                 .flat_map(PartitionQueue::outcomes)
                 .collect()
         };
+        let _flushing = FlushGuard(&self.shared);
         self.shared.wake_sender.notify_one();
         for outcome in outcomes {
             outcome.wait().await;
         }
-        self.shared.queues().flushing -= 1;
     }
 
     /// Flushes and stops the producer. Failures are reported through each record's [`Delivery`].
@@ -427,6 +449,15 @@ impl Producer {
         self.shared.queues().closed = true;
         self.shared.wake_sender.notify_one();
         let _ = (&mut self.sender).await;
+    }
+}
+
+/// Ends a flush, even if its future is dropped.
+struct FlushGuard<'a>(&'a Shared);
+
+impl Drop for FlushGuard<'_> {
+    fn drop(&mut self) {
+        self.0.queues().flushing -= 1;
     }
 }
 

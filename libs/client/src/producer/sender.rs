@@ -4,8 +4,9 @@
 use super::queue::{
     Completion, OutgoingBatch, PartitionQueue, Payload, ProducerIdentity, Readiness, RetryLimits,
 };
-use super::{Acks, BatchAck, Shared};
-use crate::client::{TopicSelection, topic_name};
+use super::transaction::{ErrorSource, TransactionManager, TransactionProtocol};
+use super::{Acks, BatchAck, Queues, Shared};
+use crate::client::{TopicSelection, topic_name, transactional_id};
 use crate::connection::{Connection, PendingResponse};
 use crate::wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use crate::wire::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId};
@@ -24,6 +25,9 @@ use tracing::{debug, warn};
 /// The last version that identifies topics by name. Later versions use topic IDs, which change when
 /// a topic is deleted and recreated.
 const MAX_PRODUCE_VERSION: i16 = 12;
+
+/// From version 12, a transactional Produce request selects transaction protocol V2 (KIP-890).
+const MAX_V1_PRODUCE_VERSION: i16 = 11;
 
 /// How long the sender sleeps when no timer is pending.
 const IDLE_WAKEUP_INTERVAL: Duration = Duration::from_secs(3600);
@@ -44,6 +48,8 @@ struct SendPlan {
     /// Topics that have a ready partition with no known leader.
     leaderless: BTreeSet<Arc<str>>,
     needs_producer_id: bool,
+    /// Partitions that must be added to the transaction before any batch is sent.
+    partitions_to_add: Vec<TopicPartition>,
     wakes_at: Option<Instant>,
     is_done: bool,
 }
@@ -55,6 +61,8 @@ struct Sender {
     /// The number of in-flight requests per broker.
     in_flight: Arc<std::sync::Mutex<HashMap<i32, usize>>>,
     refresh_at: Instant,
+    /// The number of consecutive failed attempts to add partitions to the transaction.
+    add_failures: u32,
 }
 
 pub(super) async fn run(shared: Arc<Shared>) {
@@ -64,6 +72,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         brokers: HashMap::new(),
         in_flight: Arc::default(),
         refresh_at: Instant::now(),
+        add_failures: 0,
     };
     loop {
         let plan = sender.plan();
@@ -72,6 +81,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
         }
         if plan.needs_producer_id {
             sender.init_producer_id().await;
+            continue;
+        }
+        if !plan.partitions_to_add.is_empty() {
+            sender.add_partitions(plan.partitions_to_add).await;
             continue;
         }
         for (broker, job) in plan.jobs {
@@ -101,11 +114,19 @@ impl Shared {
         RetryLimits {
             retries: self.config.retries,
             delivery_timeout: self.config.delivery_timeout,
+            may_bump_epoch: self.transactions.is_none(),
         }
     }
 
-    /// Releases the buffer memory of completed batches and wakes senders that wait for it.
-    fn release_memory(&self, queues: &mut super::Queues, completion: &Completion) {
+    /// Releases the buffer memory of completed batches and wakes senders that wait for it. A failed
+    /// batch also fails its transaction. That happens before `queues` is unlocked, so a commit that
+    /// has flushed the batch cannot miss the failure.
+    fn apply_completion(&self, queues: &mut Queues, completion: &Completion) {
+        if let (Some(transactions), Some(error)) = (&self.transactions, &completion.failure) {
+            transactions
+                .state()
+                .fail(ErrorSource::Produce, error.clone());
+        }
         queues.buffered_bytes = queues.buffered_bytes.saturating_sub(completion.freed_bytes);
         if completion.freed_bytes > 0 {
             self.memory_freed.notify_waiters();
@@ -126,7 +147,7 @@ impl Sender {
         let mut ready: Vec<(Instant, TopicPartition)> = Vec::new();
         let mut expired = Completion::default();
         for (partition, queue) in &mut queues.partitions {
-            expired.freed_bytes += queue.expire(now, retry_limits).freed_bytes;
+            expired.merge(queue.expire(now, retry_limits));
             match queue.readiness(now, config.linger, is_flushing) {
                 Readiness::Ready { since } => ready.push((since, partition.clone())),
                 Readiness::At(at) => wake_no_later_than(&mut plan.wakes_at, at),
@@ -136,12 +157,17 @@ impl Sender {
                 wake_no_later_than(&mut plan.wakes_at, at);
             }
         }
-        shared.release_memory(&mut queues, &expired);
+        shared.apply_completion(&mut queues, &expired);
+        if let Some(transactions) = &shared.transactions
+            && !self.plan_transaction(transactions, &mut queues, &mut plan)
+        {
+            ready.clear();
+        }
         if queues.closed && queues.partitions.values().all(PartitionQueue::is_empty) {
             plan.is_done = true;
             return plan;
         }
-        if config.idempotence && !ready.is_empty() {
+        if config.idempotence && shared.transactions.is_none() && !ready.is_empty() {
             let is_exhausted = self.identity.is_some_and(|identity| {
                 queues
                     .partitions
@@ -194,6 +220,55 @@ impl Sender {
             shared.wake_sender.notify_one();
         }
         plan
+    }
+
+    /// Applies the state of the transaction to the queues. Returns whether batches may be sent.
+    fn plan_transaction(
+        &mut self,
+        transactions: &TransactionManager,
+        queues: &mut Queues,
+        plan: &mut SendPlan,
+    ) -> bool {
+        let mut state = transactions.state();
+        if !state.accepts_batches() {
+            drop(state);
+            let mut discarded = Completion::default();
+            for queue in queues.partitions.values_mut() {
+                discarded.merge(queue.discard_queued());
+            }
+            self.shared.apply_completion(queues, &discarded);
+            return false;
+        }
+        self.identity = Some(state.identity());
+        for (partition, queue) in &queues.partitions {
+            if !queue.is_empty() && !state.use_partition(partition) {
+                plan.partitions_to_add.push(partition.clone());
+            }
+        }
+        plan.partitions_to_add.is_empty()
+    }
+
+    /// Sends one AddPartitionsToTxn request. After a retriable error the next iteration repeats it,
+    /// until the records' delivery timeout expires.
+    ///
+    /// The partitions' batches stay queued meanwhile, and both commit and abort wait for them. The
+    /// response therefore always belongs to the current transaction.
+    async fn add_partitions(&mut self, partitions: Vec<TopicPartition>) {
+        let Some(transactions) = &self.shared.transactions else {
+            return;
+        };
+        let failures = std::mem::take(&mut self.add_failures);
+        match transactions.add_partitions(&partitions).await {
+            Ok(()) => transactions.state().partitions_added(partitions),
+            Err(error) if error.is_retriable() => {
+                debug!(%error, "cannot add partitions to the transaction; retrying");
+                transactions.coordinator.back_off(&error, failures).await;
+                self.add_failures = failures + 1;
+            }
+            Err(error) => {
+                transactions.state().fail(ErrorSource::Coordinator, error);
+            }
+        }
     }
 
     async fn init_producer_id(&mut self) {
@@ -340,6 +415,7 @@ impl BrokerSender {
     fn encode(&self, outgoing: OutgoingBatch) -> Result<Bytes, Error> {
         let mut settings = BatchSettings {
             compression: self.shared.config.compression,
+            is_transactional: self.shared.transactions.is_some(),
             ..BatchSettings::default()
         };
         if let Some((identity, sequence)) = outgoing.identity {
@@ -383,7 +459,7 @@ impl BrokerSender {
                 .push(data);
         }
         let mut request = ProduceRequest::default();
-        request.transactional_id = None;
+        request.transactional_id = config.transactional_id.as_deref().map(transactional_id);
         request.acks = config.acks.code();
         request.timeout_ms = i32::try_from(config.ack_timeout.as_millis()).unwrap_or(i32::MAX);
         request.topic_data = topics
@@ -404,7 +480,12 @@ impl BrokerSender {
         request: &ProduceRequest,
     ) -> Result<Option<PendingResponse<ProduceRequest>>, Error> {
         let connection: Connection = self.shared.client.broker(self.broker).await?;
-        let version = connection.negotiated_version::<ProduceRequest>(MAX_PRODUCE_VERSION)?;
+        let transactions = self.shared.transactions.as_ref();
+        let max_version = match transactions.map(|transactions| transactions.protocol) {
+            Some(TransactionProtocol::V1) => MAX_V1_PRODUCE_VERSION,
+            Some(TransactionProtocol::V2) | None => MAX_PRODUCE_VERSION,
+        };
+        let version = connection.negotiated_version::<ProduceRequest>(max_version)?;
         if self.shared.config.acks == Acks::None {
             connection.send_without_response(version, request).await?;
             return Ok(None);
@@ -475,7 +556,7 @@ impl BrokerSender {
                     stale.insert(Arc::clone(&sent.partition.topic));
                 }
             }
-            shared.release_memory(&mut queues, &completion);
+            shared.apply_completion(&mut queues, &completion);
         }
         drop(queues);
         if !stale.is_empty() {

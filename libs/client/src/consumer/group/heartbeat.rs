@@ -1,9 +1,9 @@
 //! The task that sends heartbeats to the group coordinator between rebalances.
 
-use super::coordinator::CoordinatorConnection;
 use super::{GroupConfig, HeartbeatState, Membership};
 use crate::Error;
 use crate::admin::groups::group_id;
+use crate::coordinator::CoordinatorConnection;
 use crate::wire::messages::leave_group_request::MemberIdentity;
 use crate::wire::messages::{HeartbeatRequest, LeaveGroupRequest, StrBytes};
 use millrace_wire::ErrorCode;
@@ -26,7 +26,7 @@ pub async fn run(
         ticks.tick().await;
         if heartbeat_state.polled_at().elapsed() > config.max_poll_interval {
             warn!(
-                group = coordinator.group(),
+                group = coordinator.key(),
                 "the consumer was not polled within max.poll.interval.ms; leaving the group"
             );
             let _ = leave(
@@ -54,7 +54,7 @@ pub async fn run(
                 after: config.session_timeout,
             },
         };
-        debug!(group = coordinator.group(), %error, "heartbeat failed");
+        debug!(group = coordinator.key(), %error, "heartbeat failed");
         match error.code() {
             Some(ErrorCode::RebalanceInProgress) => {
                 last_response_at = Instant::now();
@@ -84,7 +84,7 @@ async fn send_heartbeat(
     let connection = coordinator.connection().await?;
     let version = connection.negotiated_version::<HeartbeatRequest>(i16::MAX)?;
     let mut request = HeartbeatRequest::default();
-    request.group_id = group_id(coordinator.group());
+    request.group_id = group_id(coordinator.key());
     request.generation_id = membership.generation;
     request.member_id = StrBytes::from_string(membership.member_id.clone());
     if version >= 3 {
@@ -108,7 +108,7 @@ pub async fn leave(
     let connection = coordinator.connection().await?;
     let version = connection.negotiated_version::<LeaveGroupRequest>(i16::MAX)?;
     let mut request = LeaveGroupRequest::default();
-    request.group_id = group_id(coordinator.group());
+    request.group_id = group_id(coordinator.key());
     let member_id = StrBytes::from_string(membership.member_id.clone());
     if version < 3 {
         request.member_id = member_id;

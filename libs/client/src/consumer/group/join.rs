@@ -1,13 +1,13 @@
 //! Joining a group: JoinGroup, partition assignment if this member is the group leader, SyncGroup,
 //! and fetching committed offsets.
 
-use super::coordinator::CoordinatorConnection;
 use super::range::{self, Subscriber};
 use super::{GroupConfig, Membership};
 use crate::admin::CommittedOffset;
-use crate::admin::group_offsets::fetch_offsets;
+use crate::admin::group_offsets::fetch_stable_offsets;
 use crate::admin::groups::group_id;
 use crate::client::TopicSelection;
+use crate::coordinator::CoordinatorConnection;
 use crate::wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription, VERSION};
 use crate::wire::messages::join_group_request::JoinGroupRequestProtocol;
 use crate::wire::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -18,7 +18,7 @@ use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{debug, warn};
 
 /// The first JoinGroup version in which a new member receives its ID before joining (KIP-394).
@@ -54,7 +54,7 @@ impl JoinTask {
                 Ok(joined) => return Ok(joined),
                 Err(error) => error,
             };
-            debug!(group = self.coordinator.group(), %error, "join attempt failed");
+            debug!(group = self.coordinator.key(), %error, "join attempt failed");
             if let Error::Connect { .. } = error {
                 warn!("{error}; retrying");
             }
@@ -66,7 +66,7 @@ impl JoinTask {
                 Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
                     self.member_id.clear();
                 }
-                Some(ErrorCode::RebalanceInProgress | ErrorCode::UnstableOffsetCommit) => {}
+                Some(ErrorCode::RebalanceInProgress) => {}
                 _ if error.is_retriable() => {}
                 _ => return Err(error),
             }
@@ -112,11 +112,12 @@ impl JoinTask {
         let assigned: Vec<TopicPartition> = TopicPartition::flatten(assigned).collect();
         // No heartbeats are sent yet, so this must finish well within the session timeout.
         let fetch_timeout = self.config.session_timeout / 3;
-        let committed = timeout(fetch_timeout, self.fetch_committed_offsets(&assigned)).await;
-        let committed = committed.map_err(|_| Error::TimedOut {
-            operation: "fetching committed offsets".to_owned(),
-            after: fetch_timeout,
-        })??;
+        let committed = match assigned.is_empty() {
+            true => BTreeMap::new(),
+            false => {
+                fetch_stable_offsets(&self.coordinator, Some(&assigned), fetch_timeout).await?
+            }
+        };
         let assignment = assigned.into_iter().map(|tp| {
             let offset = committed.get(&tp).cloned();
             (tp, offset)
@@ -138,7 +139,7 @@ impl JoinTask {
         protocol.name = StrBytes::from_static_str(range::NAME);
         protocol.metadata = subscription.encode()?;
         let mut request = JoinGroupRequest::default();
-        request.group_id = group_id(self.coordinator.group());
+        request.group_id = group_id(self.coordinator.key());
         request.session_timeout_ms = millis(self.config.session_timeout);
         request.rebalance_timeout_ms = millis(self.config.max_poll_interval);
         request.member_id = StrBytes::from_string(self.member_id.clone());
@@ -197,7 +198,7 @@ impl JoinTask {
         version: i16,
     ) -> SyncGroupRequest {
         let mut request = SyncGroupRequest::default();
-        request.group_id = group_id(self.coordinator.group());
+        request.group_id = group_id(self.coordinator.key());
         request.generation_id = membership.generation;
         request.member_id = StrBytes::from_string(membership.member_id.clone());
         if version >= 3 {
@@ -216,31 +217,6 @@ impl JoinTask {
         });
         request.assignments = assignments.collect();
         request
-    }
-
-    async fn fetch_committed_offsets(
-        &self,
-        partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        if partitions.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        for attempt in 0.. {
-            let connection = self.coordinator.connection().await?;
-            let response = fetch_offsets(
-                &connection,
-                self.coordinator.group(),
-                Some(partitions),
-                true,
-            );
-            match response.await {
-                Err(error) if error.code() == Some(ErrorCode::UnstableOffsetCommit) => {
-                    sleep(self.client.config().backoff(attempt)).await;
-                }
-                result => return result,
-            }
-        }
-        Err(Error::Closed)
     }
 }
 

@@ -4,19 +4,20 @@
 //!   It runs as a separate task, so that a poll can return before the join completes.
 //! - `heartbeat`: the task that sends heartbeats between rebalances, and signals a rebalance to the
 //!   next poll through [`HeartbeatState`].
-//! - `coordinator`: the connection to the group coordinator, which both tasks use.
+//! - `transactions`: what a transactional producer needs to commit this member's offsets.
 //!
 //! **Invariant:** auto-commit covers only records that were returned before the current poll or
 //! skipped with [`GroupConsumer::seek`]. If auto-commit is enabled, positions are also committed
 //! before partitions are revoked and on close.
 
 mod config;
-mod coordinator;
 mod heartbeat;
 mod join;
 mod range;
+mod transactions;
 
 pub use config::GroupConfig;
+pub use transactions::GroupMetadata;
 
 use super::{
     Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, StartPosition, TopicSubscription,
@@ -24,8 +25,8 @@ use super::{
 use crate::admin::CommittedOffset;
 use crate::admin::group_offsets::{Committer, commit_offsets};
 use crate::client::TopicSelection;
+use crate::coordinator::CoordinatorConnection;
 use crate::{Client, Error, TopicPartition};
-use coordinator::CoordinatorConnection;
 use join::{JoinOutcome, JoinTask, partition_counts};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +132,7 @@ impl GroupConsumer {
         config: GroupConfig,
         subscription: TopicSubscription,
     ) -> GroupConsumer {
-        let coordinator = CoordinatorConnection::new(
+        let coordinator = CoordinatorConnection::for_member(
             client.clone(),
             config.group.clone(),
             config.max_poll_interval,
@@ -240,7 +241,7 @@ impl GroupConsumer {
         let result = coordinator
             .with_request_timeout(async {
                 let connection = coordinator.connection().await?;
-                commit_offsets(&connection, coordinator.group(), &committer, &uncommitted).await
+                commit_offsets(&connection, coordinator.key(), &committer, &uncommitted).await
             })
             .await;
         let results = match result {
@@ -332,7 +333,7 @@ impl GroupConsumer {
     async fn auto_commit(&mut self) {
         if let Err(error) = self.commit().await {
             warn!(
-                group = self.coordinator.group(),
+                group = self.coordinator.key(),
                 "cannot commit offsets: {error}"
             );
         }
@@ -395,14 +396,34 @@ impl GroupConsumer {
 
     fn handle_joined(&mut self, joined: JoinOutcome) -> Result<(), Error> {
         debug!(
-            group = self.coordinator.group(),
+            group = self.coordinator.key(),
             generation = joined.membership.generation,
             partitions = joined.assignment.len(),
             "joined the group"
         );
+        self.assign_at_committed(joined.assignment)?;
+        self.assigned_partition_counts = joined.counts;
+        self.committed_at = Instant::now();
+        self.heartbeat_state = Arc::new(HeartbeatState::new());
+        let heartbeat_task = heartbeat::run(
+            Arc::clone(&self.coordinator),
+            self.config.clone(),
+            joined.membership.clone(),
+            Arc::clone(&self.heartbeat_state),
+        );
+        self.heartbeats.spawn(heartbeat_task);
+        self.membership = Some(joined.membership);
+        Ok(())
+    }
+
+    /// Consumes each partition from its committed offset, or else according to `auto.offset.reset`.
+    fn assign_at_committed(
+        &mut self,
+        assignment: BTreeMap<TopicPartition, Option<CommittedOffset>>,
+    ) -> Result<(), Error> {
         let mut starts = Vec::new();
         self.committed.clear();
-        for (tp, committed) in joined.assignment {
+        for (tp, committed) in assignment {
             let start = match (committed, self.reset) {
                 (Some(committed), _) => {
                     self.committed.insert(tp.clone(), committed.offset);
@@ -419,17 +440,6 @@ impl GroupConsumer {
             starts.push((tp, start));
         }
         self.consumer.assign(starts);
-        self.assigned_partition_counts = joined.counts;
-        self.committed_at = Instant::now();
-        self.heartbeat_state = Arc::new(HeartbeatState::new());
-        let heartbeat_task = heartbeat::run(
-            Arc::clone(&self.coordinator),
-            self.config.clone(),
-            joined.membership.clone(),
-            Arc::clone(&self.heartbeat_state),
-        );
-        self.heartbeats.spawn(heartbeat_task);
-        self.membership = Some(joined.membership);
         Ok(())
     }
 

@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 pub struct RetryLimits {
     pub retries: u32,
     pub delivery_timeout: Duration,
+    /// False for a transactional producer, whose epoch only the coordinator may bump.
+    pub may_bump_epoch: bool,
 }
 
 /// The effect of completing or expiring batches.
@@ -21,6 +23,16 @@ pub struct Completion {
     pub freed_bytes: usize,
     /// If the batch will be retried: the error, and the number of attempts so far.
     pub retry: Option<(Error, u32)>,
+    /// The error of the first batch that failed for good.
+    pub failure: Option<Error>,
+}
+
+impl Completion {
+    /// Adds the effect of removing more batches.
+    pub fn merge(&mut self, removed: Completion) {
+        self.freed_bytes += removed.freed_bytes;
+        self.failure = self.failure.take().or(removed.failure);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +73,7 @@ impl PartitionQueue {
             self.sequences.mark_established();
             return self.remove(index, Ok(ack));
         }
-        let action = self.action_for(index, &error);
+        let action = self.action_for(index, &error, limits);
         let batch = &mut self.batches[index];
         let is_expired = now >= batch.created + limits.delivery_timeout;
         if action == ErrorAction::Fail || batch.attempts >= limits.retries || is_expired {
@@ -77,12 +89,12 @@ impl PartitionQueue {
         batch.retry_at = Some(now + backoff(batch.attempts - 1));
         batch.payload = Some(Payload::Encoded(encoded));
         Completion {
-            freed_bytes: 0,
             retry: Some((error, batch.attempts)),
+            ..Completion::default()
         }
     }
 
-    fn action_for(&self, index: usize, error: &Error) -> ErrorAction {
+    fn action_for(&self, index: usize, error: &Error, limits: RetryLimits) -> ErrorAction {
         let has_sequence = self.batches[index].sequence.is_some();
         match error.code() {
             // An earlier batch failed. This batch's sequence will be in order again on retry.
@@ -94,7 +106,7 @@ impl PartitionQueue {
             // The broker has lost the producer's state because all its records were deleted
             // (KIP-360).
             Some(ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch)
-                if has_sequence =>
+                if has_sequence && limits.may_bump_epoch =>
             {
                 ErrorAction::RetryInNewEpoch
             }
@@ -107,17 +119,19 @@ impl PartitionQueue {
         let Some(batch) = self.batches.remove(index) else {
             return Completion::default();
         };
+        let failure = result.as_ref().err().cloned();
         batch.outcome.complete(result);
         Completion {
             freed_bytes: batch.size_bytes - HEADER_BYTES,
             retry: None,
+            failure,
         }
     }
 
     /// Fails queued batches that have exceeded the delivery timeout. In-flight batches are failed
     /// when their response arrives.
     pub fn expire(&mut self, now: Instant, limits: RetryLimits) -> Completion {
-        let mut freed_bytes = 0;
+        let mut completion = Completion::default();
         // Check only the oldest queued batch each time, since there may be thousands.
         while self.expires_at(limits).is_some_and(|at| now >= at)
             && let Some(index) = self.batches.iter().position(|batch| !batch.is_in_flight())
@@ -132,12 +146,23 @@ impl PartitionQueue {
                 ),
                 after: limits.delivery_timeout,
             };
-            freed_bytes += self.remove(index, Err(expired)).freed_bytes;
+            completion.merge(self.remove(index, Err(expired)));
         }
-        Completion {
-            freed_bytes,
-            retry: None,
-        }
+        completion
+    }
+
+    /// Fails the batches that are not in flight, because their transaction will be aborted. This
+    /// may leave a gap in the sequences, which the epoch bump of the abort closes.
+    pub fn discard_queued(&mut self) -> Completion {
+        let mut completion = Completion::default();
+        self.batches.retain(|batch| {
+            if !batch.is_in_flight() {
+                batch.outcome.complete(Err(Error::TransactionAborted));
+                completion.freed_bytes += batch.size_bytes - HEADER_BYTES;
+            }
+            batch.is_in_flight()
+        });
+        completion
     }
 
     pub fn fail_all(&mut self, error: &Error) {

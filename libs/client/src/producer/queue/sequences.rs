@@ -1,8 +1,8 @@
 //! Sequence numbers for one partition: assigning them to batches, and restarting them in a new
 //! epoch.
 
-/// A producer ID and epoch. The broker assigns the initial values, and each partition then bumps
-/// its epoch independently (KIP-360).
+/// A producer ID and epoch. The broker assigns the initial values. Without transactions, each
+/// partition then bumps its epoch independently (KIP-360).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerIdentity {
     pub producer_id: i64,

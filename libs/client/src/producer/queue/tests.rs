@@ -9,6 +9,7 @@ use millrace_wire::ErrorCode;
 const LIMITS: RetryLimits = RetryLimits {
     retries: 10,
     delivery_timeout: Duration::from_secs(120),
+    may_bump_epoch: true,
 };
 const ACK: BatchAck = BatchAck {
     base_offset: 7,
@@ -204,6 +205,36 @@ fn expired_batch_fails_and_frees_its_memory() {
     );
     assert!(outcome.result.get().expect("completed").1.is_err());
     assert!(partition.queue.is_empty());
+}
+
+#[test]
+fn transactional_batch_is_not_retried_in_a_new_epoch() {
+    let mut partition = TestPartition::established();
+    partition.batch();
+    partition.take();
+    let limits = RetryLimits {
+        may_bump_epoch: false,
+        ..LIMITS
+    };
+    let fenced = Err(Error::from_code(ErrorCode::InvalidProducerEpoch, None));
+    let (now, backoff) = (partition.now, |_| Duration::ZERO);
+    let completion = partition
+        .queue
+        .complete(0, fenced, Bytes::new(), now, &backoff, limits);
+    let code = completion.failure.and_then(|error| error.code());
+    assert_eq!(code, Some(ErrorCode::InvalidProducerEpoch));
+    assert!(partition.queue.is_empty());
+}
+
+#[test]
+fn discarding_keeps_in_flight_batches() {
+    let mut partition = TestPartition::established();
+    let (in_flight, queued) = (partition.batch(), partition.batch());
+    partition.take();
+    assert_eq!(partition.queue.discard_queued().freed_bytes, 100);
+    assert!(in_flight.result.get().is_none());
+    let (_, result) = queued.result.get().expect("completed");
+    assert!(matches!(result, Err(Error::TransactionAborted)));
 }
 
 #[test]

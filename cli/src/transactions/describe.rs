@@ -1,0 +1,122 @@
+//! The commands `list`, `describe` and `describe-producers`. Each returns a table.
+
+use super::{cannot, required_partition, required_text};
+use crate::args::Args;
+use crate::failure::Failure;
+use crate::{clock, table};
+use millrace_client::admin::{ActiveProducer, DescribedTransaction, TransactionFilter};
+use millrace_client::{Client, TopicPartition};
+use std::time::Duration;
+
+pub async fn list(client: &Client, args: &Args) -> Result<String, Failure> {
+    // A negative duration disables the filter.
+    let duration_ms = args
+        .number::<i64>("duration-filter")?
+        .and_then(|ms| u64::try_from(ms).ok());
+    let pattern = args.value("transactional-id-pattern")?;
+    let filter = TransactionFilter {
+        older_than: duration_ms.map(Duration::from_millis),
+        id_pattern: pattern
+            .filter(|pattern| !pattern.is_empty())
+            .map(str::to_owned),
+        ..TransactionFilter::default()
+    };
+    let listed = client.list_transactions(&filter).await;
+    let header = [
+        "TransactionalId",
+        "Coordinator",
+        "ProducerId",
+        "TransactionState",
+    ];
+    let mut rows = vec![header.map(str::to_owned)];
+    for transaction in listed.map_err(cannot("list transactions"))? {
+        rows.push([
+            transaction.transactional_id,
+            transaction.coordinator.to_string(),
+            transaction.producer_id.to_string(),
+            transaction.state,
+        ]);
+    }
+    Ok(table::padded(&rows))
+}
+
+pub async fn transaction(client: &Client, args: &Args) -> Result<String, Failure> {
+    let id = required_text(args, "transactional-id")?;
+    let described = client.describe_transaction(id).await;
+    let described = described.map_err(cannot(format!("describe transactional ID {id}")))?;
+    Ok(format_transaction(id, described, clock::now_ms()))
+}
+
+fn format_transaction(id: &str, transaction: DescribedTransaction, now_ms: i64) -> String {
+    let header = [
+        "CoordinatorId",
+        "TransactionalId",
+        "ProducerId",
+        "ProducerEpoch",
+        "TransactionState",
+        "TransactionTimeoutMs",
+        "CurrentTransactionStartTimeMs",
+        "TransactionDurationMs",
+        "TopicPartitions",
+    ];
+    let partitions: Vec<String> = transaction
+        .partitions
+        .iter()
+        .map(|tp| tp.to_string())
+        .collect();
+    let row = [
+        transaction.coordinator.to_string(),
+        id.to_owned(),
+        transaction.producer.producer_id.to_string(),
+        transaction.producer.epoch.to_string(),
+        transaction.state,
+        transaction.timeout_ms.to_string(),
+        or_none(transaction.start_time_ms),
+        or_none(transaction.start_time_ms.map(|start_ms| now_ms - start_ms)),
+        partitions.join(","),
+    ];
+    table::padded(&[header.map(str::to_owned), row])
+}
+
+pub async fn producers(client: &Client, args: &Args) -> Result<String, Failure> {
+    let partition = required_partition(args)?;
+    let header = [
+        "ProducerId",
+        "ProducerEpoch",
+        "LatestCoordinatorEpoch",
+        "LastSequence",
+        "LastTimestamp",
+        "CurrentTransactionStartOffset",
+    ];
+    let mut rows = vec![header.map(str::to_owned)];
+    for (_, producer) in active_producers(client, &[partition], args.number("broker-id")?).await? {
+        rows.push([
+            producer.producer_id.to_string(),
+            producer.epoch.to_string(),
+            producer.coordinator_epoch.unwrap_or(-1).to_string(),
+            producer.last_sequence.to_string(),
+            producer.last_timestamp_ms.to_string(),
+            or_none(producer.transaction_start_offset),
+        ]);
+    }
+    Ok(table::padded(&rows))
+}
+
+/// Returns the producers of all the partitions, or fails if any partition cannot be described.
+pub async fn active_producers(
+    client: &Client,
+    partitions: &[TopicPartition],
+    broker: Option<i32>,
+) -> Result<Vec<(TopicPartition, ActiveProducer)>, Failure> {
+    let described = client.describe_producers(partitions, broker).await;
+    let mut all = Vec::new();
+    for (tp, producers) in described.map_err(cannot("describe producers"))? {
+        let producers = producers.map_err(cannot(format!("describe the producers of {tp}")))?;
+        all.extend(producers.into_iter().map(|producer| (tp.clone(), producer)));
+    }
+    Ok(all)
+}
+
+fn or_none(number: Option<i64>) -> String {
+    number.map_or_else(|| "None".to_owned(), |number| number.to_string())
+}
