@@ -122,13 +122,14 @@ def init_during_transaction(side, v, protocol):
         before = producer.copy()
         producer.end(protocol.end, COMMIT)
         yield case("the epoch of the committed transaction", before.init(v, resume=True))
+    yield case("the log", read(side, topic))
+    if v >= 3:
         before.write(protocol, topic)
         # Kafka checks the expected epoch only after it has aborted the open transaction.
         response = zombie.init(v, resume=True, retry=False)
         yield case("an open transaction, with the zombie's epoch", response, busy)
         yield case("the retry with the zombie's epoch", zombie.init(v, resume=True), fenced)
         yield case("state after the zombie's retry", producer.describe())
-    yield case("the log", read(side, topic))
 
 
 def txn_add_partitions(side):
