@@ -1,17 +1,15 @@
-"""Apache Kafka's kafka-transactions.sh, run by its main class."""
+"""Apache Kafka's kafka-transactions.sh, run by its main class.
 
-import sys
-import time
+Millrace always verifies a transactional write, so a client cannot create a hanging transaction.
+These tests use an open one: find-hanging must not report it, and abort must end it.
+"""
+
 from contextlib import closing
 
 import pytest
 from committed import TIMEOUT_S, CommittedReader
 from confluent_kafka import KafkaException, Producer
 from harness.clients import create_topic, produce
-from harness.systems import REPOSITORY
-
-sys.path.append(str(REPOSITORY / "e2e" / "chaos" / "clients"))
-from wire import WireClient, transactional_batch
 
 PARTITION = ("--topic", "orders", "--partition", 0)
 FIND_HANGING = ("find-hanging", "--broker-id", 1, "--max-transaction-timeout", 0)
@@ -19,8 +17,7 @@ FIND_HANGING = ("find-hanging", "--broker-id", 1, "--max-transaction-timeout", 0
 
 @pytest.fixture
 def cluster(start_cluster):
-    # With verification, a client cannot create a hanging transaction.
-    cluster = start_cluster(settings={"transaction.partition.verification.enable": "false"})
+    cluster = start_cluster()
     create_topic(cluster, "orders")
     produce(cluster, "orders", [(b"key", b"before")])
     return cluster
@@ -45,12 +42,17 @@ def assert_only_plain_records_are_read(cluster):
         assert reader.read_to_the_end() == {b"key": [b"before", b"after"]}
 
 
-def test_open_transaction_is_described_and_terminated(cluster, tool):
+def open_transaction(cluster):
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "shop"})
     producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
-    producer.produce("orders", b"terminated")
+    producer.produce("orders", b"uncommitted")
     assert producer.flush(TIMEOUT_S) == 0
+    return producer
+
+
+def test_open_transaction_is_described_and_terminated(cluster, tool):
+    producer = open_transaction(cluster)
 
     (listed,) = tool("list")
     expected = {
@@ -77,21 +79,11 @@ def test_open_transaction_is_described_and_terminated(cluster, tool):
     assert_only_plain_records_are_read(cluster)
 
 
-def test_hanging_transaction_is_found_and_aborted(cluster, tool, class_path, monkeypatch):
-    monkeypatch.setenv("KAFKA_JARS", class_path.split(":")[1].removesuffix("/*"))
-    records = transactional_batch([b"hanging"], int(time.time() * 1000), 7777, 0, 0)
-    body = {
-        "TransactionalId": "unknown-to-the-coordinator",
-        "Acks": -1,
-        "TimeoutMs": 10_000,
-        "TopicData": [{"Name": "orders", "PartitionData": [{"Index": 0, "Records": records}]}],
-    }
-    response = WireClient(cluster.bootstrap).to_leader(("orders", 0), "Produce", 11, body)
-    assert response["Responses"][0]["PartitionResponses"][0]["ErrorCode"] == 0
-
-    (hanging,) = tool(*FIND_HANGING)
-    assert hanging.items() >= {"Topic": "orders", "ProducerId": "7777", "StartOffset": "1"}.items()
+def test_transaction_is_aborted_by_its_start_offset(cluster, tool):
+    open_transaction(cluster)
 
     tool("abort", *PARTITION, "--start-offset", 1)
 
+    producers = tool("describe-producers", *PARTITION)
+    assert [row["CurrentTransactionStartOffset"] for row in producers] == ["None", "None"]
     assert_only_plain_records_are_read(cluster)
