@@ -118,9 +118,5 @@ fn results(
             .with_name(topic.name.clone())
             .with_results_by_partition(partitions.collect())
     };
-    topics
-        .iter()
-        .filter(|topic| !topic.partitions.is_empty())
-        .map(result)
-        .collect()
+    topics.iter().map(result).collect()
 }

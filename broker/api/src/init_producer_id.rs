@@ -151,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn transactional_producer_is_rejected() {
+    fn transactional_producer_needs_an_id_and_a_valid_timeout() {
         let named = |id: &'static str, timeout_ms| {
             let named = request(-1, -1)
                 .with_transactional_id(Some(TransactionalId(text(id))))
                 .with_transaction_timeout_ms(timeout_ms);
             validate(&named, 900)
         };
-        assert_eq!(named("t", 900), Err(ErrorCode::UnsupportedVersion));
+        assert_eq!(named("t", 900), Ok(()));
         assert_eq!(named("", 900), Err(ErrorCode::InvalidRequest));
         assert_eq!(named("t", 901), Err(ErrorCode::InvalidTransactionTimeout));
         assert_eq!(named("t", 0), Err(ErrorCode::InvalidTransactionTimeout));

@@ -125,3 +125,49 @@ impl PendingOffsets {
         offsets.sum()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns offsets 0, 1, ... of one partition, pending for these producers in this order.
+    fn pending(producers: &[i64]) -> PendingOffsets {
+        let mut pending = PendingOffsets::default();
+        for (offset, producer_id) in (0..).zip(producers) {
+            let value = millrace_wire::group_records::OffsetCommitValue::default();
+            let committed = CommittedOffset::from_record(&value.with_offset(offset));
+            pending.add(*producer_id, &"g".into(), "t".into(), 0, committed);
+        }
+        pending
+    }
+
+    fn commit(pending: &mut PendingOffsets, producer_id: i64, before: u64) -> Vec<i64> {
+        let effective = pending.end(producer_id, 0..before, true);
+        effective
+            .iter()
+            .map(|(_, it)| it.committed.offset)
+            .collect()
+    }
+
+    #[test]
+    fn later_record_wins_even_if_its_transaction_ends_first() {
+        let mut pending = pending(&[1, 2]);
+        assert_eq!(commit(&mut pending, 2, 9), [1]);
+        assert!(commit(&mut pending, 1, 9).is_empty());
+        assert!(!pending.has_group("g"));
+    }
+
+    #[test]
+    fn aborted_record_supersedes_nothing() {
+        let mut pending = pending(&[1, 2]);
+        assert!(pending.end(2, 0..9, false).is_empty());
+        assert_eq!(commit(&mut pending, 1, 9), [0]);
+    }
+
+    #[test]
+    fn marker_leaves_the_offsets_that_follow_it_pending() {
+        let mut pending = pending(&[1, 1]);
+        assert_eq!(commit(&mut pending, 1, 1), [0]);
+        assert_eq!(commit(&mut pending, 1, 2), [1]);
+    }
+}

@@ -13,6 +13,7 @@ use std::fmt;
 
 pub use millrace_wire::features::{
     Feature, GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION, MillraceVersion, SUPPORTED,
+    TRANSACTION_VERSION,
 };
 
 /// The levels of one feature that a broker supports.
@@ -112,7 +113,12 @@ pub enum Direction {
 /// Returns the levels for a new cluster: those given to `format`, and otherwise the highest.
 pub fn bootstrap_levels(formatted: &BTreeMap<String, i16>) -> BTreeMap<String, i32> {
     let highest = SUPPORTED.map(|feature| (feature.name.to_owned(), feature.max));
-    let levels = highest.into_iter().chain(formatted.clone());
+    // A cluster that is formatted for a release without transactions must accept its brokers.
+    let level = formatted.get(MILLRACE_VERSION.name);
+    let implied = level
+        .is_some_and(|level| *level < MillraceVersion::Transactions.level())
+        .then(|| (TRANSACTION_VERSION.name.to_owned(), 0));
+    let levels = highest.into_iter().chain(implied).chain(formatted.clone());
     levels.map(|(name, level)| (name, level.into())).collect()
 }
 
@@ -232,7 +238,7 @@ mod tests {
             "The levels supported by controller 7 are 30."
         );
         assert_eq!(
-            update_outcome("transaction.version", 2, up),
+            update_outcome("share.version", 2, up),
             "This feature is unknown to controller 7."
         );
         assert_eq!(

@@ -50,6 +50,8 @@ pub struct TransactionStateMachine {
     unfinished: BTreeSet<Name>,
     /// The position of the next record. It exceeds that of every committed record.
     log_end: i64,
+    /// The position after the last replayed record.
+    replayed_end: i64,
     bytes: usize,
 }
 
@@ -77,13 +79,17 @@ impl TransactionStateMachine {
         let value = record.value.as_ref();
         let transaction = value.and_then(|value| Transaction::from_record(value, offset));
         self.set(&record.key.transactional_id, transaction);
-        self.log_end = offset + 1;
+        (self.log_end, self.replayed_end) = (offset + 1, offset + 1);
     }
 
-    /// Lists the prepared transactions in `step`. Call this after replaying the last record.
+    /// Lists the transactions that an earlier coordinator left prepared. Call this once, after
+    /// replaying the last record.
     pub fn resume(&self, step: &mut Step) {
         let unfinished = self.unfinished.iter();
-        let prepared = unfinished.filter(|id| self.transactions[*id].state.is_prepared());
+        let prepared = unfinished.filter(|id| {
+            let transaction = &self.transactions[*id];
+            transaction.state.is_prepared() && transaction.position < self.replayed_end
+        });
         step.prepared.extend(prepared.map(|id| self.markers_of(id)));
     }
 

@@ -584,14 +584,14 @@ fn set_positions(data: &mut PartitionData, positions: &Positions) {
     data.log_start_offset = positions.log_start.0;
 }
 
-/// Returns the aborted transactions in the range, sorted by first offset as clients require.
+/// Returns the aborted transactions in the range, ordered by marker as in Kafka.
 async fn aborted_transactions(
     replica: &LocalReplica,
     from: Offset,
     records: &Bytes,
 ) -> Result<Vec<AbortedTransaction>, ApiError> {
     let to = next_offset(records, from);
-    let mut found = match replica.handle.view().all_aborted_in(from, to) {
+    let found = match replica.handle.view().all_aborted_in(from, to) {
         Some(found) => found,
         None => {
             let handle = replica.handle.clone();
@@ -601,7 +601,6 @@ async fn aborted_transactions(
             })??
         }
     };
-    found.sort_by_key(|transaction| transaction.first_offset);
     let entry = |transaction: &millrace_partition::aborted::AbortedTransaction| {
         let mut entry = AbortedTransaction::default();
         entry.producer_id = ProducerId(transaction.producer_id);

@@ -67,10 +67,16 @@ impl TransactionalAppends {
         &mut self,
         broker: &Broker,
         producer: ProducerEpoch,
-        batch: TransactionalBatch,
+        mut batch: TransactionalBatch,
     ) -> AppendState {
         if self.transactional_id.is_none() {
             return rejected(ErrorCode::TransactionalIdAuthorizationFailed.into());
+        }
+        // A producer must not commit records that a leader change could still drop.
+        match batch.ack {
+            Ack::Proposed => return rejected(ErrorCode::InvalidRequiredAcks.into()),
+            Ack::Persisted => batch.ack = Ack::Committed { voters: 1 },
+            Ack::Committed { .. } => {}
         }
         if *self.producer.get_or_insert(producer) != producer {
             let reason =

@@ -171,6 +171,7 @@ async fn only_supported_features_are_advertised() {
         feature("group.version", 1),
         feature("metadata.version", 30),
         feature("millrace.version", latest),
+        feature("transaction.version", 2),
     ];
     let (supported, finalized, epoch) = features(&mut client, 3).await;
     assert_eq!(supported, [("metadata.version".to_owned(), 30, 30)]);
@@ -183,7 +184,8 @@ async fn only_supported_features_are_advertised() {
         [
             group_feature,
             ("metadata.version".to_owned(), 30, 30),
-            ("millrace.version".to_owned(), 0, latest)
+            ("millrace.version".to_owned(), 0, latest),
+            ("transaction.version".to_owned(), 0, 2)
         ]
     );
     assert_eq!(finalized, all);
@@ -204,7 +206,7 @@ async fn consumer_groups_require_group_version() {
     );
     assert_eq!(
         features(&mut client, 4).await.1.len(),
-        3,
+        4,
         "validate_only changes nothing"
     );
     assert_eq!(
@@ -290,7 +292,7 @@ async fn invalid_feature_updates_are_rejected() {
         ),
         (
             2,
-            "transaction.version",
+            "share.version",
             2,
             UPGRADE,
             "This feature is unknown to controller 1.",

@@ -158,8 +158,12 @@ async fn describe_log_dirs_reports_partitions_and_sizes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
-    let broker = Broker::start(&["offsets.topic.num.partitions=2"]).await;
+async fn groups_and_transactions_have_coordinators() {
+    let broker = Broker::start(&[
+        "offsets.topic.num.partitions=2",
+        "transaction.state.log.num.partitions=2",
+    ])
+    .await;
     let mut client = broker.connect().await;
     let (_, address) = &broker.server.addresses[0];
     for version in 0..=3 {
@@ -177,14 +181,13 @@ async fn groups_have_a_coordinator_and_transactions_have_none_yet() {
         let results = coordinators
             .iter()
             .map(|one| (one.key.to_string(), error(one.error_code)));
-        assert_eq!(
-            coordinators[0].error_message.as_deref(),
-            Some("transactions are not supported yet")
-        );
-        let missing = ErrorCode::UnsupportedVersion;
+        assert_eq!(coordinators[0].node_id, BrokerId(1));
         assert_eq!(
             results.collect::<Vec<_>>(),
-            [("a".to_owned(), missing), ("b".to_owned(), missing)]
+            [
+                ("a".to_owned(), ErrorCode::None),
+                ("b".to_owned(), ErrorCode::None)
+            ]
         );
         let bad = request.with_key_type(7);
         let coordinators = client.call(version, &bad).await.coordinators;

@@ -22,4 +22,5 @@ mod records;
 mod telemetry;
 mod throttling;
 mod topics;
+mod transactions;
 mod versions;

@@ -78,7 +78,7 @@ async fn epoch_bump_request_returns_new_producer_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_have_no_coordinator_yet() {
+async fn transactional_producer_must_find_its_coordinator_first() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
     let request = InitProducerIdRequest::default()
@@ -86,7 +86,7 @@ async fn transactions_have_no_coordinator_yet() {
         .with_transactional_id(Some(TransactionalId(text("t"))))
         .with_transaction_timeout_ms(60_000);
     let code = client.call(4, &request).await.error_code;
-    assert_eq!(error(code), ErrorCode::UnsupportedVersion);
+    assert_eq!(error(code), ErrorCode::NotCoordinator);
 }
 
 #[tokio::test(flavor = "multi_thread")]

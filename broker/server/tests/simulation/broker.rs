@@ -6,6 +6,7 @@ use crate::column_families::SimColumnFamilies;
 use crate::plan::{InjectedBug, Plan};
 use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
+use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, GroupWrite, LogStore, PeerId, StateMachine as _, Transport};
 use millrace_metadata as metadata;
@@ -413,13 +414,36 @@ impl RunningBroker {
     pub fn checkpoint(&mut self, group: GroupId, overstate_applied: bool) -> Option<Checkpoint> {
         let status = self.worker.status(group)?;
         let machine = self.worker.machine_mut(group)?.snapshot().ok()?;
+        let partition = self.worker.machine(group)?.partition();
         let extra = u64::from(overstate_applied && status.last_index > status.applied);
         Some(Checkpoint {
             group,
             applied: status.applied + extra,
             conf_state: status.membership,
             state_machine: machine,
+            aborted: partition.map_or(Vec::new(), |it| it.recent_aborted().to_vec()),
         })
+    }
+
+    /// Returns the aborted transactions with records in `from..to`, from memory and from disk.
+    pub fn aborted_in(
+        &self,
+        group: GroupId,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, Error> {
+        let recent = self.view(group).map(|view| view.aborted_in(from, to));
+        self.log_dir
+            .aborted_in(group, from, to, recent.unwrap_or_default())
+    }
+
+    /// Drops the aborted transactions below `offset` from the state machine.
+    pub fn release_aborted(&mut self, group: GroupId, offset: Offset) {
+        if let Some(State::Partition(partition)) =
+            self.worker.machine_mut(group).map(|it| &mut it.state)
+        {
+            partition.release_aborted(offset);
+        }
     }
 
     pub fn read(

@@ -3,6 +3,7 @@
 
 use crate::oracle::{CheckResult, violation};
 use crate::world::World;
+use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_raft::RaftRole;
 use rand::Rng;
@@ -203,6 +204,9 @@ impl World {
         for group in self.groups() {
             let mut first = None;
             for broker in 0..self.brokers.len() {
+                // Replicas move aborted transactions to disk at different times.
+                self.running(broker)
+                    .release_aborted(group, Offset(i64::MAX));
                 let Some(checkpoint) = self.running(broker).checkpoint(group, false) else {
                     continue;
                 };

@@ -26,6 +26,7 @@
 //! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
 //!   transaction.
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
+//! - `transactions/` runs exactly-once copiers against the real transaction coordinator.
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `trace.rs` keeps the most recent events of a run.
 
@@ -50,6 +51,7 @@ mod reads;
 mod snapshot_transfer;
 mod state_machine;
 mod trace;
+mod transactions;
 mod uncommitted_tail;
 mod world;
 
@@ -68,6 +70,7 @@ const SEEDS_EXHAUSTIVE: u64 = 10_000;
 /// A full-cluster run does much more work per seed, so it uses fewer seeds.
 const SEEDS_FULL_CLUSTER: u64 = 10;
 const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
+const SEEDS_TRANSACTIONS: u64 = 150;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
 
@@ -83,6 +86,7 @@ fn seed_count(scenario: Scenario) -> u64 {
         (true, _) => SEEDS_EXHAUSTIVE,
         (false, true) => SEEDS_FULL_CLUSTER,
         (false, false) if scenario.has_uncommitted_tail => SEEDS_UNCOMMITTED_TAIL,
+        (false, false) if scenario.has_transactions => SEEDS_TRANSACTIONS,
         (false, false) => SEEDS,
     })
 }
@@ -92,7 +96,10 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
     let trace = Trace::default();
     let result = catch_unwind(AssertUnwindSafe(|| {
         let mut world = World::new(seed, scenario, trace.clone())?;
-        world.run()?;
+        match scenario.has_transactions {
+            true => transactions::run(&mut world)?,
+            false => world.run()?,
+        }
         if scenario.has_uncommitted_tail {
             world.run_with_uncommitted_tail()?;
         }
@@ -174,6 +181,18 @@ fn uncommitted_tail() -> Scenario {
     }
 }
 
+fn transactions() -> Scenario {
+    Scenario {
+        has_transactions: true,
+        ..simulated_placement(None)
+    }
+}
+
+#[test]
+fn transactions_copy_each_value_exactly_once() {
+    check(transactions());
+}
+
 #[test]
 fn log_stays_within_its_limit_despite_an_uncommitted_tail() {
     check(uncommitted_tail());
@@ -205,14 +224,15 @@ fn full_cluster_of_five_brokers_keeps_acknowledged_writes() {
 }
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
-/// `MILLRACE_FULL_CLUSTER` or `MILLRACE_UNCOMMITTED_TAIL` for those scenarios. Without a seed,
-/// checks determinism by running several seeds twice and comparing their traces.
+/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_UNCOMMITTED_TAIL` or `MILLRACE_TRANSACTIONS` for those
+/// scenarios. Without a seed, checks determinism by running several seeds twice and comparing their traces.
 #[test]
 fn replay() {
     let mut scenario =
         simulated_placement(env_number("MILLRACE_BROKERS").map(|brokers| brokers as usize));
     scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
     scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
+    scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
     match env_number("MILLRACE_SEED") {
         Some(seed) => {
             if let Err((message, trace)) = run(seed, scenario) {
@@ -254,6 +274,10 @@ fn assert_detected(bug: InjectedBug) {
             simulated_placement(Some(3))
         }
         InjectedBug::PinnedSegment => uncommitted_tail(),
+        InjectedBug::SkipTransactionVerification
+        | InjectedBug::SkipEpochBump
+        | InjectedBug::LastStableOffByOne
+        | InjectedBug::UnguardedMarker => transactions(),
         InjectedBug::ReusedPeerId | InjectedBug::SecondCluster | InjectedBug::PrematureDeletion => {
             full_cluster(3)
         }
@@ -338,4 +362,24 @@ fn detects_replica_deletion_based_on_stale_metadata() {
 #[test]
 fn detects_log_growth_behind_an_uncommitted_tail() {
     assert_detected(InjectedBug::PinnedSegment);
+}
+
+#[test]
+fn detects_missing_transaction_verification() {
+    assert_detected(InjectedBug::SkipTransactionVerification);
+}
+
+#[test]
+fn detects_missing_epoch_bump() {
+    assert_detected(InjectedBug::SkipEpochBump);
+}
+
+#[test]
+fn detects_last_stable_offset_off_by_one() {
+    assert_detected(InjectedBug::LastStableOffByOne);
+}
+
+#[test]
+fn detects_delayed_marker_ending_the_next_transaction() {
+    assert_detected(InjectedBug::UnguardedMarker);
 }

@@ -91,6 +91,10 @@ impl World {
             None => Ok(()),
         });
         for checkpoint in &checkpoints {
+            if let Ok(sealed_end) = log_dir.sealed_end_offset(checkpoint.group) {
+                self.running(broker)
+                    .release_aborted(checkpoint.group, sealed_end);
+            }
             if result.is_ok() && log_dir.has_expired_runs(checkpoint.group, checkpoint.log_start())
             {
                 result = log_dir.expire(checkpoint).map(|_| ());
@@ -148,11 +152,10 @@ impl World {
         };
         let producers: HashMap<i64, LastProducerBatch> =
             partition.last_producer_batches().into_iter().collect();
-        let view = partition.view();
         let ignores_aborts = self.plan.has_bug(InjectedBug::ForgottenAborts);
         let aborted = |from, to| match ignores_aborts {
-            true => Vec::new(),
-            false => view.aborted_in(from, to),
+            true => Ok(Vec::new()),
+            false => running.aborted_in(group, from, to),
         };
         let drops_values = self.plan.has_bug(InjectedBug::LostValue);
         let column_families = &self.brokers[broker].column_families;

@@ -37,6 +37,14 @@ pub enum InjectedBug {
     PrematureDeletion,
     /// An uncommitted tail is not relocated, so it pins its log segment.
     PinnedSegment,
+    /// The leader appends a V1 transactional batch without asking the coordinator.
+    SkipTransactionVerification,
+    /// Ending a V2 transaction does not bump the producer epoch.
+    SkipEpochBump,
+    /// `read_committed` consumers read the first record of the oldest open transaction.
+    LastStableOffByOne,
+    /// The leader does not recognize a delayed marker of an earlier transaction.
+    UnguardedMarker,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -49,6 +57,8 @@ pub struct Scenario {
     pub is_full_cluster: bool,
     /// Whether the run continues with the scenario of `uncommitted_tail.rs`.
     pub has_uncommitted_tail: bool,
+    /// Whether the workload is that of `transactions/`.
+    pub has_transactions: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -218,6 +228,10 @@ impl Plan {
                 | InjectedBug::ReusedPeerId
                 | InjectedBug::SecondCluster
                 | InjectedBug::PinnedSegment
+                | InjectedBug::SkipTransactionVerification
+                | InjectedBug::SkipEpochBump
+                | InjectedBug::LastStableOffByOne
+                | InjectedBug::UnguardedMarker
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}

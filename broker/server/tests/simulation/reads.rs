@@ -83,6 +83,9 @@ impl World {
         };
         let upto = match self.plan.has_bug(InjectedBug::ReadAboveStable) {
             true => positions.high_watermark,
+            false if self.plan.has_bug(InjectedBug::LastStableOffByOne) => {
+                positions.high_watermark.min(positions.last_stable + 1)
+            }
             false => positions.last_stable,
         };
         if from >= upto {
@@ -91,14 +94,14 @@ impl World {
         let Some(fetched) = self.read_at(broker, group, from, upto, max_bytes)? else {
             return Ok(None);
         };
-        let Some(machine) = self.brokers[broker].running().worker.machine(group) else {
-            return Ok(None);
-        };
         let end = Offset(fetched.end);
-        let Some(partition) = machine.partition() else {
-            return Ok(None);
+        let aborted = match self.brokers[broker].running().aborted_in(group, from, end) {
+            Ok(aborted) => aborted,
+            Err(error) => {
+                self.handle_error(broker, "read aborted transactions", &error)?;
+                return Ok(None);
+            }
         };
-        let aborted = partition.view().aborted_in(from, end);
         self.oracle
             .check_read_committed(group, from.0, &fetched, &aborted, &positions)
             .map_err(|Violation(message)| {

@@ -51,7 +51,16 @@ impl World {
                     .map(|()| false);
             }
         };
-        for import in imports {
+        for mut import in imports {
+            let (base, next) = (import.base_offset, import.next_offset);
+            match self.brokers[from].running().aborted_in(group, base, next) {
+                Ok(aborted) => import.aborted = aborted,
+                Err(error) => {
+                    return self
+                        .handle_error(from, "read aborted transactions", &error)
+                        .map(|()| false);
+                }
+            }
             if let Err(error) = target.import_run(group, import) {
                 return self.handle_error(to, "import", &error).map(|()| false);
             }
@@ -90,6 +99,7 @@ fn collect_imports(
             base_offset: run.base_offset,
             next_offset: run.next_offset,
             entries,
+            aborted: Vec::new(),
         });
     }
     let tail_start = log_dir.start_state(group)?.log.tail_start();

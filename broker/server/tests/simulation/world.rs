@@ -225,7 +225,7 @@ impl World {
         GroupId(self.rng.random_range(1..=self.plan.groups))
     }
 
-    fn apply_event(&mut self, event: Event) -> CheckResult {
+    pub fn apply_event(&mut self, event: Event) -> CheckResult {
         let Some(broker) = self.random_broker(event != Event::Restart) else {
             return match event {
                 Event::Restart => Ok(()),

@@ -134,6 +134,17 @@ impl History {
         }
     }
 
+    /// Returns all committed records, including markers, with their offsets.
+    pub fn records(&self) -> impl Iterator<Item = (i64, &Record)> {
+        self.records
+            .iter()
+            .map(|(offset, (record, _))| (*offset, record))
+    }
+
+    pub fn has_open_transaction(&self, matches: impl Fn(i64) -> bool) -> bool {
+        self.open.keys().any(|producer_id| matches(*producer_id))
+    }
+
     pub fn record_compaction(&mut self, to: i64, now_ms: i64) {
         self.compactions.push((to, now_ms));
     }
