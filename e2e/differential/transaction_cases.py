@@ -127,7 +127,7 @@ def init_during_transaction(side, v, protocol):
         before.write(protocol, topic)
         # Kafka checks the expected epoch only after it has aborted the open transaction.
         response = zombie.init(v, resume=True, retry=False)
-        yield case("an open transaction, with the zombie's epoch", response)
+        yield case("an open transaction, with the zombie's epoch", response, busy)
         yield case("the retry with the zombie's epoch", zombie.init(v, resume=True), fenced)
         yield case("state after the zombie's retry", producer.describe())
 

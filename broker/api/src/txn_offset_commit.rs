@@ -84,7 +84,9 @@ async fn commit(
         .map_err(|error| error.code)?;
     let coordinator = broker.groups.coordinator_for(group).await?;
     let bytes = offset_commit::reserve(ctx, group, &partitions).await?;
-    broker.groups.admit_offsets(bytes)?;
+    let growth = coordinator.inspect(|groups| groups.commit_growth(group, &partitions));
+    broker.groups.admit_offsets(growth)?;
+    broker.groups.admit_pending_offsets(bytes)?;
     let write = TransactionalWrite {
         transactional_id: request.transactional_id.as_str().into(),
         producer: transactions::producer(request.producer_id, request.producer_epoch),

@@ -241,6 +241,11 @@ impl<M: CoordinatorMachine> Coordinator<M> {
     }
 
     fn append(&self, inner: &mut Inner<M>, effects: &M::Effects, now: Now) {
+        // Another coordinator may have replaced this one in the same term, and these records would
+        // overwrite its newer state.
+        if self.has_failed() {
+            return;
+        }
         let appends = M::encode(effects)
             .map_err(log::Error::from)
             .and_then(|records| {

@@ -40,6 +40,8 @@ pub struct GroupCoordinators {
     settings_cache: Mutex<SettingsCache>,
     expiry_interval: Duration,
     offset_budget: StateBudget,
+    /// A little larger than `offset_budget`, so that transactions keep working at that limit.
+    pending_budget: StateBudget,
     member_budget: StateBudget,
     slots: CoordinatorSlots<GroupStateMachine>,
 }
@@ -62,6 +64,10 @@ impl GroupCoordinators {
         let budget = |holder| StateBudget::new(holder, memory.share(holder));
         let groups = Arc::new(GroupCoordinators {
             offset_budget: budget(MemoryHolder::GroupOffsets),
+            pending_budget: StateBudget::new(
+                MemoryHolder::GroupOffsets,
+                memory.share(MemoryHolder::GroupOffsets) / 8 * 9,
+            ),
             member_budget: budget(MemoryHolder::GroupMembers),
             slots: CoordinatorSlots::new(
                 replicas.clone(),
@@ -155,6 +161,16 @@ impl GroupCoordinators {
         is_admitted
             .then_some(())
             .ok_or(ErrorCode::InvalidCommitOffsetSize)
+    }
+
+    /// Checks that there is memory for offsets until their transaction ends. The error is retriable.
+    pub fn admit_pending_offsets(&self, bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .pending_budget
+            .admit(bytes, Instant::now(), || self.offset_bytes());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
     /// Checks that the group members may grow by this much. Must not be called within a step.

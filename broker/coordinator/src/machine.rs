@@ -9,6 +9,7 @@ use millrace_transaction::{Step, TransactionStateMachine};
 use millrace_wire::Error;
 use millrace_wire::group_records::GroupRecord;
 use millrace_wire::transaction_records::TransactionRecord;
+use std::collections::BTreeSet;
 
 /// The key and value of a record. A tombstone has no value.
 pub type EncodedRecord = (Bytes, Option<Bytes>);
@@ -36,6 +37,11 @@ pub trait CoordinatorMachine: Send + 'static {
     ) -> Result<(), Error>;
 
     fn replay_marker(&mut self, _producer_id: i64, _is_commit: bool) {}
+
+    /// Returns the producers that have replayed records but no marker yet.
+    fn open_producers(&self) -> BTreeSet<i64> {
+        BTreeSet::new()
+    }
 
     /// Called once, after the last record was replayed.
     fn on_loaded(&mut self, _now: Now) {}
@@ -77,6 +83,10 @@ impl CoordinatorMachine for GroupStateMachine {
 
     fn replay_marker(&mut self, producer_id: i64, is_commit: bool) {
         self.end_transaction(producer_id, 0..u64::MAX, is_commit);
+    }
+
+    fn open_producers(&self) -> BTreeSet<i64> {
+        self.pending().producer_ids()
     }
 
     fn on_loaded(&mut self, now: Now) {

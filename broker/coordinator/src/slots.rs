@@ -311,6 +311,19 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
                             "loaded a coordinator"
                         );
         }
+        // A replica that was away while the leader compacted its log can lack a commit marker.
+        // Abort markers are never removed, so a transaction that the partition has closed committed.
+        let mut unmarked = state_machine.open_producers();
+        if !unmarked.is_empty() {
+            for (id, producer) in self.handle.producers().await.ok()? {
+                if producer.transaction_start().is_some() || producer.last_offset() >= log_end {
+                    unmarked.remove(&id);
+                }
+            }
+        }
+        for producer_id in unmarked {
+            state_machine.replay_marker(producer_id, true);
+        }
         state_machine.on_loaded(self.timer.now());
         Some(Coordinator::new(CoordinatorParts {
             handle: self.handle,

@@ -7,23 +7,31 @@ use crate::Name;
 use crate::memory::offset_bytes;
 use crate::offsets::CommittedOffset;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// A topic name and partition index.
+pub type TopicPartition = (Name, i32);
 
 #[derive(Debug)]
-pub struct PendingOffset {
-    pub producer_id: i64,
-    pub topic: Name,
-    pub partition: i32,
-    pub committed: CommittedOffset,
+struct PendingOffset {
+    producer_id: i64,
+    committed: CommittedOffset,
     /// The position among this coordinator's pending offsets, in log order.
     sequence: u64,
-    /// Whether a later record has already set the same offset.
-    is_superseded: bool,
+}
+
+/// The pending offsets of one group for one partition.
+#[derive(Debug, Default)]
+struct PendingPartition {
+    /// In log order.
+    offsets: Vec<PendingOffset>,
+    /// A later record has superseded the offsets with lower sequence numbers.
+    superseded_below: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct PendingOffsets {
-    /// Each group's pending offsets, in log order.
-    by_group: BTreeMap<Name, Vec<PendingOffset>>,
+    by_group: BTreeMap<Name, BTreeMap<TopicPartition, PendingPartition>>,
     next_sequence: u64,
 }
 
@@ -37,22 +45,19 @@ impl PendingOffsets {
         &mut self,
         producer_id: i64,
         group: &Name,
-        topic: Name,
-        partition: i32,
+        key: TopicPartition,
         committed: CommittedOffset,
     ) {
-        let pending = PendingOffset {
-            producer_id,
-            topic,
-            partition,
-            committed,
-            sequence: self.next_sequence,
-            is_superseded: false,
-        };
-        self.by_group
-            .entry(group.clone())
+        let partitions = self.by_group.entry(group.clone()).or_default();
+        partitions
+            .entry(key)
             .or_default()
-            .push(pending);
+            .offsets
+            .push(PendingOffset {
+                producer_id,
+                committed,
+                sequence: self.next_sequence,
+            });
         self.next_sequence += 1;
     }
 
@@ -61,68 +66,92 @@ impl PendingOffsets {
     }
 
     /// Returns the partitions for which the group has pending offsets.
-    pub fn partitions(&self, group: &str) -> BTreeSet<(Name, i32)> {
-        let pending = self.by_group.get(group).into_iter().flatten();
-        pending.map(|it| (it.topic.clone(), it.partition)).collect()
+    pub fn partitions(&self, group: &str) -> BTreeSet<TopicPartition> {
+        self.partitions_where(group, |_, _| true)
     }
 
-    /// Records that the offset was set by a record that follows the sequence numbers below `before`.
-    pub fn supersede(&mut self, group: &str, topic: &str, partition: i32, before: u64) {
-        for pending in self.by_group.get_mut(group).into_iter().flatten() {
-            pending.is_superseded |= pending.sequence < before
-                && pending.partition == partition
-                && *pending.topic == *topic;
+    /// Returns the partitions whose pending offsets all match, given the topic name.
+    pub fn partitions_where(
+        &self,
+        group: &str,
+        matches: impl Fn(&str, &CommittedOffset) -> bool,
+    ) -> BTreeSet<TopicPartition> {
+        let partitions = self.by_group.get(group).into_iter().flatten();
+        let matching = partitions.filter(|((topic, _), pending)| {
+            pending
+                .offsets
+                .iter()
+                .all(|it| matches(topic, &it.committed))
+        });
+        matching.map(|(key, _)| key.clone()).collect()
+    }
+
+    pub fn producer_ids(&self) -> BTreeSet<i64> {
+        let partitions = self.by_group.values().flat_map(BTreeMap::values);
+        partitions
+            .flat_map(|it| &it.offsets)
+            .map(|it| it.producer_id)
+            .collect()
+    }
+
+    /// Records that a commit outside any transaction has set the partition's offset.
+    pub fn supersede(&mut self, group: &str, topic: &str, partition: i32) {
+        let partitions = self.by_group.get_mut(group);
+        if let Some(pending) = partitions.and_then(|it| it.get_mut(&(topic.into(), partition))) {
+            pending.superseded_below = self.next_sequence;
         }
     }
 
-    /// Removes the group's matching offsets, and returns their partitions.
-    pub fn remove_if(
-        &mut self,
-        group: &str,
-        should_remove: impl Fn(&PendingOffset) -> bool,
-    ) -> BTreeSet<(Name, i32)> {
-        let Some(pending) = self.by_group.get_mut(group) else {
-            return BTreeSet::new();
+    /// Removes a partition's pending offsets. Returns true if it had any.
+    pub fn remove(&mut self, group: &str, topic: &str, partition: i32) -> bool {
+        let Some(partitions) = self.by_group.get_mut(group) else {
+            return false;
         };
-        let removed = pending.extract_if(.., |it| should_remove(it));
-        let removed = removed.map(|it| (it.topic, it.partition)).collect();
-        if pending.is_empty() {
+        let existed = partitions.remove(&(topic.into(), partition)).is_some();
+        if partitions.is_empty() {
             self.by_group.remove(group);
         }
-        removed
+        existed
     }
 
     /// Removes a producer's offsets with these sequence numbers. If `is_commit`, returns those that
-    /// take effect, with their groups, in log order.
+    /// take effect, with their groups and partitions.
     pub fn end(
         &mut self,
         producer_id: i64,
-        sequences: std::ops::Range<u64>,
+        sequences: Range<u64>,
         is_commit: bool,
-    ) -> Vec<(Name, PendingOffset)> {
+    ) -> Vec<(Name, TopicPartition, CommittedOffset)> {
         let mut effective = Vec::new();
-        self.by_group.retain(|group, pending| {
-            let ended = pending.extract_if(.., |it| {
-                it.producer_id == producer_id && sequences.contains(&it.sequence)
+        self.by_group.retain(|group, partitions| {
+            partitions.retain(|key, pending| {
+                let ended = pending.offsets.extract_if(.., |it| {
+                    it.producer_id == producer_id && sequences.contains(&it.sequence)
+                });
+                if let Some(last) = ended.last()
+                    && is_commit
+                    && last.sequence >= pending.superseded_below
+                {
+                    pending.superseded_below = last.sequence;
+                    effective.push((group.clone(), key.clone(), last.committed));
+                }
+                !pending.offsets.is_empty()
             });
-            let ended = ended.filter(|it| is_commit && !it.is_superseded);
-            effective.extend(ended.map(|it| (group.clone(), it)));
-            !pending.is_empty()
+            !partitions.is_empty()
         });
-        for (group, it) in &effective {
-            self.supersede(group, &it.topic, it.partition, it.sequence);
-        }
         effective
     }
 
     pub fn bytes(&self) -> usize {
-        let groups = self.by_group.iter();
-        let offsets = groups.flat_map(|(group, pending)| {
-            pending
-                .iter()
-                .map(|it| offset_bytes(group, &it.topic, &it.committed.metadata))
-        });
-        offsets.sum()
+        let mut bytes = 0;
+        for (group, partitions) in &self.by_group {
+            for ((topic, _), pending) in partitions {
+                for offset in &pending.offsets {
+                    bytes += offset_bytes(group, topic, &offset.committed.metadata);
+                }
+            }
+        }
+        bytes
     }
 }
 
@@ -136,7 +165,7 @@ mod tests {
         for (offset, producer_id) in (0..).zip(producers) {
             let value = millrace_wire::group_records::OffsetCommitValue::default();
             let committed = CommittedOffset::from_record(&value.with_offset(offset));
-            pending.add(*producer_id, &"g".into(), "t".into(), 0, committed);
+            pending.add(*producer_id, &"g".into(), ("t".into(), 0), committed);
         }
         pending
     }
@@ -145,7 +174,7 @@ mod tests {
         let effective = pending.end(producer_id, 0..before, true);
         effective
             .iter()
-            .map(|(_, it)| it.committed.offset)
+            .map(|(.., committed)| committed.offset)
             .collect()
     }
 

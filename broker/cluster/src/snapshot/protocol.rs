@@ -243,6 +243,14 @@ mod tests {
             }
             let batch = builder.build().expect("a valid batch");
             import.entries.push((Offset(at), batch));
+            if gap % 2 == 1 {
+                import.aborted.push(AbortedTransaction {
+                    producer_id: 7,
+                    first_offset: Offset(base),
+                    last_offset: Offset(at),
+                    last_stable: Offset(at + 1),
+                });
+            }
             at += i64::from(*records) + 1;
         }
         import.next_offset = Offset(at);
@@ -251,6 +259,7 @@ mod tests {
 
     fn same(a: &ImportBatch, b: &ImportBatch) -> bool {
         (a.base_offset, a.next_offset, &a.entries) == (b.base_offset, b.next_offset, &b.entries)
+            && a.aborted == b.aborted
     }
 
     proptest! {

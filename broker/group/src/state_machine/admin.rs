@@ -99,7 +99,7 @@ impl GroupStateMachine {
         }
         let id = id.clone();
         let tombstones = group.tombstones(&id);
-        self.delete_pending(effects, &id, |_| true);
+        self.delete_pending(effects, &id, self.pending.partitions(&id));
         self.offsets
             .remove_if(&id, &mut effects.records, |_, _, _| true);
         effects.records.extend(tombstones);

@@ -121,10 +121,10 @@ impl GroupStateMachine {
             match producer_id {
                 Some(producer_id) => {
                     self.pending
-                        .add(producer_id, &id, topic, partition, committed)
+                        .add(producer_id, &id, (topic, partition), committed)
                 }
                 None => {
-                    self.pending.supersede(&id, &topic, partition, u64::MAX);
+                    self.pending.supersede(&id, &topic, partition);
                     self.offsets.set(&id, topic, partition, committed);
                 }
             }
@@ -172,9 +172,7 @@ impl GroupStateMachine {
                 results.push(Some(ErrorCode::GroupSubscribedToTopic));
                 continue;
             }
-            self.delete_pending(effects, &id, |it| {
-                it.partition == *partition && it.topic == *topic
-            });
+            self.delete_pending(effects, &id, [(topic.clone(), *partition)]);
             if self.offsets.remove(&id, topic, *partition).is_some() {
                 effects.records.push(tombstone(&id, topic, *partition));
             }

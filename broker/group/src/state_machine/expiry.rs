@@ -26,7 +26,7 @@ impl GroupStateMachine {
             topics.iter().any(is_match)
         };
         for id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            self.delete_pending(effects, &id, |it| is_deleted(&it.topic, &it.committed));
+            self.delete_pending(effects, &id, self.pending.partitions_where(&id, is_deleted));
             // A tombstone would also delete a pending offset for a new topic of the same name.
             let pending = self.pending.partitions(&id);
             self.offsets

@@ -18,11 +18,10 @@ impl GroupStateMachine {
                 self.offsets.replay(key, value.as_ref());
                 let (group, topic, partition) = (&*key.group, &*key.topic, key.partition);
                 if value.is_some() {
-                    self.pending.supersede(group, topic, partition, u64::MAX);
+                    self.pending.supersede(group, topic, partition);
                     self.ensure_group(group);
                 } else {
-                    self.pending
-                        .remove_if(group, |it| it.partition == partition && *it.topic == *topic);
+                    self.pending.remove(group, topic, partition);
                 }
             }
             GroupRecord::GroupMetadata(key, value) => {

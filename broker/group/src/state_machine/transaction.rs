@@ -3,7 +3,7 @@
 use super::{CommitParams, GroupStateMachine};
 use crate::effects::Effects;
 use crate::offsets::{CommittedOffset, tombstone};
-use crate::pending::{PendingOffset, PendingOffsets};
+use crate::pending::{PendingOffsets, TopicPartition};
 use crate::{Name, Now};
 use millrace_wire::ErrorCode;
 use millrace_wire::group_records::GroupRecord;
@@ -29,10 +29,11 @@ impl GroupStateMachine {
 
     /// Commits or discards those pending offsets of a producer that have these sequence numbers.
     pub fn end_transaction(&mut self, producer_id: i64, sequences: Range<u64>, is_commit: bool) {
-        for (group, it) in self.pending.end(producer_id, sequences, is_commit) {
+        for (group, (topic, partition), committed) in
+            self.pending.end(producer_id, sequences, is_commit)
+        {
             self.ensure_group(&group);
-            self.offsets
-                .set(&group, it.topic, it.partition, it.committed);
+            self.offsets.set(&group, topic, partition, committed);
         }
     }
 
@@ -43,22 +44,23 @@ impl GroupStateMachine {
             self.ensure_group(&group);
             let committed = CommittedOffset::from_record(value);
             self.pending
-                .add(producer_id, &group, topic, key.partition, committed);
+                .add(producer_id, &group, (topic, key.partition), committed);
         }
     }
 
-    /// Deletes pending offsets. Their tombstones keep a replay from restoring them.
+    /// Deletes the offsets of those partitions that have pending ones. The tombstones keep a replay
+    /// from restoring them.
     pub(super) fn delete_pending(
         &mut self,
         effects: &mut Effects,
         group: &str,
-        should_remove: impl Fn(&PendingOffset) -> bool,
+        partitions: impl IntoIterator<Item = TopicPartition>,
     ) {
-        for (topic, partition) in self.pending.remove_if(group, should_remove) {
-            self.pending
-                .remove_if(group, |it| it.partition == partition && it.topic == topic);
-            self.offsets.remove(group, &topic, partition);
-            effects.records.push(tombstone(group, &topic, partition));
+        for (topic, partition) in partitions {
+            if self.pending.remove(group, &topic, partition) {
+                self.offsets.remove(group, &topic, partition);
+                effects.records.push(tombstone(group, &topic, partition));
+            }
         }
     }
 }

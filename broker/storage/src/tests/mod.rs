@@ -1,6 +1,7 @@
 //! Tests of a log directory on a fake disk and fake column families. Acknowledged data must survive
 //! every crash.
 
+mod aborted;
 mod crash;
 mod harness;
 mod log_dir;

@@ -1,0 +1,87 @@
+//! The index of aborted transactions follows its runs.
+
+use super::harness::{Harness, group};
+use crate::keys;
+use crate::moving::CopyStep;
+use crate::rows::MoveId;
+use millrace_common::aborted::AbortedTransaction;
+use millrace_common::ids::Offset;
+
+const END: Offset = Offset(600);
+
+/// Returns a directory with two sealed runs of 150 aborted transactions each, and those
+/// transactions.
+fn sealed() -> (Harness, Vec<AbortedTransaction>) {
+    let (harness, mut aborted) = (Harness::new(), Vec::new());
+    harness.create(&[1]);
+    for _ in 0..2 {
+        for _ in 0..150 {
+            let base = harness.append(1, 2, 1).expect("append");
+            aborted.push(AbortedTransaction {
+                producer_id: 7,
+                first_offset: base,
+                last_offset: base + 1,
+                last_stable: base + 2,
+            });
+        }
+        let mut checkpoint = harness.checkpoint(1);
+        checkpoint.aborted.clone_from(&aborted);
+        while harness
+            .log_dir
+            .seal(std::slice::from_ref(&checkpoint))
+            .expect("seal")
+            .runs
+            > 0
+        {}
+    }
+    (harness, aborted)
+}
+
+fn stored(harness: &Harness, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
+    harness
+        .log_dir
+        .aborted_in(group(1), from, to, Vec::new())
+        .expect("read the index")
+}
+
+fn row_count(harness: &Harness) -> usize {
+    harness
+        .log_dir
+        .row_removals(keys::aborted_of(group(1)))
+        .expect("scan")
+        .len()
+}
+
+#[test]
+fn sealed_transactions_survive_a_crash() {
+    let (harness, aborted) = sealed();
+    let harness = harness.crash(1).expect("reopen");
+    assert_eq!(stored(&harness, Offset(0), END), aborted);
+    assert_eq!(
+        stored(&harness, Offset(255), Offset(303)),
+        aborted[127..152]
+    );
+}
+
+#[test]
+fn retention_and_deletion_remove_the_index() {
+    let (mut harness, aborted) = sealed();
+    harness.log_start.insert(group(1), Offset(300));
+    harness
+        .log_dir
+        .expire(&harness.checkpoint(1))
+        .expect("expire");
+    assert_eq!(stored(&harness, Offset(0), END), aborted[150..]);
+    harness.log_dir.delete(group(1)).expect("delete");
+    assert_eq!(row_count(&harness), 0);
+}
+
+#[test]
+fn index_moves_to_another_directory() {
+    let ((source, aborted), target) = (sealed(), Harness::new());
+    let (from, to) = (&source.log_dir, &target.log_dir);
+    to.begin_incoming(group(1), MoveId(1)).expect("begin");
+    while to.copy_runs(from, group(1), &mut |_| ()).expect("copy") != CopyStep::Complete {}
+    assert!(to.take_over(from, &source.checkpoint(1)).is_ok());
+    assert_eq!(stored(&target, Offset(0), END), aborted);
+}
