@@ -59,6 +59,9 @@ final class Commits {
         producer.beginTransaction();
         producer.send(new ProducerRecord<>(topic, first, null, VALUE));
         producer.send(new ProducerRecord<>(topic, (first + 1) % partitions, null, VALUE));
+        // With many busy threads, the Java client occasionally sends EndTxn while its batches are
+        // still unsent, and the broker rejects the empty commit.
+        producer.flush();
         producer.commitTransaction();
         return System.nanoTime() - began;
     }
