@@ -2,9 +2,10 @@
 
 use super::groups::{code, optional_name, resolve_topic};
 use super::{Reply, RequestContext};
+use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::classic::MemberIdentity;
 use millrace_group::memory::offset_bytes;
-use millrace_group::state_machine::{CommitParams, CommitPartition};
+use millrace_group::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -101,9 +102,7 @@ async fn commit(
     let group = request.group_id.as_str();
     let instance_id = optional_name(request.group_instance_id.as_ref());
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
-    reserve(ctx, group, &partitions).await?;
-    let growth = coordinator.inspect(|groups| groups.commit_growth(group, &partitions));
-    ctx.broker.groups.admit_offsets(growth)?;
+    admit(ctx, &coordinator, group, &partitions).await?;
     let commit = CommitParams {
         identity: MemberIdentity {
             member_id: &request.member_id,
@@ -119,9 +118,11 @@ async fn commit(
         .await?
 }
 
-/// Reserves memory for the records of a commit, and returns their size.
-pub(super) async fn reserve(
+/// Reserves memory for the records of a commit, and checks that its offsets fit in the memory for
+/// groups. Returns the size of the records.
+pub(super) async fn admit(
     ctx: &RequestContext,
+    coordinator: &Coordinator<GroupStateMachine>,
     group: &str,
     partitions: &[CommitPartition],
 ) -> Result<usize, ErrorCode> {
@@ -136,5 +137,7 @@ pub(super) async fn reserve(
     if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
         return Err(ErrorCode::InvalidCommitOffsetSize);
     }
+    let growth = coordinator.inspect(|groups| groups.commit_growth(group, partitions));
+    ctx.broker.groups.admit_offsets(growth)?;
     Ok(bytes)
 }

@@ -83,9 +83,7 @@ async fn commit(
         .check_transactions_enabled()
         .map_err(|error| error.code)?;
     let coordinator = broker.groups.coordinator_for(group).await?;
-    let bytes = offset_commit::reserve(ctx, group, &partitions).await?;
-    let growth = coordinator.inspect(|groups| groups.commit_growth(group, &partitions));
-    broker.groups.admit_offsets(growth)?;
+    let bytes = offset_commit::admit(ctx, &coordinator, group, &partitions).await?;
     broker.groups.admit_pending_offsets(bytes)?;
     let write = TransactionalWrite {
         transactional_id: request.transactional_id.as_str().into(),

@@ -1,9 +1,9 @@
 //! Transactional batches, which are appended only after the coordinator has confirmed that their
 //! transaction includes the partition.
 //!
-//! That takes a round trip for the first batch of each partition. It runs in a separate task, so
-//! the connection keeps reading requests. Each such task waits for the connection's previous one,
-//! which keeps a producer's batches in order.
+//! This verification takes one round trip to the coordinator, for a transaction's first batch in
+//! each partition. It runs in a separate task, so the connection keeps reading requests. Each task
+//! waits for the connection's previous task, which keeps a producer's batches in order.
 
 use super::rejection::ProduceRejection;
 use super::{AppendParams, AppendState, append};
