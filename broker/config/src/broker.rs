@@ -5,10 +5,10 @@ use super::layers::Layers;
 use super::listeners::{HostPort, Listener};
 use super::quorum::QuorumVoter;
 use super::sources::{ConfigSources, ParsedSources};
-use super::tls::TlsSettings;
 use super::topic::{TopicConfig, TopicSettings};
 use super::value::Value;
 use super::{ConfigErrors, ConfigWarning, table};
+use millrace_tls::TlsSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

@@ -4,9 +4,10 @@
 use super::layers::{Layers, StaticValue};
 use super::listeners::{self, HostPort, Listener, ProtocolMap};
 use super::quorum::{self, QuorumVoter};
-use super::tls::{self, TlsSettings};
+use super::tls;
 use super::value::Value;
 use super::{ConfigErrors, ConfigProblem, constraints, table};
+use millrace_tls::TlsSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

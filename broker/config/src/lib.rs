@@ -43,7 +43,6 @@ pub use overrides::ConfigChange;
 pub use quorum::{QuorumVoter, is_wildcard};
 pub use setting::{Importance, Scope, Setting, Support};
 pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
-pub use tls::{Password, Pem, TlsSettings};
 pub use topic::{
     CleanupPolicy, CompressionType, ThrottledReplicas, TimestampType, TopicConfig,
     TopicConfigError, TopicSettings,

@@ -6,8 +6,10 @@ use super::derived::SettingsReader;
 use super::layers::StaticValue;
 use super::listeners::SecurityProtocol;
 use super::table;
-use std::fmt;
-use std::path::PathBuf;
+use millrace_tls::{
+    ClientAuth, KeyStoreSettings, Password, StoreSource, TlsProtocols, TlsSettings,
+    TrustStoreSettings,
+};
 
 const TYPE: &str = "ssl.keystore.type";
 const LOCATION: &str = "ssl.keystore.location";
@@ -33,47 +35,6 @@ const ALL: [&str; 10] = [
     IDENTIFICATION,
 ];
 
-/// The identity and the trusted certificates of one listener.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsSettings {
-    /// The upper-case listener name, used in messages.
-    pub listener: String,
-    /// A private key and its certificate chain, starting with this broker's certificate.
-    pub keystore: Pem,
-    pub key_password: Option<Password>,
-    /// The trusted CA certificates.
-    pub truststore: Pem,
-    /// Whether a peer's certificate must match its hostname.
-    pub verifies_hostnames: bool,
-}
-
-/// PEM data, in a file or inline.
-#[derive(Clone, PartialEq, Eq)]
-pub enum Pem {
-    File(PathBuf),
-    /// Inline PEM. It may contain a private key, so `Debug` omits it.
-    Text(String),
-}
-
-impl fmt::Debug for Pem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Pem::File(path) => write!(f, "File({path:?})"),
-            Pem::Text(_) => f.write_str("Text"),
-        }
-    }
-}
-
-/// A password, which `Debug` omits.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Password(pub String);
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Password")
-    }
-}
-
 /// Derives the TLS settings. Returns `None` if TLS is disabled or if errors were reported.
 pub(super) fn derive(
     reader: &mut SettingsReader<'_>,
@@ -94,9 +55,17 @@ pub(super) fn derive(
     let verifies_hostnames = listener_settings.verifies_hostnames();
     listener_settings.check_client_auth();
     let settings = TlsSettings {
-        keystore: keystore?,
-        key_password: listener_settings.text(KEY_PASSWORD).map(Password),
-        truststore: truststore?,
+        keystore: KeyStoreSettings {
+            source: keystore?,
+            password: None,
+            key_password: listener_settings.text(KEY_PASSWORD).map(Password),
+        },
+        truststore: Some(TrustStoreSettings {
+            source: truststore?,
+            password: None,
+        }),
+        client_auth: ClientAuth::Required,
+        protocols: TlsProtocols::tls13_only(),
         verifies_hostnames,
         listener: listener_settings.listener,
     };
@@ -193,7 +162,7 @@ impl ListenerSettings<'_, '_> {
         });
     }
 
-    fn keystore(&mut self) -> Option<Pem> {
+    fn keystore(&mut self) -> Option<StoreSource> {
         let location = self.text(LOCATION);
         let file = location.as_deref().unwrap_or("keystore.jks");
         self.check_type(TYPE, |kind| {
@@ -208,8 +177,8 @@ impl ListenerSettings<'_, '_> {
             format!("{first}`openssl pkcs12 -in {from} -nodes -out keystore.pem`")
         })?;
         match (location, self.text(CHAIN), self.text(KEY)) {
-            (Some(file), None, None) => Some(Pem::File(file.into())),
-            (None, Some(chain), Some(key)) => Some(Pem::Text(format!("{key}\n{chain}"))),
+            (Some(file), None, None) => Some(StoreSource::File(file.into())),
+            (None, Some(chain), Some(key)) => Some(StoreSource::Text(format!("{key}\n{chain}"))),
             (None, None, None) => {
                 let message = "inter-broker TLS needs a certificate for each broker: set this to a \
                      PEM file with this broker's key and certificate";
@@ -234,15 +203,15 @@ impl ListenerSettings<'_, '_> {
         }
     }
 
-    fn truststore(&mut self) -> Option<Pem> {
+    fn truststore(&mut self) -> Option<StoreSource> {
         let location = self.text(TRUST_LOCATION);
         let file = location.as_deref().unwrap_or("truststore.jks");
         self.check_type(TRUST_TYPE, |_| {
             format!("`keytool -list -rfc -keystore {file} > truststore.pem`")
         })?;
         match (location, self.text(TRUSTED)) {
-            (Some(file), None) => Some(Pem::File(file.into())),
-            (None, Some(text)) => Some(Pem::Text(text)),
+            (Some(file), None) => Some(StoreSource::File(file.into())),
+            (None, Some(text)) => Some(StoreSource::Text(text)),
             (None, None) => {
                 let message = "set this to a PEM file with the certificate of the CA that signs \
                      the broker certificates";

@@ -3,7 +3,8 @@
 use expect_test::{Expect, expect};
 
 use super::{broker, try_load};
-use crate::{Pem, SecurityProtocol};
+use crate::SecurityProtocol;
+use millrace_tls::StoreSource;
 
 const TLS_LISTENERS: [&str; 3] = [
     "controller.listener.names=CONTROLLER",
@@ -37,8 +38,14 @@ fn protocol_map_enables_tls_on_the_peer_listener() {
     let config = broker(&with(&[]));
     assert_eq!(config.peer_listeners[0].protocol, SecurityProtocol::Ssl);
     let tls = config.peer_tls.expect("TLS is enabled");
-    assert_eq!(tls.keystore, Pem::File("/tls/keystore.pem".into()));
-    assert_eq!(tls.truststore, Pem::File("/tls/ca.pem".into()));
+    assert_eq!(
+        tls.keystore.source,
+        StoreSource::File("/tls/keystore.pem".into())
+    );
+    assert_eq!(
+        tls.truststore.expect("a truststore").source,
+        StoreSource::File("/tls/ca.pem".into())
+    );
     assert_eq!(
         (tls.listener.as_str(), tls.verifies_hostnames),
         ("CONTROLLER", true)
@@ -57,7 +64,7 @@ fn per_listener_settings_take_precedence() {
         "listener.name.controller.ssl.client.auth=required",
     ]));
     let tls = config.peer_tls.expect("TLS is enabled");
-    assert_eq!(tls.keystore, Pem::File("/own.pem".into()));
+    assert_eq!(tls.keystore.source, StoreSource::File("/own.pem".into()));
     assert!(!tls.verifies_hostnames);
 }
 
@@ -73,8 +80,14 @@ fn certificates_can_be_inline() {
         "ssl.truststore.certificates=trusted",
     ]);
     let tls = broker(&settings).peer_tls.expect("TLS is enabled");
-    assert_eq!(tls.keystore, Pem::Text("key\nchain".to_owned()));
-    assert_eq!(tls.truststore, Pem::Text("trusted".to_owned()));
+    assert_eq!(
+        tls.keystore.source,
+        StoreSource::Text("key\nchain".to_owned())
+    );
+    assert_eq!(
+        tls.truststore.expect("a truststore").source,
+        StoreSource::Text("trusted".to_owned())
+    );
     let shown = format!("{tls:?}");
     assert!(
         !shown.contains("key\\n") && !shown.contains("grist"),

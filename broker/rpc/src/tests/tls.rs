@@ -13,9 +13,8 @@ use super::cluster::*;
 use crate::handshake::{self, HandshakeError};
 use crate::secure::{self, PeerStream};
 use crate::{PeerSettings, PeerTls};
-use millrace_config::{Pem, TlsSettings};
-use millrace_tls::Certificates;
 use millrace_tls::test_util::authority::{CertificateAuthority, CertificateFlaw};
+use millrace_tls::{Certificates, StoreSource, TlsSettings, test_util};
 
 /// Returns TLS settings with the given keystore that trust `authority`.
 fn tls(authority: &CertificateAuthority, keystore: String) -> PeerTls {
@@ -241,8 +240,12 @@ async fn new_certificates_are_used_from_the_next_connection_on() {
     let load = || PeerTls {
         certificates: Arc::new(
             Certificates::load(TlsSettings {
-                keystore: Pem::File(folder.path().join("keystore.pem")),
-                truststore: Pem::File(folder.path().join("truststore.pem")),
+                keystore: test_util::keystore(StoreSource::File(
+                    folder.path().join("keystore.pem"),
+                )),
+                truststore: Some(test_util::truststore(StoreSource::File(
+                    folder.path().join("truststore.pem"),
+                ))),
                 ..millrace_tls::test_util::settings(String::new(), String::new())
             })
             .expect("the certificates are valid"),

@@ -127,7 +127,7 @@ pub fn cluster(
         .certificates()
         .into_iter()
         .map(|certificate| {
-            let listener = vec![certificate.listener().to_owned()];
+            let listener = vec![certificate.listener()];
             (listener, MetricValue::Integer(certificate.valid_until()))
         });
     families.push(MetricFamily::new(&table::CERTIFICATE_EXPIRY, certificates));

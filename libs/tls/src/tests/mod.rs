@@ -1,14 +1,52 @@
 //! Tests of certificate loading and reloading.
 
+mod handshakes;
+mod principals;
+mod stores;
+
 use std::path::Path;
 
 use expect_test::{Expect, expect};
 
-use super::Certificates;
-use millrace_config::{Password, Pem, TlsSettings};
-
 use crate::test_util::authority::{CertificateAuthority, CertificateFlaw};
-use crate::test_util::settings;
+use crate::test_util::{keystore, settings, truststore};
+use crate::{
+    Certificates, ClientAuth, KeyStoreSettings, Password, StoreSource, TlsSettings,
+    TrustStoreSettings,
+};
+
+fn fixture(name: &str) -> StoreSource {
+    StoreSource::File(Path::new("src/tests/fixtures").join(name))
+}
+
+fn password(text: &str) -> Option<Password> {
+    Some(Password(text.to_owned()))
+}
+
+fn fixture_keystore(name: &str) -> KeyStoreSettings {
+    let has_key_password = name.starts_with("key-password");
+    KeyStoreSettings {
+        source: fixture(name),
+        password: password("store-secret"),
+        key_password: password("key-secret").filter(|_| has_key_password),
+    }
+}
+
+fn fixture_truststore(name: &str) -> TrustStoreSettings {
+    TrustStoreSettings {
+        source: fixture(name),
+        password: password("store-secret"),
+    }
+}
+
+/// Returns listener settings with the stores of these names.
+fn fixture_settings(keys: &str, trusted: &str) -> TlsSettings {
+    TlsSettings {
+        keystore: fixture_keystore(keys),
+        truststore: Some(fixture_truststore(trusted)),
+        ..settings(String::new(), String::new())
+    }
+}
 
 #[track_caller]
 fn assert_rejected(settings: TlsSettings, expected: Expect) {
@@ -20,13 +58,14 @@ fn assert_rejected(settings: TlsSettings, expected: Expect) {
 
 /// A key and its certificate. The key was generated with `openssl ecparam -genkey -name prime256v1`
 /// and encrypted with `openssl pkcs8 -topk8`, using the password `grist`.
-const ENCRYPTED: &str = include_str!("tests/encrypted.pem");
+const ENCRYPTED: &str = include_str!("fixtures/encrypted.pem");
 
 #[test]
 fn an_encrypted_key_needs_its_password() {
-    let of = |password: Option<&str>| TlsSettings {
-        key_password: password.map(|text| Password(text.to_owned())),
-        ..settings(ENCRYPTED.to_owned(), ENCRYPTED.to_owned())
+    let of = |text: Option<&str>| {
+        let mut settings = settings(ENCRYPTED.to_owned(), ENCRYPTED.to_owned());
+        settings.keystore.key_password = text.and_then(password);
+        settings
     };
     assert!(Certificates::load(of(Some("grist"))).is_ok());
     assert_rejected(
@@ -63,7 +102,7 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     check(
         format!("{key}{begin}{certificate}"),
         expect![
-            "ssl.keystore.certificate.chain: the private key does not match the first certificate, which must be this broker's own"
+            "ssl.keystore.certificate.chain: the private key does not match the first certificate, which must be the key's own"
         ],
     );
     check(
@@ -88,7 +127,7 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
     );
     assert_rejected(
         TlsSettings {
-            keystore: Pem::File(Path::new("/nowhere/keystore.pem").to_owned()),
+            keystore: keystore(StoreSource::File("/nowhere/keystore.pem".into())),
             ..settings(one, authority.pem.clone())
         },
         expect!["/nowhere/keystore.pem: No such file or directory (os error 2)"],
@@ -103,7 +142,7 @@ fn files_that_changed_are_used_and_broken_ones_are_not() {
     let write = |text: &str| std::fs::write(&file, text).expect("written");
     write(&authority.sign("localhost", CertificateFlaw::None));
     let certificates = Certificates::load(TlsSettings {
-        keystore: Pem::File(file.clone()),
+        keystore: keystore(StoreSource::File(file.clone())),
         ..settings(String::new(), authority.pem.clone())
     });
     let certificates = certificates.expect("the certificates are valid");
@@ -124,4 +163,28 @@ fn files_that_changed_are_used_and_broken_ones_are_not() {
     assert!(certificates.refresh().expect("it can be read"));
     // February 2, 2020.
     assert_eq!(certificates.valid_until(), 1_580_601_600);
+}
+
+#[test]
+fn new_settings_replace_the_old_ones_only_if_they_load() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("truststore.pem");
+    let old = fixture_settings("v1.pem", "ca.pem");
+    let new = TlsSettings {
+        truststore: Some(truststore(StoreSource::File(file.clone()))),
+        client_auth: ClientAuth::Requested,
+        ..old.clone()
+    };
+    let certificates = Certificates::load(old.clone()).expect("the stores are valid");
+    assert!(!certificates.reconfigure(old).expect("nothing changed"));
+    assert!(certificates.reconfigure(new.clone()).is_err());
+    assert_eq!(certificates.client_auth(), ClientAuth::Required);
+    assert!(!certificates.refresh().expect("the old files are polled"));
+
+    let write = || std::fs::write(&file, CertificateAuthority::new("mill").pem).expect("written");
+    write();
+    assert!(certificates.reconfigure(new).expect("the file exists"));
+    assert_eq!(certificates.client_auth(), ClientAuth::Requested);
+    write();
+    assert!(certificates.refresh().expect("the new file is polled"));
 }

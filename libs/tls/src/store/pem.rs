@@ -1,14 +1,21 @@
 //! A PEM parser that also accepts PEM joined into a single line, as it often is in settings.
 
 use base64ct::{Base64, Encoding as _};
+use pkcs8::EncryptedPrivateKeyInfoRef;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use x509_parser::asn1_rs::{Any, FromDer as _};
 
+use super::KeyEntry;
+use crate::error::LoadFailure;
+
+pub(super) const BEGIN: &str = "-----BEGIN ";
 const MARK: &str = "-----";
 
 #[derive(Debug)]
-pub(super) struct Section {
+struct Section {
     /// `CERTIFICATE`, `PRIVATE KEY`, ...
-    pub(super) label: String,
-    pub(super) der: Vec<u8>,
+    label: String,
+    der: Vec<u8>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,12 +31,57 @@ pub enum PemError {
     LegacyEncryption,
 }
 
+/// Returns the only private key, with all certificates as its chain.
+pub(super) fn key_entry(text: &str, password: Option<&str>) -> Result<KeyEntry, LoadFailure> {
+    let (mut chain, mut keys) = (Vec::new(), Vec::new());
+    for Section { label, der } in sections(text)? {
+        match label.as_str() {
+            "CERTIFICATE" => chain.push(CertificateDer::from(der)),
+            "PRIVATE KEY" => keys.push(PrivatePkcs8KeyDer::from(der).into()),
+            "RSA PRIVATE KEY" => keys.push(PrivateKeyDer::Pkcs1(der.into())),
+            "EC PRIVATE KEY" => keys.push(PrivateKeyDer::Sec1(der.into())),
+            "ENCRYPTED PRIVATE KEY" => keys.push(decrypt(&der, password)?),
+            _ => {}
+        }
+    }
+    let count = keys.len();
+    match keys.pop() {
+        None => Err(LoadFailure::NoKey),
+        Some(_) if count > 1 => Err(LoadFailure::MultipleKeys(count)),
+        Some(key) => Ok(KeyEntry { key, chain }),
+    }
+}
+
+fn decrypt(der: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, LoadFailure> {
+    let password = password.ok_or(LoadFailure::NoKeyPassword)?;
+    let info = EncryptedPrivateKeyInfoRef::try_from(der).map_err(LoadFailure::Decrypt)?;
+    let key = info.decrypt(password).map_err(LoadFailure::Decrypt)?;
+    Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
+}
+
+pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let mut certificates = Vec::new();
+    for Section { label, mut der } in sections(text)? {
+        // `openssl x509 -trustout` writes the second label, and may append trust settings.
+        if label == "CERTIFICATE" || label == "TRUSTED CERTIFICATE" {
+            let trailing_bytes = Any::from_der(&der).map_or(0, |(rest, _)| rest.len());
+            der.truncate(der.len() - trailing_bytes);
+            certificates.push(der.into());
+        }
+    }
+    Ok(certificates)
+}
+
 /// Returns all PEM sections in order, skipping any text between them.
-pub(super) fn sections(text: &str) -> Result<Vec<Section>, PemError> {
+fn sections(text: &str) -> Result<Vec<Section>, PemError> {
     let mut sections = Vec::new();
     let mut rest = text;
-    while let Some((_, after_begin)) = rest.split_once("-----BEGIN ") {
-        let unterminated = || PemError::Unterminated(after_begin.chars().take(32).collect());
+    while let Some((_, after_begin)) = rest.split_once(BEGIN) {
+        // The error must not quote the text after the label, which may be a private key.
+        let label = after_begin
+            .chars()
+            .take_while(|c| matches!(c, 'A'..='Z' | ' '));
+        let unterminated = || PemError::Unterminated(label.clone().take(21).collect());
         let (label, after_begin) = after_begin.split_once(MARK).ok_or_else(unterminated)?;
         let end = format!("-----END {label}{MARK}");
         let (body, after_end) = after_begin.split_once(&end).ok_or_else(unterminated)?;
@@ -76,7 +128,7 @@ mod tests {
         let check = |text: &str, expected| assert_eq!(found(text), Err(expected));
         check(
             "-----BEGIN X-----\nYSBt",
-            PemError::Unterminated("X-----\nYSBt".to_owned()),
+            PemError::Unterminated("X".to_owned()),
         );
         check(
             "-----BEGIN X-----\n?\n-----END X-----",

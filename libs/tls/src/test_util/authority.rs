@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, date_time_ymd,
 };
 
 pub struct CertificateAuthority {
@@ -41,7 +41,21 @@ impl CertificateAuthority {
     /// Returns a private key and a signed certificate for a broker at `host`, as stored in the file
     /// at `ssl.keystore.location`.
     pub fn sign(&self, host: &str, flaw: CertificateFlaw) -> String {
-        let mut params = CertificateParams::new(vec![host.to_owned()]).expect("valid host name");
+        let params = CertificateParams::new(vec![host.to_owned()]).expect("valid host name");
+        self.issue(params, flaw)
+    }
+
+    /// Returns a private key and a signed certificate whose subject is exactly `CN=<common_name>`.
+    pub fn sign_client(&self, common_name: &str, flaw: CertificateFlaw) -> String {
+        let mut params = CertificateParams::default();
+        params.distinguished_name = DistinguishedName::new();
+        params
+            .distinguished_name
+            .push(DnType::CommonName, common_name);
+        self.issue(params, flaw)
+    }
+
+    fn issue(&self, mut params: CertificateParams, flaw: CertificateFlaw) -> String {
         params.extended_key_usages = match flaw {
             CertificateFlaw::ClientAuthOnly => vec![ExtendedKeyUsagePurpose::ClientAuth],
             _ => vec![

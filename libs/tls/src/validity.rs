@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use pkcs8::der::DateTime;
-use x509_parser::error::X509Error;
+use rustls::CertificateError;
+use rustls::pki_types::UnixTime;
+use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
 
 /// A certificate counts as expiring soon in the last fifth of its lifetime, but for at most
@@ -19,14 +21,25 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// Extracts the validity period from a DER certificate.
-    pub(super) fn from_der(certificate: &[u8]) -> Result<Validity, X509Error> {
-        let (_, certificate) = x509_parser::parse_x509_certificate(certificate)?;
+    pub(super) fn of(certificate: &X509Certificate<'_>) -> Validity {
         let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
-        Ok(Validity {
+        Validity {
             from: seconds(certificate.validity().not_before),
             until: seconds(certificate.validity().not_after),
-        })
+        }
+    }
+
+    /// Fails unless `time` is within the period.
+    pub(super) fn check(self, time: UnixTime) -> Result<(), rustls::Error> {
+        let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        let (not_before, not_after) = (at(self.from), at(self.until));
+        if time > not_after {
+            return Err(CertificateError::ExpiredContext { time, not_after }.into());
+        }
+        if time < not_before {
+            return Err(CertificateError::NotValidYetContext { time, not_before }.into());
+        }
+        Ok(())
     }
 
     /// Returns the period in which both are valid.

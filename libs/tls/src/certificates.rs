@@ -1,33 +1,30 @@
 //! The active certificates of a listener, and their reloading.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 use tokio_util::sync::CancellationToken;
 
-use super::material::{self, LoadFailure, PemSources, TlsIdentity, TlsLoadError};
-use super::trust::TrustStore;
-use super::validity::{Validity, format_time};
-use millrace_config::TlsSettings;
+use crate::identity::TlsIdentity;
+use crate::validity::{Validity, format_time};
+use crate::{ClientAuth, TlsLoadError, TlsSettings, TrustStore, TrustStoreSettings, config};
 
 /// How often the files are checked. They are read in full, because a Kubernetes volume is updated
 /// by swapping a symlink in a parent directory.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Minimum interval between warnings about an expiring certificate.
 const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// The key, certificate chain and trusted CAs of one listener.
 pub struct Certificates {
-    settings: TlsSettings,
     current: RwLock<Arc<LoadedCertificates>>,
+    /// Serializes reloads, so that a slow refresh cannot undo a change of settings.
+    reloading: Mutex<()>,
 }
 
 struct LoadedCertificates {
+    settings: TlsSettings,
     digest: [u8; 32],
     validity: Validity,
     authorities: Arc<TrustStore>,
@@ -38,7 +35,7 @@ struct LoadedCertificates {
 impl std::fmt::Debug for Certificates {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Certificates")
-            .field("settings", &self.settings)
+            .field("settings", &self.current().settings)
             .finish_non_exhaustive()
     }
 }
@@ -46,21 +43,37 @@ impl std::fmt::Debug for Certificates {
 impl Certificates {
     /// Loads the certificates. Performs blocking file I/O.
     pub fn load(settings: TlsSettings) -> Result<Certificates, TlsLoadError> {
-        let current = LoadedCertificates::load(&settings, &PemSources::read(&settings)?)?;
+        let contents = StoreContents::read(&settings)?;
         Ok(Certificates {
-            current: RwLock::new(Arc::new(current)),
-            settings,
+            current: RwLock::new(Arc::new(LoadedCertificates::load(settings, &contents)?)),
+            reloading: Mutex::new(()),
         })
     }
 
     /// Rereads the files and returns whether new certificates are now in use. On error, the current
     /// ones are kept.
     pub fn refresh(&self) -> Result<bool, TlsLoadError> {
-        let sources = PemSources::read(&self.settings)?;
-        if sources.digest() == self.current().digest {
+        self.reload(None)
+    }
+
+    /// Switches to `settings` and returns whether anything changed. On error, the current settings
+    /// and certificates are kept. Performs blocking file I/O.
+    pub fn reconfigure(&self, settings: TlsSettings) -> Result<bool, TlsLoadError> {
+        self.reload(Some(settings))
+    }
+
+    fn reload(&self, settings: Option<TlsSettings>) -> Result<bool, TlsLoadError> {
+        let _reloading = self
+            .reloading
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let current = self.current();
+        let settings = settings.unwrap_or_else(|| current.settings.clone());
+        let contents = StoreContents::read(&settings)?;
+        if settings == current.settings && contents.digest() == current.digest {
             return Ok(false);
         }
-        let new = Arc::new(LoadedCertificates::load(&self.settings, &sources)?);
+        let new = Arc::new(LoadedCertificates::load(settings, &contents)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(true)
     }
@@ -68,7 +81,7 @@ impl Certificates {
     /// Polls the files until `stop` is cancelled, logging reloads, invalid files and upcoming
     /// expiry.
     pub async fn reload_loop(self: Arc<Self>, stop: CancellationToken) {
-        let listener = self.settings.listener.clone();
+        let listener = self.listener();
         let mut last_error = String::new();
         let mut last_warning: Option<Instant> = None;
         loop {
@@ -111,7 +124,7 @@ impl Certificates {
         let validity = self.current().validity;
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = since_epoch.map_or(0, |since| since.as_secs());
-        let (listener, until) = (&self.settings.listener, format_time(validity.until));
+        let (listener, until) = (self.listener(), format_time(validity.until));
         if now >= validity.until {
             tracing::error!(
                 listener,
@@ -124,8 +137,12 @@ impl Certificates {
         validity.expires_soon(now)
     }
 
-    pub fn listener(&self) -> &str {
-        &self.settings.listener
+    pub fn listener(&self) -> String {
+        self.current().settings.listener.clone()
+    }
+
+    pub fn client_auth(&self) -> ClientAuth {
+        self.current().settings.client_auth
     }
 
     /// Returns the earliest expiry time in the certificate chain, in seconds since the Unix epoch.
@@ -138,13 +155,13 @@ impl Certificates {
         self.current().authorities.clone()
     }
 
-    /// Returns the configuration for accepted connections, which requires a client certificate.
+    /// Returns the configuration for accepted connections.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.current().server.clone()
     }
 
-    /// Returns the configuration for outbound connections to peers with certificates from the
-    /// trusted CAs.
+    /// Returns the configuration for outbound connections to other brokers. It presents this
+    /// listener's certificate only if the listener asks its own clients for one.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.current().client.clone()
     }
@@ -156,82 +173,45 @@ impl Certificates {
 }
 
 impl LoadedCertificates {
-    fn load(
-        settings: &TlsSettings,
-        sources: &PemSources,
-    ) -> Result<LoadedCertificates, TlsLoadError> {
-        let keystore_error = |reason| material::error(settings, &settings.keystore, reason);
-        let truststore_error = |reason| material::error(settings, &settings.truststore, reason);
-        let password = settings.key_password.as_ref();
-        let password = password.map(|password| password.0.as_str());
-        let identity = TlsIdentity::parse(&sources.keystore, password).map_err(keystore_error)?;
-        let roots = material::authorities(&sources.truststore).map_err(truststore_error)?;
-        let provider = Arc::new(provider());
-        let authorities = Arc::new(TrustStore {
-            roots: Arc::new(roots),
-            algorithms: provider.signature_verification_algorithms,
-            checks_hosts: settings.verifies_hostnames,
-        });
-        let validity = identity.validity;
-        let client = client(&provider, &authorities, &identity).map_err(keystore_error)?;
-        let server = server(&provider, &authorities, identity).map_err(keystore_error)?;
+    fn load(settings: TlsSettings, contents: &StoreContents) -> Result<Self, TlsLoadError> {
+        let identity = TlsIdentity::load(&settings.keystore, &contents.keystore)?;
+        let truststore = settings.truststore.as_ref();
+        let truststore = truststore.zip(contents.truststore.as_deref());
+        let trust = Arc::new(TrustStore::load(truststore, settings.verifies_hostnames)?);
+        let (protocols, client_auth) = (&settings.protocols, settings.client_auth);
+        let client_identity = (client_auth != ClientAuth::None).then_some(&identity);
         Ok(LoadedCertificates {
-            digest: sources.digest(),
-            validity,
-            authorities,
-            server: Arc::new(server),
-            client: Arc::new(client),
+            digest: contents.digest(),
+            validity: identity.validity,
+            server: config::server(protocols, trust.clone(), &identity, client_auth)?,
+            client: config::client(protocols, trust.clone(), client_identity)?,
+            authorities: trust,
+            settings,
         })
     }
 }
 
-#[expect(
-    deprecated,
-    reason = "`ring` has no post-quantum key exchange; `aws-lc-rs` does, but takes three times as \
-         long to build"
-)]
-pub(super) fn provider() -> CryptoProvider {
-    ring::default_provider()
+/// The contents of the keystore and the truststore, read together.
+struct StoreContents {
+    keystore: Vec<u8>,
+    truststore: Option<Vec<u8>>,
 }
 
-fn client(
-    provider: &Arc<CryptoProvider>,
-    authorities: &Arc<TrustStore>,
-    identity: &TlsIdentity,
-) -> Result<ClientConfig, LoadFailure> {
-    let mut client = ClientConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&[&TLS13])
-        .map_err(LoadFailure::Tls)?
-        .dangerous()
-        .with_custom_certificate_verifier(authorities.clone())
-        .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
-        .map_err(key_error)?;
-    client.resumption = Resumption::disabled();
-    Ok(client)
-}
+impl StoreContents {
+    fn read(settings: &TlsSettings) -> Result<StoreContents, TlsLoadError> {
+        let truststore = settings.truststore.as_ref();
+        Ok(StoreContents {
+            keystore: settings.keystore.read()?,
+            truststore: truststore.map(TrustStoreSettings::read).transpose()?,
+        })
+    }
 
-fn server(
-    provider: &Arc<CryptoProvider>,
-    authorities: &TrustStore,
-    identity: TlsIdentity,
-) -> Result<ServerConfig, LoadFailure> {
-    let roots = authorities.roots.clone();
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone());
-    let mut server = ServerConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&[&TLS13])
-        .map_err(LoadFailure::Tls)?
-        .with_client_cert_verifier(verifier.build().map_err(LoadFailure::Verifier)?)
-        .with_single_cert(identity.chain, identity.key)
-        .map_err(key_error)?;
-    // Disable resumption, because a resumed session skips certificate verification.
-    server.send_tls13_tickets = 0;
-    server.session_storage = Arc::new(NoServerSessionStorage {});
-    Ok(server)
-}
-
-fn key_error(error: rustls::Error) -> LoadFailure {
-    match error {
-        rustls::Error::InconsistentKeys(_) => LoadFailure::KeyMismatch,
-        error => LoadFailure::Tls(error),
+    /// Returns a hash for detecting changes without keeping a copy of the files.
+    fn digest(&self) -> [u8; 32] {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&(self.keystore.len() as u64).to_be_bytes());
+        hasher.update(&self.keystore);
+        hasher.update(self.truststore.as_deref().unwrap_or_default());
+        hasher.finalize().into()
     }
 }
