@@ -1,0 +1,92 @@
+//! The checks of a token's claims. They accept the same tokens as Kafka's `BrokerJwtValidator`.
+
+use super::TokenError;
+use serde_json::{Map, Value};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The end of the year 9999. Later times are reduced to it, so that arithmetic cannot overflow.
+const MAX_TIME_SECONDS: f64 = 253_402_300_799.0;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClaimRules {
+    /// If this is `None`, a token may have any issuer or none.
+    pub expected_issuer: Option<String>,
+    /// If this is empty, a token must have no audience (RFC 7519, section 4.1.3).
+    pub expected_audiences: Vec<String>,
+    pub subject_claim: String,
+    pub clock_skew: Duration,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ValidToken {
+    pub subject: String,
+    pub expires_at: SystemTime,
+}
+
+impl ClaimRules {
+    pub(super) fn check(
+        &self,
+        claims: &Map<String, Value>,
+        now: SystemTime,
+    ) -> Result<ValidToken, TokenError> {
+        let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let expiry = time(claims, "exp")?.ok_or(TokenError::InvalidClaim("exp"))?;
+        let issued = time(claims, "iat")?.ok_or(TokenError::InvalidClaim("iat"))?;
+        let start = time(claims, "nbf")?.unwrap_or_default();
+        if now >= expiry.saturating_add(self.clock_skew) {
+            return Err(TokenError::Expired);
+        }
+        if now.saturating_add(self.clock_skew) < start {
+            return Err(TokenError::NotYetValid);
+        }
+        if expiry < issued.max(start) {
+            return Err(TokenError::InvalidClaim("exp"));
+        }
+        if let Some(expected) = &self.expected_issuer
+            && claims.get("iss").and_then(Value::as_str) != Some(expected)
+        {
+            return Err(TokenError::WrongIssuer);
+        }
+        self.check_audience(claims)?;
+        let subject = self
+            .subject(claims)
+            .ok_or(TokenError::InvalidClaim("subject"))?;
+        Ok(ValidToken {
+            subject: subject.to_owned(),
+            expires_at: UNIX_EPOCH + expiry,
+        })
+    }
+
+    /// Kafka trims the subject as Java's `String.trim` does.
+    pub(super) fn subject<'a>(&self, claims: &'a Map<String, Value>) -> Option<&'a str> {
+        let subject = claims.get(&self.subject_claim)?.as_str()?;
+        Some(subject.trim_matches(|c| c <= ' ')).filter(|subject| !subject.is_empty())
+    }
+
+    fn check_audience(&self, claims: &Map<String, Value>) -> Result<(), TokenError> {
+        let audiences = match claims.get("aud") {
+            None | Some(Value::Null) if self.expected_audiences.is_empty() => return Ok(()),
+            None => &[],
+            Some(Value::Array(audiences)) => audiences.as_slice(),
+            Some(audience) => std::slice::from_ref(audience),
+        };
+        let is_expected = |audience| self.expected_audiences.iter().any(|each| each == audience);
+        match audiences.iter().filter_map(Value::as_str).any(is_expected) {
+            true => Ok(()),
+            false => Err(TokenError::WrongAudience),
+        }
+    }
+}
+
+/// Reads a time in seconds since the Unix epoch.
+pub(super) fn time(
+    claims: &Map<String, Value>,
+    name: &'static str,
+) -> Result<Option<Duration>, TokenError> {
+    let Some(value) = claims.get(name).filter(|value| !value.is_null()) else {
+        return Ok(None);
+    };
+    let seconds = value.as_f64().ok_or(TokenError::InvalidClaim(name))?;
+    let time = Duration::try_from_secs_f64(seconds.min(MAX_TIME_SECONDS));
+    time.map(Some).map_err(|_| TokenError::InvalidClaim(name))
+}

@@ -1,0 +1,258 @@
+//! Reads a small document from an `http`, `https` or `file` URL, with a new connection each time.
+//! Redirects are not followed and proxies are not used.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::{Request, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use millrace_tls::ClientTlsSettings;
+use rustls::pki_types::ServerName;
+use std::fmt;
+use std::io::Read as _;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+const MAX_BODY_BYTES: usize = 1024 * 1024;
+
+/// The error codes of RFC 6749, section 5.2. Other text from a response is never shown, because it
+/// might repeat a secret from the request.
+const OAUTH_ERRORS: [&str; 6] = [
+    "invalid_request",
+    "invalid_client",
+    "invalid_grant",
+    "unauthorized_client",
+    "unsupported_grant_type",
+    "invalid_scope",
+];
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct FetchError {
+    pub message: String,
+    /// Whether the same request may succeed later.
+    pub is_retriable: bool,
+}
+
+impl FetchError {
+    pub(super) fn fatal(message: impl fmt::Display) -> FetchError {
+        FetchError {
+            message: message.to_string(),
+            is_retriable: false,
+        }
+    }
+
+    fn retriable(message: impl fmt::Display) -> FetchError {
+        FetchError {
+            message: message.to_string(),
+            is_retriable: true,
+        }
+    }
+}
+
+/// The content of a POST request.
+pub(super) struct FormPost {
+    pub authorization: String,
+    pub form: String,
+}
+
+pub(super) enum Endpoint {
+    File(PathBuf),
+    Http(Box<HttpEndpoint>),
+}
+
+pub(super) struct HttpEndpoint {
+    uri: Uri,
+    host: String,
+    port: u16,
+    tls: Option<(TlsConnector, ServerName<'static>)>,
+}
+
+impl Endpoint {
+    /// Errors do not quote the URL, because it might contain a password.
+    pub fn new(url: &str, tls: &ClientTlsSettings) -> Result<Endpoint, String> {
+        let invalid =
+            || "the URL must be of the form https://HOST/PATH, http://HOST/PATH or file:/PATH";
+        let (scheme, rest) = url.trim().split_once(':').ok_or_else(invalid)?;
+        let is_tls = match scheme.to_ascii_lowercase().as_str() {
+            "file" => return Ok(Endpoint::File(file_path(rest).ok_or_else(invalid)?)),
+            "http" => false,
+            "https" => true,
+            _ => return Err(invalid().into()),
+        };
+        let uri: Uri = url.trim().parse().map_err(|_| invalid())?;
+        let authority = uri.authority().ok_or_else(invalid)?;
+        if authority.as_str().contains('@') {
+            return Err("the URL must not contain a user name or password".to_owned());
+        }
+        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        let port = match authority.port_u16() {
+            _ if host.is_empty() => return Err(invalid().into()),
+            Some(port) => port,
+            None if authority.as_str() != authority.host() => return Err(invalid().into()),
+            None if is_tls => 443,
+            None => 80,
+        };
+        let tls = if is_tls {
+            let config = millrace_tls::client_config(tls).map_err(|error| error.to_string())?;
+            let name = ServerName::try_from(host.clone()).map_err(|_| invalid())?;
+            Some((TlsConnector::from(config), name))
+        } else {
+            None
+        };
+        Ok(Endpoint::Http(Box::new(HttpEndpoint {
+            uri,
+            host,
+            port,
+            tls,
+        })))
+    }
+
+    /// Reads the file, or sends a GET or POST request.
+    pub async fn fetch(
+        &self,
+        post: Option<FormPost>,
+        timeout: Duration,
+    ) -> Result<Bytes, FetchError> {
+        let fetch = async {
+            match self {
+                Endpoint::File(path) => read_file(path.clone()).await,
+                Endpoint::Http(endpoint) => endpoint.fetch(post).await,
+            }
+        };
+        let timed_out = |_| FetchError::retriable(format!("no response within {timeout:?}"));
+        tokio::time::timeout(timeout, fetch)
+            .await
+            .map_err(timed_out)?
+    }
+}
+
+/// Omits the query, which might contain a secret.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Endpoint::File(path) => write!(f, "file:{}", path.display()),
+            Endpoint::Http(endpoint) => {
+                let url = endpoint.uri.to_string();
+                f.write_str(url.split('?').next().unwrap_or_default())
+            }
+        }
+    }
+}
+
+/// Accepts `file:/path`, `file:///path` and `file://localhost/path`, without the scheme.
+fn file_path(rest: &str) -> Option<PathBuf> {
+    let path = match rest.strip_prefix("//") {
+        Some(rest) => rest.strip_prefix("localhost").unwrap_or(rest),
+        None => rest,
+    };
+    let path = percent_encoding::percent_decode_str(path)
+        .decode_utf8()
+        .ok()?;
+    path.starts_with('/').then(|| PathBuf::from(&*path))
+}
+
+async fn read_file(path: PathBuf) -> Result<Bytes, FetchError> {
+    let read = move || {
+        let mut bytes = Vec::new();
+        let mut file = std::fs::File::open(path)?.take(MAX_BODY_BYTES as u64 + 1);
+        file.read_to_end(&mut bytes).map(|_| bytes)
+    };
+    let result = tokio::task::spawn_blocking(read)
+        .await
+        .map_err(FetchError::retriable)?;
+    match result.map_err(FetchError::fatal)? {
+        bytes if bytes.len() <= MAX_BODY_BYTES => Ok(bytes.into()),
+        _ => Err(FetchError::fatal(format!(
+            "the file is longer than {MAX_BODY_BYTES} bytes"
+        ))),
+    }
+}
+
+impl HttpEndpoint {
+    async fn fetch(&self, post: Option<FormPost>) -> Result<Bytes, FetchError> {
+        let request = self.request(post).map_err(FetchError::fatal)?;
+        let stream = TcpStream::connect((self.host.as_str(), self.port)).await;
+        let stream = stream.map_err(FetchError::retriable)?;
+        let (status, body) = match &self.tls {
+            None => exchange(stream, request).await?,
+            Some((connector, name)) => {
+                let stream = connector.connect(name.clone(), stream).await;
+                let stream = stream.map_err(|error| FetchError {
+                    message: format!("the TLS handshake failed: {error}"),
+                    is_retriable: error.kind() != std::io::ErrorKind::InvalidData,
+                })?;
+                exchange(stream, request).await?
+            }
+        };
+        if status.is_success() {
+            return Ok(body);
+        }
+        let document: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        let detail = match OAUTH_ERRORS.iter().find(|&&code| document["error"] == code) {
+            Some(code) => format!(" ({code})"),
+            None if status.is_redirection() => " (redirects are not followed)".to_owned(),
+            None => String::new(),
+        };
+        Err(FetchError {
+            message: format!("HTTP status {status}{detail}"),
+            is_retriable: status.is_server_error()
+                || matches!(
+                    status,
+                    StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+                ),
+        })
+    }
+
+    fn request(&self, post: Option<FormPost>) -> hyper::http::Result<Request<Full<Bytes>>> {
+        let target = match self.uri.query() {
+            Some(query) => format!("{}?{query}", self.uri.path()),
+            None => self.uri.path().to_owned(),
+        };
+        let request = Request::builder()
+            .uri(target)
+            .header(HOST, self.uri.authority().map_or("", |host| host.as_str()))
+            .header(ACCEPT, "application/json")
+            .header(USER_AGENT, "millrace");
+        match post {
+            None => request.body(Full::default()),
+            Some(post) => request
+                .method("POST")
+                .header(AUTHORIZATION, post.authorization)
+                .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+                .body(Full::from(post.form)),
+        }
+    }
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Full<Bytes>>,
+) -> Result<(StatusCode, Bytes), FetchError> {
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
+    let (mut sender, connection) = handshake.map_err(FetchError::retriable)?;
+    let response = async {
+        let response = sender
+            .send_request(request)
+            .await
+            .map_err(FetchError::retriable)?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
+            .collect()
+            .await;
+        Ok((status, body.map_err(FetchError::retriable)?.to_bytes()))
+    };
+    // The connection is driven here instead of in a task, so that a timeout closes it. Its errors
+    // also reach `response`.
+    let drive = async {
+        connection.await.ok();
+        std::future::pending().await
+    };
+    tokio::select! {
+        result = response => result,
+        never = drive => never,
+    }
+}

@@ -1,0 +1,4 @@
+mod provider;
+mod token_source;
+mod tokens;
+mod validator;

@@ -1,0 +1,136 @@
+//! The server's side of SCRAM.
+
+use super::messages::{ClientFinal, ClientFirst, encode};
+use super::{MIN_ITERATIONS, ScramCredential, ScramMechanism, base36, xor};
+use crate::gs2;
+use crate::server::{AUTHORIZATION_ID_MISMATCH, CredentialSource, SaslFailure, SaslStep};
+use subtle::ConstantTimeEq as _;
+
+/// The state between the client's two messages.
+pub(crate) struct ScramChallenge {
+    mechanism: ScramMechanism,
+    user: String,
+    header: String,
+    client_first_bare: String,
+    client_nonce: String,
+    nonce: String,
+    server_first: String,
+}
+
+impl ScramChallenge {
+    /// Handles the client's first message. The outcome does not depend on whether the user exists.
+    pub fn new(
+        mechanism: ScramMechanism,
+        message: &[u8],
+        server_nonce: &str,
+        credentials: &dyn CredentialSource,
+    ) -> Result<ScramChallenge, SaslFailure> {
+        let Some(first) = ClientFirst::parse(message) else {
+            let reason = "malformed first message";
+            return Err(SaslFailure::opaque(mechanism.into(), None, reason));
+        };
+        let user = Some(first.user.as_str());
+        if first.is_delegation_token {
+            let client_message = "Authentication failed: delegation tokens are not supported";
+            return Err(SaslFailure::new(user, "delegation token", client_message));
+        }
+        if (first.header.authorization_id).is_some_and(|id| id != first.user) {
+            let reason = "the authorization id is not the user";
+            return Err(SaslFailure::new(user, reason, AUTHORIZATION_ID_MISMATCH));
+        }
+        let (credential, _) = credential_or_decoy(mechanism, &first.user, credentials);
+        let nonce = format!("{}{server_nonce}", first.nonce);
+        let (salt, iterations) = (encode(&credential.salt), credential.iterations);
+        Ok(ScramChallenge {
+            mechanism,
+            user: first.user,
+            header: first.header.text.to_owned(),
+            client_first_bare: first.bare.to_owned(),
+            client_nonce: first.nonce.to_owned(),
+            server_first: format!("r={nonce},s={salt},i={iterations}"),
+            nonce,
+        })
+    }
+
+    pub fn message(&self) -> Vec<u8> {
+        self.server_first.clone().into_bytes()
+    }
+
+    /// Handles the client's final message. The credential is looked up again, so that a user who
+    /// was deleted or changed during the exchange fails.
+    pub fn verify(
+        self,
+        message: &[u8],
+        credentials: &dyn CredentialSource,
+    ) -> Result<SaslStep, SaslFailure> {
+        let mechanism = self.mechanism;
+        let fail = |reason| {
+            Err(SaslFailure::opaque(
+                mechanism.into(),
+                Some(&self.user),
+                reason,
+            ))
+        };
+        let Some(last) = ClientFinal::parse(message) else {
+            return fail("malformed final message");
+        };
+        // Before version 2.6.1, librdkafka sends its own nonce again in front of the combined one.
+        // Kafka 3.9 accepts that and Kafka 4 does not. It is safe, because the proof still covers
+        // the server's nonce.
+        let is_repeated = last.nonce.strip_prefix(&self.client_nonce) == Some(&self.nonce);
+        if last.nonce != self.nonce && !is_repeated {
+            return fail("wrong nonce, as in a replayed exchange");
+        }
+        // Kafka ignores this field, so a client may send the default header whatever it sent first.
+        if last.channel_binding != self.header.as_bytes()
+            && last.channel_binding != gs2::DEFAULT_HEADER.as_bytes()
+        {
+            return fail("wrong channel binding");
+        }
+        if last.proof.len() != mechanism.hash_len() {
+            return fail("the proof has the wrong length");
+        }
+
+        let (credential, exists) = credential_or_decoy(mechanism, &self.user, credentials);
+        let transcript = [
+            &self.client_first_bare,
+            &self.server_first,
+            last.without_proof,
+        ]
+        .join(",");
+        let signature = mechanism.hmac(&credential.stored_key, transcript.as_bytes());
+        let stored_key = mechanism.hash(&xor(&last.proof, &signature));
+        match (exists, bool::from(stored_key.ct_eq(&credential.stored_key))) {
+            (false, _) => return fail("unknown user"),
+            (true, false) => return fail("wrong password"),
+            (true, true) => {}
+        }
+        let signature = mechanism.hmac(&credential.server_key, transcript.as_bytes());
+        Ok(SaslStep::Complete {
+            response: format!("v={}", encode(&signature)).into_bytes(),
+            user: self.user,
+            expires_at: None,
+        })
+    }
+}
+
+/// Returns the user's credential and `true`, or a decoy with a stable salt and `false`. The decoy
+/// is computed in both cases, so that both take about the same time.
+fn credential_or_decoy(
+    mechanism: ScramMechanism,
+    user: &str,
+    credentials: &dyn CredentialSource,
+) -> (ScramCredential, bool) {
+    let label = format!("SCRAM decoy salt for {user}");
+    let entropy = mechanism.hmac(credentials.decoy_secret(), label.as_bytes());
+    let decoy = ScramCredential {
+        salt: base36(&entropy).into_bytes(),
+        stored_key: vec![0; mechanism.hash_len()],
+        server_key: vec![0; mechanism.hash_len()],
+        iterations: MIN_ITERATIONS,
+    };
+    match credentials.scram_credential(mechanism, user) {
+        Some(credential) => (credential, true),
+        None => (decoy, false),
+    }
+}
