@@ -154,6 +154,11 @@ chaos-transactions: build-tests ## Run `chaos` with transactional clients (5 min
 exactly-once: build-tests ## Run Kafka's transactional programs and Kafka Streams, with kills (5 minutes)
 	$(TEST_BUILD) e2e/pytest.sh exactly-once $(PYTEST)
 
+.PHONY: authorization
+authorization: build-tests ## Compare authorization decisions and SASL with Apache Kafka (5 minutes)
+	$(TEST_BUILD) e2e/differential/run.sh millrace --suite authorization
+	$(TEST_BUILD) e2e/differential/run.sh millrace --suite allow-everyone
+
 .PHONY: planted
 planted: build-tests ## Check that the chaos suite detects injected bugs (BUGS='AckBeforeSync ...')
 	$(TEST_BUILD) tools/chaos.sh injected $(BUGS)

@@ -65,6 +65,26 @@ EXTRA_APIS = {71: NEEDS_PLUGIN, 72: NEEDS_PLUGIN, 82: CONTROLLER_ONLY}
 MISSING_APIS = "APIs that are not implemented yet are not advertised"
 
 
+class ByPrincipal(dict):
+    """The responses to one request, by principal. `allowed` lists those that were not denied."""
+
+    def __init__(self, responses, allowed):
+        super().__init__(responses)
+        self.allowed = allowed
+
+
+def merge_principals(found):
+    """Merges the differences of a ByPrincipal that are the same for several principals."""
+    principals = collections.defaultdict(list)
+    for difference in found:
+        principal, rest = re.fullmatch(r"(.+?)(?:\.|: )(.*)", difference).groups()
+        principals[rest].append(principal)
+    return [
+        f"{rest} (as {', '.join(names[:3])}{f' and {len(names) - 3} more' * (len(names) > 3)})"
+        for rest, names in principals.items()
+    ]
+
+
 def normalize(value, tag, name=None):
     """Replaces the ALLOWED fields with placeholders, and removes this side's tag from names."""
     if name in ALLOWED and value is not None:

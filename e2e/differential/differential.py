@@ -1,7 +1,7 @@
 """Sends the same raw requests to Apache Kafka and another broker, and compares the responses.
 
-Usage: differential.py --jar CLIENTS_JAR [--explained FILE] [--only GROUPS] [--case CASES]
-                       [--verbose] KAFKA OTHER
+Usage: differential.py --jar CLIENTS_JAR [--suite SUITE] [--explained FILE] [--only GROUPS]
+                       [--case CASES] [--verbose] KAFKA OTHER
 
 The requests are both valid and invalid, and responses are compared field by field. compare.py lists
 the fields that differ between any two brokers, and the --explained file lists the other broker's
@@ -18,6 +18,7 @@ import sys
 import time
 
 import admin_cases
+import authorization
 import cluster_cases
 import compare
 import data_cases
@@ -59,6 +60,7 @@ GROUPS = (
     transaction_offset_cases.txn_offsets,
     frame_cases.frames,
 )
+SUITES = {"protocol": GROUPS, **authorization.SUITES}
 ERRORS = {code: name for name, code in data_cases.CODES.items()}
 
 
@@ -66,7 +68,14 @@ def compare_case(name, kafka, other, expected, sides, known):
     """Returns the unexplained differences, the reasons for the rest, and Kafka's error summary."""
     found, explained = [], []
     actual = kafka if isinstance(kafka, str) else compare.error_codes(kafka)
-    if expected is not None and actual != expected:
+    if isinstance(kafka, compare.ByPrincipal):
+        if expected is not None and (unexpected := set(kafka.allowed) ^ set(expected)):
+            first = min(unexpected)
+            found.append(
+                f"unexpected decision from Kafka itself for {sorted(unexpected)}: "
+                f"{compare.abbreviate(kafka[first])}"
+            )
+    elif expected is not None and actual != expected:
         found.append(
             f"unexpected response from Kafka itself: expected {expected}, got {actual}: "
             f"{compare.abbreviate(kafka)}"
@@ -76,7 +85,10 @@ def compare_case(name, kafka, other, expected, sides, known):
         if isinstance(actual, str)
         else ", ".join(ERRORS.get(c, str(c)) for c in actual) or "no error"
     )
-    if name.startswith("ApiVersions"):
+    by_principal = isinstance(kafka, compare.ByPrincipal)
+    if by_principal:
+        summary = f"{len(kafka.allowed)} of {len(kafka)} principals allowed; {summary}"
+    elif name.startswith("ApiVersions"):
         kafka, other, explained = compare.api_versions(kafka, other)
     kafka, other = (
         compare.normalize(response, side.tag) for response, side in zip((kafka, other), sides)
@@ -90,12 +102,15 @@ def compare_case(name, kafka, other, expected, sides, known):
     if known:
         differences, reasons = known.split(name, differences)
         explained += reasons
+    if by_principal:
+        differences = compare.merge_principals(differences)
     return found + differences, explained, summary
 
 
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--jar", required=True)
+    parser.add_argument("--suite", choices=SUITES, default="protocol")
     parser.add_argument("--verbose", action="store_true", help="print both responses")
     parser.add_argument("--explained", help="TOML file of known differences and their reasons")
     parser.add_argument(
@@ -116,7 +131,7 @@ def main():
     known = compare.KnownDifferences(arguments.explained) if arguments.explained else None
     passed = failed = 0
     reasons = collections.Counter()
-    for group in GROUPS:
+    for group in SUITES[arguments.suite]:
         if not re.search(arguments.only, group.__name__):
             continue
         try:

@@ -15,10 +15,11 @@ READY_TIMEOUT_S = 60
 
 class Side:
     def __init__(self, protocol, address, tag, run_id):
-        self.protocol, self.address, self.tag, self.run_id = protocol, address, tag, run_id
+        self.protocol, self.tag, self.run_id = protocol, tag, run_id
+        self.address, *self.sasl_addresses = address.split(",")
         self.ids = {}
         self.producer_labels = {}  # Maps a producer id to its transactional id.
-        self.connection = Connection(address, RESPONSE_TIMEOUT_S)
+        self.connection = Connection(self.address, RESPONSE_TIMEOUT_S)
 
     def name(self, label):
         return f"diff-{self.tag}-{self.run_id}-{label}"
