@@ -3,6 +3,7 @@
 
 use super::transactions::{self, FIRST_VERSION_WITH_PRODUCER_FENCED};
 use super::{Reply, RequestContext, code};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
 use millrace_transaction::{Partitions, ProducerEpoch};
 use millrace_wire::ErrorCode;
@@ -11,6 +12,7 @@ use millrace_wire::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use millrace_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use std::collections::HashSet;
 
 const FIRST_BATCHED_VERSION: i16 = 4;
 
@@ -25,8 +27,14 @@ pub async fn handle(
             request.v3_and_below_producer_id,
             request.v3_and_below_producer_epoch,
         );
+        let topics = &request.v3_and_below_topics;
         response.results_by_topic_v3_and_below =
-            add(ctx, id, producer, &request.v3_and_below_topics, false).await;
+            match ctx.authorize(Operation::Write, ResourceType::TransactionalId, id) {
+                Ok(()) => add(ctx, id, producer, topics, false).await,
+                Err(error) => results(topics, |_, _| error),
+            };
+    } else if let Err(error) = ctx.authorize_cluster(Operation::ClusterAction) {
+        return Reply::Response(response.with_error_code(code(error)));
     }
     for it in request.transactions {
         let producer = transactions::producer(it.producer_id, it.producer_epoch);
@@ -54,9 +62,21 @@ async fn add(
     verify_only: bool,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let image = ctx.broker.metadata.image();
+    let is_denied = |topic: &&str| {
+        ctx.version < FIRST_BATCHED_VERSION
+            && (is_internal(topic)
+                || ctx
+                    .authorize(Operation::Write, ResourceType::Topic, topic)
+                    .is_err())
+    };
+    let denied: HashSet<&str> = topics
+        .iter()
+        .map(|topic| topic.name.as_str())
+        .filter(is_denied)
+        .collect();
     let check = |topic: &str, index: i32| {
         let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
-        if ctx.version < FIRST_BATCHED_VERSION && is_internal(topic) {
+        if denied.contains(topic) {
             Some(ErrorCode::TopicAuthorizationFailed)
         } else if usize::try_from(index).is_ok_and(|index| index < count) {
             None

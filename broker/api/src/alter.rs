@@ -7,6 +7,7 @@ use millrace_config::{
     ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
     DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, topic_name,
 };
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
@@ -22,6 +23,23 @@ pub mod resource {
     pub const BROKER_LOGGER: i8 = 8;
     pub const CLIENT_METRICS: i8 = 16;
     pub const GROUP: i8 = 32;
+}
+
+/// Authorizes an operation on a config resource. An unknown type is left for the caller to reject.
+pub fn authorize_resource(
+    ctx: &RequestContext,
+    operation: Operation,
+    kind: i8,
+    name: &str,
+) -> Result<(), ErrorCode> {
+    match kind {
+        resource::TOPIC => ctx.authorize(operation, ResourceType::Topic, name),
+        resource::GROUP => ctx.authorize(operation, ResourceType::Group, name),
+        resource::BROKER | resource::BROKER_LOGGER | resource::CLIENT_METRICS => {
+            ctx.authorize_cluster(operation)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The requested config changes for one resource.
@@ -57,7 +75,7 @@ type ConfigMap = BTreeMap<String, String>;
 /// failed to parse is passed in as its error.
 pub async fn alter(
     ctx: &RequestContext,
-    requested: Vec<(i8, StrBytes, Result<ConfigAlteration, ApiError>)>,
+    mut requested: Vec<(i8, StrBytes, Result<ConfigAlteration, ApiError>)>,
     validate_only: bool,
 ) -> Vec<(i8, StrBytes, Result<(), ApiError>)> {
     let duplicated: BTreeSet<(i8, StrBytes)> = duplicates(
@@ -65,9 +83,18 @@ pub async fn alter(
             .iter()
             .map(|(kind, name, _)| (*kind, name.clone())),
     );
+    for (kind, name, alteration) in requested.iter_mut().filter(|(.., it)| it.is_ok()) {
+        if let Err(error) = authorize_resource(ctx, Operation::AlterConfigs, *kind, name) {
+            *alteration = Err(error.into());
+        }
+    }
+    let has_changes = requested.iter().any(|(.., alteration)| alteration.is_ok());
     // A config change is a read-modify-write, so changes are serialized.
-    let guard = ctx.broker.config_lock.lock().await;
-    ctx.broker.metadata_barrier().await;
+    let mut guard = None;
+    if has_changes {
+        guard = Some(ctx.broker.config_lock.lock().await);
+        ctx.broker.metadata_barrier().await;
+    }
     let mut results = Vec::with_capacity(requested.len());
     for (kind, name, alteration) in requested {
         let result = match alteration {
@@ -81,7 +108,7 @@ pub async fn alter(
         results.push((kind, name, result));
     }
     drop(guard);
-    if !validate_only {
+    if has_changes && !validate_only {
         ctx.broker.await_replicas().await;
     }
     results
@@ -100,7 +127,15 @@ async fn alter_resource(
     }
     let (resource, before, after) = match alteration.kind {
         resource::TOPIC => plan_topic(ctx, alteration)?,
-        resource::BROKER => plan_broker(ctx, alteration)?,
+        resource::BROKER => {
+            let mut alteration = alteration.clone();
+            let listeners = take_reloads(ctx, &mut alteration);
+            let plan = plan_broker(ctx, &alteration)?;
+            if !validate_only {
+                ctx.reload_certificates(listeners).await?;
+            }
+            plan
+        }
         resource::BROKER_LOGGER if !alteration.changes.is_replace() => {
             return loggers::alter(
                 ctx,
@@ -127,11 +162,52 @@ async fn alter_resource(
         let image = ctx.broker.metadata.image();
         return ctx.broker.preview_metadata(&image, command).map(drop);
     }
-    let names: Vec<&String> = changes.keys().collect();
-    tracing::info!(?resource, ?names, "altering configs");
     let command = MetadataCommand::ChangeConfigs { resource, changes };
-    ctx.broker.metadata.submit(command).await?;
+    ctx.change_metadata(command, ctx.deadline(0)).await?;
     Ok(())
+}
+
+/// Removes the changes that only ask this broker to reload certificates, and returns their listeners.
+fn take_reloads(ctx: &RequestContext, alteration: &mut ConfigAlteration) -> BTreeSet<String> {
+    let (ConfigChanges::Incremental(list) | ConfigChanges::Replace(list)) = &mut alteration.changes;
+    let mut listeners = BTreeSet::new();
+    list.retain(|(name, change)| {
+        let listener = match change {
+            ConfigChange::Set(value) if !alteration.name.is_empty() => {
+                ctx.broker.static_config.listener_to_reload(name, value)
+            }
+            _ => None,
+        };
+        listener
+            .map(|listener| listeners.insert(listener))
+            .is_none()
+    });
+    listeners
+}
+
+impl RequestContext {
+    async fn reload_certificates(&self, listeners: BTreeSet<String>) -> Result<(), ApiError> {
+        for certificates in self
+            .broker
+            .certificates()
+            .filter(|it| listeners.contains(&it.listener()))
+        {
+            let change = format!(
+                "reload the certificates of listener {}",
+                certificates.listener()
+            );
+            let reload = tokio::task::spawn_blocking(move || {
+                certificates.refresh().map_err(|error| error.to_string())
+            });
+            let result = reload.await.unwrap_or_else(|error| Err(error.to_string()));
+            self.audit_cluster(
+                &change,
+                result.is_err().then_some(ErrorCode::InvalidRequest),
+            );
+            result.map_err(|reason| invalid_request(&format!("Cannot {change}: {reason}")))?;
+        }
+        Ok(())
+    }
 }
 
 /// Rejects a value that grows beyond [`MAX_VALUE_BYTES`], as repeated APPEND operations could.
@@ -306,7 +382,7 @@ fn broker_config_error(error: DynamicConfigError) -> ApiError {
         DynamicConfigError::Unknown { .. }
         | DynamicConfigError::ReadOnly { .. }
         | DynamicConfigError::PerBrokerOnly { .. }
-        | DynamicConfigError::TlsSetting { .. }
+        | DynamicConfigError::ListenerSetting { .. }
         | DynamicConfigError::Invalid(_)
         | DynamicConfigError::TooSmall { .. }
         | DynamicConfigError::TooLarge { .. }

@@ -24,7 +24,7 @@ pub async fn handle(
         let broker = &ctx.broker;
         let changed = match request.validate_only {
             true => broker.preview_metadata(&broker.metadata.image(), change),
-            false => broker.change_metadata(change, ctx.deadline(0)).await,
+            false => ctx.change_metadata(change, ctx.deadline(0)).await,
         };
         match changed {
             // Apply the new quotas now instead of waiting for the metadata watcher.

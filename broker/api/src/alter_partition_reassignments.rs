@@ -94,7 +94,7 @@ async fn reassign_partition(
     let is_cancellation = requested.replicas.is_none();
     let index = requested.partition_index;
     wait_for_partition(ctx, &id, index, deadline, Partition::can_be_reassigned).await;
-    ctx.broker.change_metadata(command, deadline).await?;
+    ctx.change_metadata(command, deadline).await?;
     if is_cancellation {
         // Cancellation is immediate in Kafka, so wait for it before responding.
         let is_settled = |partition: &Partition| !partition.is_reassigning();

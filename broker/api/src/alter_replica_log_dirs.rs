@@ -3,8 +3,9 @@
 //! The response reports whether the move was accepted. The move runs in the background, and
 //! DescribeLogDirs shows its progress. Naming the replica's current directory cancels a move.
 
-use super::{Broker, Reply, RequestContext, code, text};
+use super::{Broker, Reply, RequestContext, code, error_of, text};
 use millrace_cluster::reconcile::HostedTopics;
+use millrace_metadata::acls::ResourceType;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -28,11 +29,23 @@ pub async fn handle(
     }
     let broker = ctx.broker.clone();
     // Canceling a move blocks until the move has stopped.
-    let work = tokio::task::spawn_blocking(move || move_replicas(&broker, target));
+    let moves = target.clone();
+    let work = tokio::task::spawn_blocking(move || move_replicas(&broker, moves));
     let mut response = AlterReplicaLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,
         Err(error) => tracing::error!(%error, "failed to move replicas between log directories"),
+    }
+    for (result, paths) in response.results.iter().zip(target.values()) {
+        for (partition, path) in result.partitions.iter().zip(paths.values()) {
+            let change = format!("move partition {} to {path}", partition.partition_index);
+            ctx.audit(
+                ResourceType::Topic,
+                &result.topic_name,
+                &change,
+                error_of(partition.error_code),
+            );
+        }
     }
     Reply::Response(response)
 }

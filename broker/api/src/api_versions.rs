@@ -1,6 +1,6 @@
 //! ApiVersions: reports the supported APIs and versions, derived from [`SERVED`].
 
-use super::{Reply, RequestContext, SERVED, code, text};
+use super::{Broker, Reply, RequestContext, SERVED, code, text};
 use millrace_metadata::MetadataImage;
 use millrace_metadata::features::{Feature, SUPPORTED};
 use millrace_wire::messages::ApiVersionsRequest;
@@ -8,6 +8,7 @@ use millrace_wire::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use millrace_wire::{ApiKey, ErrorCode};
+use std::sync::OnceLock;
 
 /// The first version that reports features (KIP-584), and the first that reports features whose
 /// minimum level is 0.
@@ -21,47 +22,58 @@ pub async fn handle(
     ctx: &RequestContext,
     request: ApiVersionsRequest,
 ) -> Reply<ApiVersionsResponse> {
+    Reply::Response(respond(
+        &ctx.broker,
+        ctx.version,
+        &request,
+        &ctx.caller.software,
+    ))
+}
+
+/// Builds the response, and stores the client's software name and version in `software`. This is
+/// also used before authentication.
+pub fn respond(
+    broker: &Broker,
+    version: i16,
+    request: &ApiVersionsRequest,
+    software: &OnceLock<(String, String)>,
+) -> ApiVersionsResponse {
     let mut response = ApiVersionsResponse::default();
     // Since version 3, clients report their software name and version (KIP-511).
-    if ctx.version >= 3
+    if version >= 3
         && !(is_valid_software_name(&request.client_software_name)
             && is_valid_software_name(&request.client_software_version))
     {
         response.error_code = code(ErrorCode::InvalidRequest);
-        return Reply::Response(response);
+        return response;
     }
-    if let Err(error) = check_expected_broker(ctx, &request) {
+    if let Err(error) = check_expected_broker(broker, request) {
         response.error_code = code(error);
-        return Reply::Response(response);
+        return response;
     }
-    if ctx.version >= 3 {
-        let software = (
+    if version >= 3 {
+        let reported = (
             request.client_software_name.to_string(),
             request.client_software_version.to_string(),
         );
         // Only the first report is kept; a client repeats the same values.
-        let _ = ctx.caller.software.set(software);
+        let _ = software.set(reported);
     }
     tracing::debug!(
         client = &*request.client_software_name,
         version = &*request.client_software_version,
-        address = %ctx.caller.address,
         "received ApiVersions request"
     );
     response.api_keys = SERVED.iter().map(|api| entry(*api)).collect();
-    if ctx.version >= FIRST_VERSION_WITH_FEATURES {
-        features(&mut response, &ctx.broker.metadata.image(), ctx.version);
+    if version >= FIRST_VERSION_WITH_FEATURES {
+        features(&mut response, &broker.metadata.image(), version);
     }
-    Reply::Response(response)
+    response
 }
 
 /// Checks that the client reached the broker it expected (KIP-1242). An address may have been
 /// reassigned to another broker or another cluster.
-fn check_expected_broker(
-    ctx: &RequestContext,
-    request: &ApiVersionsRequest,
-) -> Result<(), ErrorCode> {
-    let broker = &ctx.broker;
+fn check_expected_broker(broker: &Broker, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
     let is_this_broker = request.node_id == NO_NODE || request.node_id == broker.id();
     match &request.cluster_id {
         None if request.node_id == NO_NODE => Ok(()),

@@ -17,6 +17,8 @@ use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
+use millrace_security::ListenerSecurity;
+use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,6 +39,7 @@ pub struct BrokerParts {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
     /// Canceled at shutdown, to end waiting requests.
@@ -54,6 +57,7 @@ pub struct Broker {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
     pub quotas: Quotas,
@@ -90,6 +94,7 @@ impl Broker {
             replicas: parts.replicas,
             groups: parts.groups,
             transactions: parts.transactions,
+            listeners: parts.listeners,
             metrics: parts.metrics,
             stopping: parts.stopping,
             log_limiter: LogLimiter::default(),
@@ -108,6 +113,15 @@ impl Broker {
 
     pub fn id(&self) -> metadata::BrokerId {
         self.static_config.node_id
+    }
+
+    /// Returns the certificates of all TLS listeners, including the inter-broker listener.
+    pub fn certificates(&self) -> impl Iterator<Item = Arc<Certificates>> {
+        let clients = self
+            .listeners
+            .iter()
+            .filter_map(|listener| listener.certificates.clone());
+        clients.chain(self.replicas.cluster().peers().certificates().cloned())
     }
 
     /// Submits a metadata command and waits for it until `deadline`. A command that times out may

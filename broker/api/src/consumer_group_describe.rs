@@ -1,11 +1,12 @@
 //! ConsumerGroupDescribe: reports the members of consumer groups, with their current and target
 //! assignments.
 
-use super::groups::{GROUP_OPERATIONS, message, string};
+use super::groups::{message, string};
 use super::{Reply, RequestContext, code, text};
 use millrace_group::GroupRejection;
 use millrace_group::catalog::TopicCatalog;
 use millrace_group::consumer::{DescribedConsumer, DescribedConsumerGroup, Partitions};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
@@ -27,8 +28,11 @@ pub async fn handle(
     let mut response = ConsumerGroupDescribeResponse::default();
     let catalog = ctx.broker.groups.catalog();
     for id in request.group_ids {
-        let mut group = match describe(ctx, &id).await {
-            Ok(described) => entry(described, &catalog, ctx.version),
+        let described = describe(ctx, &id)
+            .await
+            .map(|it| entry(it, &catalog, ctx.version));
+        let mut group = match described.and_then(|group| authorize_topics(ctx, group)) {
+            Ok(group) => group,
             Err(rejection) => {
                 let mut group = DescribedGroup::default();
                 group.error_code = code(rejection.code);
@@ -37,7 +41,7 @@ pub async fn handle(
             }
         };
         if request.include_authorized_operations && group.error_code == 0 {
-            group.authorized_operations = GROUP_OPERATIONS;
+            group.authorized_operations = ctx.operations(ResourceType::Group, &id);
         }
         group.group_id = id;
         if let Err(error) = ctx.count_entry(&group).await {
@@ -55,6 +59,7 @@ async fn describe(
     ctx.broker
         .check_consumer_protocol_enabled()
         .map_err(|api_error| GroupRejection::new(api_error.code, api_error.message))?;
+    ctx.authorize(Operation::Describe, ResourceType::Group, group)?;
     if group.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
@@ -62,6 +67,21 @@ async fn describe(
     coordinator
         .read(|state_machine| state_machine.describe_consumer(group))
         .await?
+}
+
+/// Denies the whole group if one of its assigned topics is hidden from the caller.
+fn authorize_topics(
+    ctx: &RequestContext,
+    group: DescribedGroup,
+) -> Result<DescribedGroup, GroupRejection> {
+    let assignments = group
+        .members
+        .iter()
+        .flat_map(|it| [&it.assignment, &it.target_assignment]);
+    for topic in assignments.flat_map(|it| &it.topic_partitions) {
+        ctx.authorize(Operation::Describe, ResourceType::Topic, &topic.topic_name)?;
+    }
+    Ok(group)
 }
 
 fn entry(

@@ -3,11 +3,13 @@
 
 use super::groups::{client, message, name, optional_name, string};
 use super::{Reply, RequestContext, code};
+use millrace_group::consumer::pattern::TopicFilter;
 use millrace_group::consumer::{
     HeartbeatParams, HeartbeatResult, JOIN_EPOCH, LEAVE_EPOCH, LeaveParams, Partitions,
     STATIC_LEAVE_EPOCH,
 };
 use millrace_group::{GroupRejection, Name};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use millrace_wire::messages::{
@@ -48,6 +50,9 @@ async fn process(
     ctx.broker
         .check_consumer_protocol_enabled()
         .map_err(|api_error| GroupRejection::new(api_error.code, api_error.message))?;
+    for topic in request.subscribed_topic_names.iter().flatten() {
+        ctx.authorize(Operation::Describe, ResourceType::Topic, topic)?;
+    }
     validate(request, ctx.version)
         .map_err(|reason| GroupRejection::new(ErrorCode::InvalidRequest, reason))?;
     let group = request.group_id.as_str();
@@ -156,9 +161,26 @@ fn heartbeat(ctx: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> H
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1),
         topics: topics.map(|topics| topics.iter().map(|topic| name(topic)).collect()),
         pattern: optional_name(request.subscribed_topic_regex.as_ref()),
+        topic_filter: topic_filter(ctx),
         assignor: optional_name(request.server_assignor.as_ref()),
         owned,
     }
+}
+
+/// The filter reads the ACLs when it is called, so they are never older than the topic catalog.
+fn topic_filter(ctx: &RequestContext) -> TopicFilter {
+    if !ctx.caller.access.is_restricted() {
+        return TopicFilter::default();
+    }
+    let (access, metadata) = (ctx.caller.access.clone(), ctx.broker.metadata.clone());
+    TopicFilter::new(move |topic| {
+        access.allows(
+            &metadata.acls(),
+            Operation::Describe,
+            ResourceType::Topic,
+            topic,
+        )
+    })
 }
 
 fn response(result: HeartbeatResult) -> ConsumerGroupHeartbeatResponse {

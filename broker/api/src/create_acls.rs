@@ -1,17 +1,79 @@
-//! CreateAcls: always fails with SECURITY_DISABLED. See [`super::describe_acls`].
+//! CreateAcls: adds ACLs. The valid ones of a request take effect together.
 
+use super::acls::decode;
+use super::alter::invalid_request;
+use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
-use millrace_wire::ErrorCode;
+use millrace_metadata::MetadataCommand;
+use millrace_metadata::acls::{Acl, Operation, PatternType, Permission, ResourceType};
+use millrace_security::CLUSTER_NAME;
+use millrace_wire::messages::create_acls_request::AclCreation;
 use millrace_wire::messages::create_acls_response::AclCreationResult;
 use millrace_wire::messages::{CreateAclsRequest, CreateAclsResponse};
 
-pub async fn handle(_: &RequestContext, request: CreateAclsRequest) -> Reply<CreateAclsResponse> {
-    let mut result = AclCreationResult::default();
-    result.error_code = code(ErrorCode::SecurityDisabled);
-    result.error_message = Some(text(
-        "ACLs cannot be created because this broker has no authorizer.",
-    ));
-    let mut response = CreateAclsResponse::default();
-    response.results = vec![result; request.creations.len()];
-    Reply::Response(response)
+pub async fn handle(ctx: &RequestContext, request: CreateAclsRequest) -> Reply<CreateAclsResponse> {
+    let mut acls = Vec::new();
+    let validate = |creation| {
+        ctx.broker.check_authorizer_enabled()?;
+        acls.push(parse(creation)?);
+        Ok(())
+    };
+    let validated: Vec<Result<(), ApiError>> = request.creations.iter().map(validate).collect();
+    let created = match acls.is_empty() {
+        true => Ok(()),
+        false => ctx
+            .change_metadata(MetadataCommand::CreateAcls(acls), ctx.deadline(0))
+            .await
+            .map(drop),
+    };
+    let results = validated
+        .into_iter()
+        .map(|validated| match validated.and(created.clone()) {
+            Ok(()) => AclCreationResult::default(),
+            Err(error) => AclCreationResult::default()
+                .with_error_code(code(error.code))
+                .with_error_message(Some(text(error.message))),
+        });
+    Reply::Response(CreateAclsResponse::default().with_results(results.collect()))
+}
+
+fn parse(creation: &AclCreation) -> Result<Acl, ApiError> {
+    let acl = Acl {
+        resource_type: decode(
+            "resource type",
+            creation.resource_type,
+            ResourceType::from_code,
+        )?,
+        pattern_type: decode(
+            "pattern type",
+            creation.resource_pattern_type,
+            PatternType::from_code,
+        )?,
+        name: creation.resource_name.to_string(),
+        principal: creation.principal.to_string(),
+        host: creation.host.to_string(),
+        operation: decode("operation", creation.operation, Operation::from_code)?,
+        permission: decode(
+            "permission type",
+            creation.permission_type,
+            Permission::from_code,
+        )?,
+    };
+    if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
+        return Err(invalid_request(&format!(
+            "The name of the cluster resource must be {CLUSTER_NAME}."
+        )));
+    }
+    if acl.name.is_empty() {
+        return Err(invalid_request(
+            "The resource name is empty; use * to match every resource.",
+        ));
+    }
+    if !acl.principal.contains(':') {
+        let principal = &acl.principal;
+        return Err(invalid_request(&format!(
+            "The principal '{principal}' has no type; write User:{principal}."
+        )));
+    }
+    Ok(acl)
 }

@@ -4,6 +4,7 @@ use super::api_error::ApiError;
 use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage, MetadataRejection, Placement};
 use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
@@ -25,11 +26,14 @@ pub async fn handle(
     let mut response = CreatePartitionsResponse::default();
     let duplicated: BTreeSet<TopicName> =
         duplicates(request.topics.iter().map(|topic| topic.name.clone()));
-    let requested: Vec<&CreatePartitionsTopic> = request
+    let (requested, denied): (Vec<&CreatePartitionsTopic>, Vec<_>) = request
         .topics
         .iter()
         .filter(|topic| !duplicated.contains(&topic.name))
-        .collect();
+        .partition(|topic| {
+            ctx.authorize(Operation::Alter, ResourceType::Topic, &topic.name)
+                .is_ok()
+        });
     let image = ctx.broker.metadata.image();
     if count_new_partitions(&image, &requested) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request adds too many partitions; split it into smaller requests.";
@@ -45,6 +49,13 @@ pub async fn handle(
         result(name, Err(ApiError::new(ErrorCode::InvalidRequest, reason)))
     });
     response.results = duplicates.collect();
+    let deny = |topic: &CreatePartitionsTopic| {
+        result(
+            topic.name.clone(),
+            Err(ErrorCode::TopicAuthorizationFailed.into()),
+        )
+    };
+    response.results.extend(denied.into_iter().map(deny));
     let work = requested.iter().map(|topic| async {
         let added = add(ctx, &image, topic, request.validate_only, deadline).await;
         result(topic.name.clone(), added)
@@ -113,11 +124,7 @@ async fn add(
     }
     match validate_only {
         true => ctx.broker.preview_metadata(image, command).map(drop),
-        false => ctx
-            .broker
-            .change_metadata(command, deadline)
-            .await
-            .map(drop),
+        false => ctx.change_metadata(command, deadline).await.map(drop),
     }
 }
 

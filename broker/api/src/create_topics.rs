@@ -5,6 +5,7 @@ use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_config::{BrokerConfig, TopicSettings, topic_name};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{
     self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataOutput, MetadataRejection,
     NewTopic, Placement, Topic,
@@ -43,6 +44,9 @@ pub async fn handle(
         .iter()
         .filter(is_unique)
         .partition(|topic| &**topic.name == metadata::TOPIC);
+    let (requested, denied): (Vec<_>, Vec<_>) = requested
+        .into_iter()
+        .partition(|topic| ctx.authorize_creation(&topic.name).is_ok());
     if count_partitions(&requested, &config) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request creates too many partitions; split it into smaller requests.";
         let error = ApiError::new(ErrorCode::PolicyViolation, reason);
@@ -60,7 +64,16 @@ pub async fn handle(
     let work = requested.iter().map(|topic| async {
         let created = create(ctx, &image, &config, topic, request.validate_only, deadline);
         match created.await {
-            Ok((topic, settings)) => success_result(&config, &topic, &settings),
+            Ok((topic, settings))
+                if ctx.may(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) =>
+            {
+                success_result(&config, &topic, &settings)
+            }
+            Ok((topic, _)) => CreatableTopicResult::default()
+                .with_name(TopicName(text(&*topic.name)))
+                .with_topic_id(topic.id)
+                .with_error_message(None)
+                .with_topic_config_error_code(code(ErrorCode::TopicAuthorizationFailed)),
             Err(error) => error_result(&topic.name, error),
         }
     });
@@ -69,6 +82,10 @@ pub async fn handle(
         let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
         ctx.broker.await_created(names, deadline).await;
     }
+    let deny = |topic: &CreatableTopic| {
+        error_result(&topic.name, ErrorCode::TopicAuthorizationFailed.into())
+    };
+    response.topics.extend(denied.into_iter().map(deny));
     let reject = |name: &TopicName, reason: &str| {
         error_result(name, ApiError::new(ErrorCode::InvalidRequest, reason))
     };
@@ -119,7 +136,7 @@ async fn create(
     }
     let output = match validate_only {
         true => ctx.broker.preview_metadata(image, command)?,
-        false => ctx.broker.change_metadata(command, deadline).await?,
+        false => ctx.change_metadata(command, deadline).await?,
     };
     match output {
         MetadataOutput::Topic(topic) => {
@@ -132,9 +149,7 @@ async fn create(
             }
             Ok((topic, settings))
         }
-        MetadataOutput::Done | MetadataOutput::ProducerIds(_) => {
-            Err(ErrorCode::UnknownServerError.into())
-        }
+        _ => Err(ErrorCode::UnknownServerError.into()),
     }
 }
 

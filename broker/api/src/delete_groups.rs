@@ -1,6 +1,7 @@
 //! DeleteGroups: deletes empty groups and their committed offsets.
 
 use super::{Reply, RequestContext, text};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_groups_response::DeletableGroupResult;
 use millrace_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
@@ -28,8 +29,10 @@ pub async fn handle(
 }
 
 async fn delete(ctx: &RequestContext, id: &GroupId) -> Result<(), ErrorCode> {
+    ctx.authorize(Operation::Delete, ResourceType::Group, id)?;
     let coordinator = ctx.broker.groups.coordinator_for(id).await?;
-    coordinator
-        .step(|state_machine, _, effects| state_machine.delete(effects, id))
-        .await?
+    let deleted = coordinator.step(|state_machine, _, effects| state_machine.delete(effects, id));
+    let deleted = deleted.await.flatten();
+    ctx.audit(ResourceType::Group, id, "delete", deleted.err());
+    deleted
 }

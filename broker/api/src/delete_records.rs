@@ -5,6 +5,7 @@ use super::topics::{self, LocalReplica};
 use super::{Reply, RequestContext, code};
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::DeleteRecordsPartition;
@@ -27,11 +28,11 @@ pub async fn handle(
     let hosting = ctx.broker.replicas.hosted();
     let mut response = DeleteRecordsResponse::default();
     for topic in request.topics {
-        let found = topics::find(&hosting, &topic.name, &Default::default(), false);
+        let found = ctx.find_topic(Operation::Delete, &hosting, &topic.name);
         let work = topic.partitions.iter().map(|partition| {
             let leader = found
                 .and_then(|topic| topics::leader_replica(topic, partition.partition_index, -1));
-            delete(leader, partition, deadline)
+            delete(ctx, leader, partition, deadline)
         });
         let results = join_all(work).await;
         let outcomes = topic.partitions.iter().zip(results);
@@ -46,6 +47,7 @@ pub async fn handle(
 }
 
 async fn delete(
+    ctx: &RequestContext,
     leader: Result<LocalReplica, ErrorCode>,
     requested: &DeleteRecordsPartition,
     deadline: Instant,
@@ -62,7 +64,18 @@ async fn delete(
         offset => Some(Offset(offset)),
     };
     let deleted = tokio::time::timeout_at(deadline, leader.handle.delete_records(before)).await;
-    Ok(deleted.map_err(|_| ErrorCode::RequestTimedOut)??)
+    let deleted = deleted.map_or(Err(ErrorCode::RequestTimedOut.into()), |it| {
+        it.map_err(ApiError::from)
+    });
+    let (index, offset) = (requested.partition_index, requested.offset);
+    let change = format!("delete the records of partition {index} before offset {offset}");
+    ctx.audit(
+        ResourceType::Topic,
+        name,
+        &change,
+        deleted.as_ref().err().map(|error| error.code),
+    );
+    deleted
 }
 
 fn entry(

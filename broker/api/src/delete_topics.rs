@@ -5,6 +5,7 @@ use super::topics::duplicates;
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_metadata::MetadataCommand;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_topics_request::DeleteTopicState;
 use millrace_wire::messages::delete_topics_response::DeletableTopicResult;
@@ -58,7 +59,6 @@ async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(),
     let partitions = image.topic_by_id(&id).map(|topic| topic.partitions.len());
     ctx.charge_mutations(partitions.unwrap_or(0), FIRST_STRICT_QUOTA_VERSION)?;
     let deleted = ctx
-        .broker
         .change_metadata(MetadataCommand::DeleteTopic(id), deadline)
         .await;
     deleted.map(drop)
@@ -100,6 +100,15 @@ fn resolve_topics(
                 }
                 invalid("The request lists this topic ID more than once; list it only once.")
             }
+            _ if let Err(error) = authorize(ctx, &topic) => {
+                // A caller that may describe the topic also learns the name that belongs to its ID.
+                let name = image.topic_by_id(&id).map(|known| known.name.as_str());
+                let name =
+                    name.filter(|name| ctx.may(Operation::Describe, ResourceType::Topic, name));
+                let name = topic.name.or(name.map(|name| TopicName(text(name))));
+                rejected.push(result(topic_state(name, id), Err(error.into())));
+                continue;
+            }
             Some(name) => match image.topic(name) {
                 Some(known) if found.contains_key(&known.id) => {
                     found.remove(&known.id);
@@ -132,6 +141,23 @@ fn resolve_topics(
         rejected.push(result(topic, failure));
     }
     (found, rejected)
+}
+
+/// By name, a caller that may only describe the topic still learns that it does not exist.
+fn authorize(ctx: &RequestContext, topic: &DeleteTopicState) -> Result<(), ErrorCode> {
+    if ctx.may_on_cluster(Operation::Delete) {
+        return Ok(());
+    }
+    let Some(name) = &topic.name else {
+        return ctx.authorize_topic(Operation::Delete, "", &topic.topic_id, true);
+    };
+    if ctx.may(Operation::Describe, ResourceType::Topic, name)
+        && ctx.broker.metadata.image().topic(name).is_none()
+    {
+        return Err(ErrorCode::UnknownTopicOrPartition);
+    }
+    ctx.authorize(Operation::Delete, ResourceType::Topic, name)?;
+    ctx.authorize(Operation::Describe, ResourceType::Topic, name)
 }
 
 fn topic_state(name: Option<TopicName>, id: Uuid) -> DeleteTopicState {

@@ -1,7 +1,7 @@
 //! DescribeCluster: returns the cluster ID, the controller, and the brokers' addresses for the
 //! client's listener.
 
-use super::metadata::{CLUSTER_OPERATIONS, registered_brokers};
+use super::metadata::registered_brokers;
 use super::{Reply, RequestContext, code, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
@@ -36,7 +36,7 @@ pub async fn handle(
         response.brokers.sort_by_key(|broker| broker.broker_id);
     }
     if request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response.cluster_authorized_operations = ctx.cluster_operations();
     }
     Reply::Response(response)
 }

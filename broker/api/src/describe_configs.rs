@@ -1,13 +1,14 @@
 //! DescribeConfigs: returns the configs of topics, brokers and groups, with the source of each
 //! value.
 
-use super::alter::resource;
+use super::alter::{authorize_resource, resource};
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, loggers, text};
 use millrace_common::log_filter::LogFilter;
 use millrace_config::{
     BrokerConfig, ClientMetricsSettings, ConfigEntry, GroupSettings, TopicSettings, topic_name,
 };
+use millrace_metadata::acls::Operation;
 use millrace_metadata::{ConfigResource, MetadataImage};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
@@ -37,7 +38,13 @@ pub async fn handle(
         if !seen.insert((requested.resource_type, requested.resource_name.clone())) {
             continue;
         }
-        let result = describer.result(requested);
+        let access = authorize_resource(
+            ctx,
+            Operation::DescribeConfigs,
+            requested.resource_type,
+            &requested.resource_name,
+        );
+        let result = describer.result(requested, access);
         // The structs are much larger than their encoding, so count them separately.
         let encoded_bytes = result.compute_size(ctx.version).unwrap_or(0);
         let bytes = size_of_val(&*result.configs) + 2 * encoded_bytes;
@@ -58,9 +65,16 @@ struct ConfigDescriber<'a> {
 }
 
 impl ConfigDescriber<'_> {
-    fn result(&self, requested: DescribeConfigsResource) -> DescribeConfigsResult {
+    fn result(
+        &self,
+        requested: DescribeConfigsResource,
+        access: Result<(), ErrorCode>,
+    ) -> DescribeConfigsResult {
         let mut result = DescribeConfigsResult::default();
-        match self.settings(&requested) {
+        match access
+            .map_err(ApiError::from)
+            .and_then(|()| self.settings(&requested))
+        {
             Ok(mut settings) => {
                 // As in Kafka, an empty list also selects all configs.
                 if let Some(names) = requested

@@ -1,9 +1,10 @@
 //! DescribeGroups: reports the members of classic groups and their assignments.
 
-use super::groups::{GROUP_OPERATIONS, string};
+use super::groups::string;
 use super::{Reply, RequestContext, code, text};
 use millrace_group::GroupRejection;
 use millrace_group::state_machine::ClassicGroupDescription;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use millrace_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
@@ -33,7 +34,7 @@ pub async fn handle(
             }
         };
         if request.include_authorized_operations && group.error_code == 0 {
-            group.authorized_operations = GROUP_OPERATIONS;
+            group.authorized_operations = ctx.operations(ResourceType::Group, &id);
         }
         group.group_id = id;
         if let Err(error) = ctx.count_entry(&group).await {
@@ -48,6 +49,7 @@ async fn describe(
     ctx: &RequestContext,
     id: &GroupId,
 ) -> Result<ClassicGroupDescription, GroupRejection> {
+    ctx.authorize(Operation::Describe, ResourceType::Group, id)?;
     let coordinator = ctx.broker.groups.coordinator_for(id).await?;
     coordinator
         .read(|state_machine| state_machine.describe(id))

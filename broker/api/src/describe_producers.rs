@@ -6,6 +6,7 @@ use super::topics;
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_config::topic_name;
+use millrace_metadata::acls::Operation;
 use millrace_partition::producer::Producer;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_producers_response::{
@@ -26,7 +27,7 @@ pub async fn handle(
         let found = topic_name::check(&topic.name)
             .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))
             .and_then(|()| {
-                let found = topics::find(&hosting, &topic.name, &Default::default(), false);
+                let found = ctx.find_topic(Operation::Read, &hosting, &topic.name);
                 found.map_err(ApiError::from)
             });
         let mut topic_response = TopicResponse::default();

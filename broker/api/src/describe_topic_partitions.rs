@@ -1,10 +1,11 @@
 //! DescribeTopicPartitions (KIP-966): describes topics and their partitions, paginated and ordered
 //! by name.
 
-use super::metadata::{TOPIC_OPERATIONS, TopicMetadataBuilder};
+use super::metadata::TopicMetadataBuilder;
 use super::{Reply, RequestContext, code, text};
 use millrace_config::topic_name;
 use millrace_metadata::Topic;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -22,6 +23,7 @@ pub async fn handle(
     let image = ctx.broker.metadata.image();
     let hosting = ctx.broker.replicas.hosted();
     let builder = TopicMetadataBuilder {
+        ctx,
         image: &image,
         hosting: &hosting,
         cluster: ctx.broker.replicas.cluster(),
@@ -29,8 +31,14 @@ pub async fn handle(
         include_down_replicas: true,
     };
     let is_all = request.topics.is_empty();
-    let named: BTreeSet<&str> = match is_all {
-        true => image.topics.keys().map(String::as_str).collect(),
+    let is_visible = |name: &&str| ctx.may(Operation::Describe, ResourceType::Topic, name);
+    let mut named: BTreeSet<&str> = match is_all {
+        true => image
+            .topics
+            .keys()
+            .map(String::as_str)
+            .filter(is_visible)
+            .collect(),
         false => request.topics.iter().map(|topic| &**topic.name).collect(),
     };
     let (first, first_partition) = match &request.cursor {
@@ -41,6 +49,13 @@ pub async fn handle(
     if is_cursor_invalid || first_partition < 0 {
         return Reply::Response(invalid_cursor_response(&request));
     }
+    let is_denied = |name: &&str| {
+        !is_all
+            && ctx
+                .authorize(Operation::Describe, ResourceType::Topic, name)
+                .is_err()
+    };
+    let denied: Vec<&str> = named.extract_if(first.., is_denied).collect();
     let limit = ctx.broker.config().max_request_partition_size_limit;
     let mut remaining = request.response_partition_limit.min(limit).max(1) as usize;
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -51,7 +66,7 @@ pub async fn handle(
         }
         let Some(topic) = image.topic(name) else {
             if !is_all {
-                response.topics.push(unknown_topic(name));
+                response.topics.push(unknown_topic(ctx, name));
             }
             continue;
         };
@@ -69,6 +84,8 @@ pub async fn handle(
             break;
         }
     }
+    let deny = |name| failed_topic(name, ErrorCode::TopicAuthorizationFailed);
+    response.topics.extend(denied.into_iter().map(deny));
     Reply::Response(response)
 }
 
@@ -81,7 +98,7 @@ fn describe(
     response.name = Some(TopicName(text(&*topic.name)));
     response.topic_id = topic.id;
     response.is_internal = topic.is_internal();
-    response.topic_authorized_operations = TOPIC_OPERATIONS;
+    response.topic_authorized_operations = builder.ctx.operations(ResourceType::Topic, &topic.name);
     let partitions = indexes.map(|index| {
         let known = builder.partition(topic, index as i32);
         let mut partition = DescribeTopicPartitionsResponsePartition::default();
@@ -101,16 +118,19 @@ fn describe(
     response
 }
 
-fn unknown_topic(name: &str) -> DescribeTopicPartitionsResponseTopic {
+fn unknown_topic(ctx: &RequestContext, name: &str) -> DescribeTopicPartitionsResponseTopic {
     let error = match topic_name::check(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
     };
-    let mut response = DescribeTopicPartitionsResponseTopic::default();
-    response.error_code = code(error);
-    response.name = Some(TopicName(text(name)));
-    response.topic_authorized_operations = TOPIC_OPERATIONS;
-    response
+    failed_topic(name, error)
+        .with_topic_authorized_operations(ctx.operations(ResourceType::Topic, name))
+}
+
+fn failed_topic(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+    DescribeTopicPartitionsResponseTopic::default()
+        .with_error_code(code(error))
+        .with_name(Some(TopicName(text(name))))
 }
 
 fn cursor(name: &str, partition: i32) -> Cursor {
@@ -125,12 +145,10 @@ fn invalid_cursor_response(
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let mut response = DescribeTopicPartitionsResponse::default();
-    let topics = request.topics.iter().map(|topic| {
-        let mut entry = DescribeTopicPartitionsResponseTopic::default();
-        entry.error_code = code(ErrorCode::InvalidRequest);
-        entry.name = Some(topic.name.clone());
-        entry
-    });
+    let topics = request
+        .topics
+        .iter()
+        .map(|topic| failed_topic(&topic.name, ErrorCode::InvalidRequest));
     response.topics = topics.collect();
     response
 }

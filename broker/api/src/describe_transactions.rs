@@ -1,6 +1,7 @@
 //! DescribeTransactions: reports the producer and latest transaction of transactional IDs (KIP-664).
 
 use super::{Reply, RequestContext, code, text};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_transaction::Transaction;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_transactions_response::{TopicData, TransactionState};
@@ -14,12 +15,7 @@ pub async fn handle(
 ) -> Reply<DescribeTransactionsResponse> {
     let mut response = DescribeTransactionsResponse::default();
     for id in request.transactional_ids {
-        let described = ctx.broker.transactions.inspect(&id, |transaction| {
-            transaction
-                .map(entry)
-                .ok_or(ErrorCode::TransactionalIdNotFound)
-        });
-        let entry = described.await.flatten();
+        let entry = describe(ctx, &id).await;
         let entry =
             entry.unwrap_or_else(|error| TransactionState::default().with_error_code(code(error)));
         let entry = entry.with_transactional_id(id);
@@ -29,6 +25,19 @@ pub async fn handle(
         response.transaction_states.push(entry);
     }
     Reply::Response(response)
+}
+
+async fn describe(ctx: &RequestContext, id: &str) -> Result<TransactionState, ErrorCode> {
+    ctx.authorize(Operation::Describe, ResourceType::TransactionalId, id)?;
+    let described = ctx
+        .broker
+        .transactions
+        .inspect(id, |transaction| transaction.map(entry));
+    let mut described = described.await?.ok_or(ErrorCode::TransactionalIdNotFound)?;
+    described
+        .topics
+        .retain(|it| ctx.may(Operation::Describe, ResourceType::Topic, &it.topic));
+    Ok(described)
 }
 
 fn entry(transaction: &Transaction) -> TransactionState {

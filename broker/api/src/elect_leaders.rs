@@ -3,10 +3,11 @@
 //! majority from a surviving replica. The error codes match Kafka's.
 
 use super::api_error::ApiError;
-use super::{Broker, Reply, RequestContext, code, text};
+use super::{Broker, Reply, RequestContext, code, error_of, text};
 use futures_util::future::join_all;
 use millrace_cluster::{PreferredElectionError, UncleanElectionError};
 use millrace_metadata::Topic;
+use millrace_metadata::acls::ResourceType;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::elect_leaders_request::TopicPartitions;
 use millrace_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -55,6 +56,25 @@ pub async fn handle(
         (None, Ok(election)) => elect_all(broker, election, deadline).await,
         (None, Err(_)) => Vec::new(),
     };
+    for topic in &response.replica_election_results {
+        for partition in &topic.partition_result {
+            let kind = if request.election_type == 0 {
+                "preferred"
+            } else {
+                "unclean"
+            };
+            let change = format!(
+                "{kind} leader election for partition {}",
+                partition.partition_id
+            );
+            ctx.audit(
+                ResourceType::Topic,
+                &topic.topic,
+                &change,
+                error_of(partition.error_code),
+            );
+        }
+    }
     Reply::Response(response)
 }
 

@@ -8,6 +8,7 @@ use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use millrace_group::placement;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{NewTopic, Placement};
 use millrace_wire::messages::find_coordinator_response::Coordinator;
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
@@ -111,6 +112,16 @@ async fn find(
     key: &str,
     lookup: &mut CoordinatorLookup,
 ) -> Result<MetadataResponseBroker, ApiError> {
+    match key_type {
+        KEY_TYPE_GROUP => ctx.authorize(Operation::Describe, ResourceType::Group, key)?,
+        KEY_TYPE_TRANSACTION => {
+            ctx.authorize(Operation::Describe, ResourceType::TransactionalId, key)?
+        }
+        KEY_TYPE_SHARE if ctx.version >= FIRST_VERSION_WITH_SHARE_KEYS => {
+            ctx.authorize_cluster(Operation::ClusterAction)?
+        }
+        _ => {}
+    }
     validate_key(key_type, key, ctx.version)?;
     let name = match key_type {
         KEY_TYPE_GROUP => OFFSETS_TOPIC,

@@ -10,10 +10,6 @@ use millrace_wire::ErrorCode;
 use millrace_wire::messages::{GroupId, StrBytes, TopicName, Uuid};
 use std::sync::Arc;
 
-/// Bitmap of authorized group operations. Without an authorizer all are allowed: read, delete,
-/// describe, describe configs and alter configs.
-pub const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
-
 pub fn name(text: &StrBytes) -> Name {
     Name::from(text.as_str())
 }

@@ -5,6 +5,7 @@
 use super::api_error::ApiError;
 use super::broker::Broker;
 use super::{Reply, RequestContext, code, transactions};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK};
 use millrace_transaction::ProducerEpoch;
 use millrace_wire::ErrorCode;
@@ -52,7 +53,7 @@ impl ProducerIds {
             .await?
         {
             MetadataOutput::ProducerIds(first) => first,
-            MetadataOutput::Done | MetadataOutput::Topic(_) => {
+            _ => {
                 return Err(ErrorCode::UnknownServerError.into());
             }
         };
@@ -90,6 +91,7 @@ async fn init(
     request: &InitProducerIdRequest,
 ) -> Result<ProducerEpoch, ApiError> {
     let broker = &ctx.broker;
+    authorize(ctx, request)?;
     validate(request, broker.config().transaction_max_timeout_ms)?;
     // As in Kafka, an idempotent producer that requests an epoch bump gets a new ID, because no
     // state is kept for it.
@@ -111,6 +113,22 @@ async fn init(
     result
         .await
         .map_err(|rejection| transactions::error(rejection, knows_producer_fenced).into())
+}
+
+fn authorize(ctx: &RequestContext, request: &InitProducerIdRequest) -> Result<(), ErrorCode> {
+    if let Some(id) = &request.transactional_id {
+        return ctx.authorize(Operation::Write, ResourceType::TransactionalId, id);
+    }
+    // The right to write to some topic is enough for an idempotent producer (KIP-679).
+    let acls = ctx.broker.metadata.acls();
+    match ctx
+        .caller
+        .access
+        .allows_any(&acls, Operation::Write, ResourceType::Topic)
+    {
+        true => Ok(()),
+        false => ctx.authorize_cluster(Operation::IdempotentWrite),
+    }
 }
 
 fn validate(request: &InitProducerIdRequest, max_timeout_ms: i32) -> Result<(), ErrorCode> {

@@ -1,10 +1,9 @@
 //! Kafka API handlers, one file per API, named after the request.
 //!
-//! [`SERVED`] lists the supported APIs, and the ApiVersions response is derived from it. APIs
-//! marked `after metadata_barrier` validate against cluster metadata, so they first wait for
-//! [`Broker::metadata_barrier`]. [`serve`] decodes a request, calls its handler and encodes the
-//! response. Sockets are handled by the network layer.
+//! `table.rs` lists the supported APIs and their authorization rules. [`serve`] decodes a request,
+//! calls its handler and encodes the response. Sockets and logins are handled by [`net`].
 
+mod acls;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod add_raft_voter;
@@ -13,8 +12,11 @@ mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_user_scram_credentials;
 mod api_error;
 mod api_versions;
+mod audit;
+mod authorize;
 mod broker;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
@@ -25,6 +27,7 @@ mod delete_acls;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
+mod denied;
 mod describe_acls;
 mod describe_client_quotas;
 mod describe_cluster;
@@ -35,6 +38,7 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod describe_transactions;
+mod describe_user_scram_credentials;
 mod elect_leaders;
 mod end_txn;
 mod fetch;
@@ -64,7 +68,10 @@ mod produce;
 mod push_telemetry;
 mod remove_raft_voter;
 mod response_errors;
+mod sasl_authenticate;
+mod sasl_handshake;
 mod sync_group;
+mod table;
 mod throttle;
 mod topics;
 mod transactions;
@@ -79,11 +86,13 @@ pub use broker::{Broker, BrokerParts};
 pub use fetch::ReadAhead;
 pub use memory::{MemoryPools, request_cost};
 pub use produce::DeferredAppends;
+pub use table::SERVED;
 pub use throttle::{Mute, watch_quotas as follow_quotas};
 
 use bytes::{Buf as _, Bytes};
 use memory::RequestMemory;
 use millrace_common::budget::Reservation;
+use millrace_security::{Access, AuditLog, SaslSession};
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages;
 use millrace_wire::{
@@ -95,18 +104,26 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use table::dispatch;
 use throttle::RequestThrottle;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 /// Timeout for requests that do not specify one.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The client on the other end of a connection, with its per-connection state.
-#[derive(Clone, Debug)]
 pub struct Caller {
     /// The name of the listener that accepted the connection.
     pub listener: Arc<str>,
     pub address: SocketAddr,
+    /// The client's principal, and what it may do.
+    pub access: Access,
+    pub audit: Arc<AuditLog>,
+    /// Present on a SASL listener.
+    pub sasl: Option<tokio::sync::Mutex<SaslSession>>,
+    /// Once this is canceled, the connection sends its pending responses and closes.
+    pub closing: CancellationToken,
     /// Pauses reading from the connection while the client is throttled.
     pub mute: Mute,
     /// Records prefetched for the client's next Fetch request.
@@ -121,6 +138,7 @@ pub struct Caller {
 pub struct RequestContext {
     pub broker: Arc<Broker>,
     pub caller: Arc<Caller>,
+    api: ApiKey,
     pub version: i16,
     pub client_id: Option<messages::StrBytes>,
     received_at: Instant,
@@ -130,6 +148,8 @@ pub struct RequestContext {
     /// Size of the request body in bytes.
     request_bytes: usize,
     throttle: RequestThrottle,
+    /// Whether the caller may describe every topic, once that has been needed.
+    sees_all_topics: OnceLock<bool>,
 }
 
 /// Set once a request has finished the work that must happen in request order, so that the
@@ -191,100 +211,6 @@ pub enum RequestOutcome {
 
 pub type ResponseFuture = Pin<Box<dyn Future<Output = RequestOutcome> + Send>>;
 
-macro_rules! apis {
-    ($($api:ident: $request:ident => $module:ident $(after $barrier:ident)? $(around $payloads:ident)?;)*) => {
-        /// The supported APIs, in ascending key order.
-        pub const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
-
-        /// Decodes the request body and calls the API's handler.
-        fn dispatch(ctx: RequestContext, api: ApiKey, correlation_id: i32, body: Bytes) -> ResponseFuture {
-            match api {
-                $(ApiKey::$api => Box::pin(async move {
-                    let request = match admit_and_decode::<messages::$request>(&ctx, api, body).await {
-                        Ok(request) => request,
-                        Err(reason) => return RequestOutcome::Close(reason),
-                    };
-                    $(ctx.broker.$barrier().await;)?
-                    let frame = match $module::handle(&ctx, request).await {
-                        Reply::Response(mut response) => {
-                            throttle::finish(&ctx, &mut response);
-                            observe::count_errors(&ctx, api, &response);
-                            let payloads = std::iter::empty()$(.chain($module::$payloads(&mut response)))?.collect();
-                            encode(api, ctx.version, correlation_id, &response, payloads)
-                        }
-                        Reply::NoResponse => {
-                            throttle::mute(&ctx);
-                            return RequestOutcome::NoResponse;
-                        }
-                        Reply::Close(reason) => Err(reason),
-                    };
-                    respond(&ctx, frame).await.unwrap_or_else(RequestOutcome::Close)
-                }),)*
-                other => close(format!("{other} is not supported")),
-            }
-        }
-    };
-}
-
-apis! {
-    Produce: ProduceRequest => produce;
-    Fetch: FetchRequest => fetch around take_records;
-    ListOffsets: ListOffsetsRequest => list_offsets;
-    Metadata: MetadataRequest => metadata;
-    OffsetCommit: OffsetCommitRequest => offset_commit;
-    OffsetFetch: OffsetFetchRequest => offset_fetch;
-    FindCoordinator: FindCoordinatorRequest => find_coordinator;
-    JoinGroup: JoinGroupRequest => join_group;
-    Heartbeat: HeartbeatRequest => heartbeat;
-    LeaveGroup: LeaveGroupRequest => leave_group;
-    SyncGroup: SyncGroupRequest => sync_group;
-    DescribeGroups: DescribeGroupsRequest => describe_groups;
-    ListGroups: ListGroupsRequest => list_groups;
-    ApiVersions: ApiVersionsRequest => api_versions;
-    CreateTopics: CreateTopicsRequest => create_topics after metadata_barrier;
-    DeleteTopics: DeleteTopicsRequest => delete_topics after metadata_barrier;
-    DeleteRecords: DeleteRecordsRequest => delete_records;
-    InitProducerId: InitProducerIdRequest => init_producer_id;
-    OffsetForLeaderEpoch: OffsetForLeaderEpochRequest => offset_for_leader_epoch;
-    AddPartitionsToTxn: AddPartitionsToTxnRequest => add_partitions_to_txn;
-    AddOffsetsToTxn: AddOffsetsToTxnRequest => add_offsets_to_txn;
-    EndTxn: EndTxnRequest => end_txn;
-    WriteTxnMarkers: WriteTxnMarkersRequest => write_txn_markers;
-    TxnOffsetCommit: TxnOffsetCommitRequest => txn_offset_commit;
-    DescribeAcls: DescribeAclsRequest => describe_acls;
-    CreateAcls: CreateAclsRequest => create_acls;
-    DeleteAcls: DeleteAclsRequest => delete_acls;
-    DescribeConfigs: DescribeConfigsRequest => describe_configs;
-    AlterConfigs: AlterConfigsRequest => alter_configs;
-    AlterReplicaLogDirs: AlterReplicaLogDirsRequest => alter_replica_log_dirs;
-    DescribeLogDirs: DescribeLogDirsRequest => describe_log_dirs;
-    CreatePartitions: CreatePartitionsRequest => create_partitions after metadata_barrier;
-    DeleteGroups: DeleteGroupsRequest => delete_groups;
-    ElectLeaders: ElectLeadersRequest => elect_leaders after metadata_barrier;
-    IncrementalAlterConfigs: IncrementalAlterConfigsRequest => incremental_alter_configs;
-    AlterPartitionReassignments: AlterPartitionReassignmentsRequest => alter_partition_reassignments after metadata_barrier;
-    ListPartitionReassignments: ListPartitionReassignmentsRequest => list_partition_reassignments after metadata_barrier;
-    OffsetDelete: OffsetDeleteRequest => offset_delete;
-    DescribeClientQuotas: DescribeClientQuotasRequest => describe_client_quotas;
-    AlterClientQuotas: AlterClientQuotasRequest => alter_client_quotas;
-    DescribeQuorum: DescribeQuorumRequest => describe_quorum;
-    UpdateFeatures: UpdateFeaturesRequest => update_features;
-    DescribeCluster: DescribeClusterRequest => describe_cluster;
-    DescribeProducers: DescribeProducersRequest => describe_producers;
-    UnregisterBroker: UnregisterBrokerRequest => unregister_broker;
-    DescribeTransactions: DescribeTransactionsRequest => describe_transactions;
-    ListTransactions: ListTransactionsRequest => list_transactions;
-    ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest => consumer_group_heartbeat;
-    ConsumerGroupDescribe: ConsumerGroupDescribeRequest => consumer_group_describe;
-    GetTelemetrySubscriptions: GetTelemetrySubscriptionsRequest => get_telemetry_subscriptions;
-    PushTelemetry: PushTelemetryRequest => push_telemetry;
-    ListConfigResources: ListConfigResourcesRequest => list_config_resources;
-    DescribeTopicPartitions: DescribeTopicPartitionsRequest => describe_topic_partitions;
-    AddRaftVoter: AddRaftVoterRequest => add_raft_voter;
-    RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter;
-    UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter;
-}
-
 /// Handles one request. For pipelined APIs, `started` is set once the next request on the same
 /// connection may start. `frame_memory` is the reservation for `header` and `body`.
 pub fn serve(
@@ -325,6 +251,7 @@ pub fn serve(
     let ctx = RequestContext {
         broker: broker.clone(),
         caller: caller.clone(),
+        api,
         version,
         client_id: header.client_id,
         received_at: Instant::now(),
@@ -333,11 +260,12 @@ pub fn serve(
         started,
         request_bytes: body.len(),
         throttle: RequestThrottle::new(broker),
+        sees_all_topics: OnceLock::new(),
     };
     let future = match ctx.throttle.timer() {
-        None => dispatch(ctx, api, correlation_id, body),
+        None => dispatch(ctx, correlation_id, body),
         Some(busy) => {
-            let future = busy.measure(|| dispatch(ctx, api, correlation_id, body));
+            let future = busy.measure(|| dispatch(ctx, correlation_id, body));
             throttle::timed(busy, future)
         }
     };
@@ -403,6 +331,11 @@ fn close(reason: String) -> ResponseFuture {
 /// Converts an error to the value of a response's error code field.
 fn code(error: ErrorCode) -> i16 {
     error.code()
+}
+
+/// Converts the value of a response's error code field back to its error, if it is one.
+fn error_of(code: i16) -> Option<ErrorCode> {
+    (code != 0).then(|| code.into())
 }
 
 /// Converts a string to the type used in responses, cutting it to the protocol's maximum length.

@@ -3,6 +3,7 @@
 use super::groups::string;
 use super::{Reply, RequestContext, code, text};
 use millrace_group::state_machine::GroupListing;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_groups_response::ListedGroup;
 use millrace_wire::messages::{GroupId, ListGroupsRequest, ListGroupsResponse, StrBytes};
@@ -16,9 +17,13 @@ pub async fn handle(ctx: &RequestContext, request: ListGroupsRequest) -> Reply<L
                 filter(&request.states_filter),
                 filter(&request.types_filter),
             );
+            let sees_all = ctx.may_on_cluster(Operation::Describe);
             let matching = listed
                 .into_iter()
-                .filter(|group| states(group.state) && types(group.kind));
+                .filter(|group| states(group.state) && types(group.kind))
+                .filter(|group| {
+                    sees_all || ctx.may(Operation::Describe, ResourceType::Group, &group.id)
+                });
             response.groups = matching.map(entry).collect();
         }
         Err(error) => response.error_code = code(error),

@@ -5,6 +5,7 @@ use super::api_error::ApiError;
 use super::topics::{self, LocalReplica};
 use super::{Reply, RequestContext, code};
 use millrace_common::ids::Offset;
+use millrace_metadata::acls::Operation;
 use millrace_partition::FetchIsolation;
 use millrace_replica::ReadError;
 use millrace_wire::ErrorCode;
@@ -68,7 +69,7 @@ pub async fn handle(
     let duplicated = topics::duplicates(named);
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
-        let found = topics::find(&hosting, &topic.name, &Default::default(), false);
+        let found = ctx.find_topic(Operation::Describe, &hosting, &topic.name);
         let mut topic_response = ListOffsetsTopicResponse::default();
         for partition in &topic.partitions {
             let (index, epoch) = (partition.partition_index, partition.current_leader_epoch);
@@ -80,6 +81,7 @@ pub async fn handle(
                 _ => topics::leader_replica(topic, index, epoch),
             });
             let result = match replica {
+                Err(error @ ErrorCode::TopicAuthorizationFailed) => Err(error.into()),
                 _ if duplicated.contains(&(topic.name.clone(), index)) => {
                     Err(ErrorCode::InvalidRequest.into())
                 }

@@ -5,6 +5,7 @@ use super::{Reply, RequestContext, code, text};
 use futures_util::future::try_join_all;
 use millrace_common::clock;
 use millrace_group::consumer::pattern;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_transaction::{Transaction, TransactionState as State};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_transactions_response::TransactionState;
@@ -73,6 +74,8 @@ async fn list(
         .map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
     let listed = listed.into_iter().flatten();
     let listed = listed.filter(|(id, ..)| pattern.as_ref().is_none_or(|it| it.is_match(id)));
+    let listed =
+        listed.filter(|(id, ..)| ctx.may(Operation::Describe, ResourceType::TransactionalId, id));
     let entries = listed.map(|(id, producer_id, state)| {
         TransactionState::default()
             .with_transactional_id(TransactionalId(text(&*id)))

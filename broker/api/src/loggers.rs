@@ -8,6 +8,7 @@ use super::api_error::ApiError;
 use super::{RequestContext, text};
 use millrace_common::log_filter::{LogFilter, ROOT};
 use millrace_config::ConfigChange;
+use millrace_security::AUDIT_TARGET;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_configs_response::DescribeConfigsResourceResult;
 use tracing::level_filters::LevelFilter;
@@ -64,7 +65,7 @@ pub fn alter<'a>(
     };
     let mut levels = filter.levels();
     for (name, change) in changes {
-        let exists = levels.contains_key(name) || is_module(name);
+        let exists = levels.contains_key(name) || name == AUDIT_TARGET || is_module(name);
         if !exists {
             let reason = format!(
                 "Unknown logger '{name}'; use {ROOT} or a module path such as millrace_api::net."
@@ -93,6 +94,11 @@ pub fn alter<'a>(
     if validate_only {
         return Ok(());
     }
+    // Audit first, because the change may disable the audit log.
+    ctx.audit_cluster(
+        &format!("set the log levels of broker {node} to {levels:?}"),
+        None,
+    );
     let set = filter.set_levels(&levels);
     set.map(drop)
         .map_err(|error| invalid_request(&error.to_string()))

@@ -10,6 +10,7 @@ use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_config::topic_name;
 use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{self as metadata, MetadataImage, Topic};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
@@ -21,20 +22,6 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Bitmaps of authorized operations. Without an authorizer, all operations are allowed.
-pub const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
-pub const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
-
-const fn bits(operations: &[i32]) -> i32 {
-    let mut bits = 0;
-    let mut index = 0;
-    while index < operations.len() {
-        bits |= 1 << operations[index];
-        index += 1;
-    }
-    bits
-}
 
 /// How long a response waits for leader elections in progress, and how often it polls them. An
 /// election usually takes under 100 ms, whereas a client that sees no leader may not retry for a
@@ -54,7 +41,7 @@ const PARTITION_BYTES: usize = 320;
 
 pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<MetadataResponse> {
     let broker = &ctx.broker;
-    let topics = match &request.topics {
+    let mut topics = match &request.topics {
         // In version 0, an empty list means all topics.
         Some(topics) if topics.is_empty() && ctx.version == 0 => None,
         Some(topics)
@@ -66,8 +53,13 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         }
         topics => topics.as_deref().map(deduplicate),
     };
-    if let Some(topics) = &topics {
-        create_missing(ctx, topics, request.allow_auto_topic_creation).await;
+    let mut denied = Vec::new();
+    if let Some(topics) = &mut topics {
+        let creates =
+            request.allow_auto_topic_creation && broker.config().auto_create_topics_enable;
+        let missing;
+        (denied, missing) = authorize(ctx, topics, creates).await;
+        create_missing(ctx, missing).await;
     }
     let image = broker.metadata.image();
     let partitions: usize = match &topics {
@@ -86,6 +78,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     }
     let hosting = broker.replicas.hosted();
     let builder = TopicMetadataBuilder {
+        ctx,
         image: &image,
         hosting: &hosting,
         cluster: broker.replicas.cluster(),
@@ -97,7 +90,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     response.cluster_id = Some(text(&*broker.cluster_id));
     response.controller_id = BrokerId(broker.id());
     if request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response.cluster_authorized_operations = ctx.cluster_operations();
     }
     response.topics = builder.topics(topics.as_deref());
     let started = Instant::now();
@@ -106,7 +99,57 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     }
     builder.await_elections(&mut response.topics).await;
     ctx.record_wait(started.elapsed());
+    response.topics.extend(denied);
     Reply::Response(response)
+}
+
+/// Removes the topics that the caller may not see or not create. Returns their response entries, and
+/// the missing topics to create.
+async fn authorize<'a>(
+    ctx: &RequestContext,
+    topics: &mut Vec<&'a MetadataRequestTopic>,
+    creates: bool,
+) -> (Vec<MetadataResponseTopic>, Vec<&'a TopicName>) {
+    let mut image = ctx.broker.metadata.image();
+    let is_unknown_id = |topic: &&MetadataRequestTopic| {
+        !topic.topic_id.is_nil() && image.topic_name(&topic.topic_id).is_none()
+    };
+    if ctx.caller.access.is_restricted() && topics.iter().any(is_unknown_id) {
+        // An unknown ID may be denied, so first rule out that the topic is merely new.
+        ctx.broker.metadata_barrier().await;
+        image = ctx.broker.metadata.image();
+    }
+    let (mut denied, mut missing) = (Vec::new(), Vec::new());
+    topics.retain(|topic| {
+        let name = requested_name(topic);
+        let mut access = ctx.authorize_topic(
+            Operation::Describe,
+            name.map_or("", |name| name),
+            &topic.topic_id,
+            name.is_none(),
+        );
+        if let Some(name) =
+            name.filter(|name| creates && access.is_ok() && image.topic(name).is_none())
+        {
+            access = ctx.authorize_creation(name);
+            missing.extend(access.is_ok().then_some(name));
+        }
+        denied.extend(access.err().map(|error| failed_topic(topic, error)));
+        access.is_ok()
+    });
+    (denied, missing)
+}
+
+/// A client that requests a topic by ID sends an empty or null name.
+fn requested_name(topic: &MetadataRequestTopic) -> Option<&TopicName> {
+    topic.name.as_ref().filter(|_| topic.topic_id.is_nil())
+}
+
+fn failed_topic(topic: &MetadataRequestTopic, error: ErrorCode) -> MetadataResponseTopic {
+    MetadataResponseTopic::default()
+        .with_error_code(code(error))
+        .with_name(requested_name(topic).cloned())
+        .with_topic_id(topic.topic_id)
 }
 
 fn find_topic<'a>(
@@ -180,19 +223,11 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     reachable.collect()
 }
 
-async fn create_missing(ctx: &RequestContext, topics: &[&MetadataRequestTopic], is_allowed: bool) {
+async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
     let broker = &ctx.broker;
-    let image = broker.metadata.image();
-    let by_name = topics.iter().filter(|topic| topic.topic_id.is_nil());
-    let names = by_name.filter_map(|topic| topic.name.as_ref());
-    let missing: Vec<&TopicName> = names
-        .filter(|name| {
-            // The metadata topic is never auto-created.
-            let is_creatable = topic_name::check(name).is_ok() && ****name != *metadata::TOPIC;
-            is_creatable && image.topic(name).is_none()
-        })
-        .collect();
-    if missing.is_empty() || !is_allowed || !broker.config().auto_create_topics_enable {
+    // The metadata topic is never auto-created.
+    missing.retain(|name| topic_name::check(name).is_ok() && name.as_str() != metadata::TOPIC);
+    if missing.is_empty() {
         return;
     }
     let partitions = usize::try_from(broker.config().num_partitions).unwrap_or(1);
@@ -215,7 +250,12 @@ async fn create_missing(ctx: &RequestContext, topics: &[&MetadataRequestTopic], 
             Err(error) => Err(error),
         };
         match created {
-            Ok(topic) => tracing::info!(topic = topic.name, "auto-created topic"),
+            Ok(topic) => ctx.audit(
+                ResourceType::Topic,
+                &topic.name,
+                "create automatically",
+                None,
+            ),
             // The response will report the topic as unknown.
             Err(ApiError { message, .. }) => {
                 tracing::info!(topic = &***name, message, "failed to auto-create topic");
@@ -227,6 +267,7 @@ async fn create_missing(ctx: &RequestContext, topics: &[&MetadataRequestTopic], 
 
 /// Builds topic and partition metadata from this broker's view of the cluster.
 pub struct TopicMetadataBuilder<'a> {
+    pub ctx: &'a RequestContext,
     pub image: &'a MetadataImage,
     pub hosting: &'a HostedTopics,
     pub cluster: &'a Cluster,
@@ -237,8 +278,7 @@ pub struct TopicMetadataBuilder<'a> {
 
 impl TopicMetadataBuilder<'_> {
     fn requested_topic(&self, topic: &MetadataRequestTopic) -> MetadataResponseTopic {
-        // A client that requests a topic by ID sends an empty or null name.
-        let name = topic.name.as_ref().filter(|_| topic.topic_id.is_nil());
+        let name = requested_name(topic);
         if let Some(found) = find_topic(self.image, topic) {
             return self.topic(found);
         }
@@ -247,10 +287,10 @@ impl TopicMetadataBuilder<'_> {
             Some(_) => ErrorCode::UnknownTopicOrPartition,
             None => ErrorCode::UnknownTopicId,
         };
-        let mut response = MetadataResponseTopic::default();
-        response.error_code = code(error);
-        response.name = name.cloned();
-        response.topic_id = topic.topic_id;
+        let mut response = failed_topic(topic, error);
+        if let Some(name) = name.filter(|_| self.with_operations) {
+            response.topic_authorized_operations = self.ctx.operations(ResourceType::Topic, name);
+        }
         response
     }
 
@@ -259,6 +299,10 @@ impl TopicMetadataBuilder<'_> {
         match requested {
             None => {
                 let topics = self.image.topics.values();
+                let topics = topics.filter(|it| {
+                    self.ctx
+                        .may(Operation::Describe, ResourceType::Topic, &it.name)
+                });
                 topics.map(|topic| self.topic(topic)).collect()
             }
             Some(topics) => topics
@@ -311,7 +355,8 @@ impl TopicMetadataBuilder<'_> {
         response.topic_id = topic.id;
         response.is_internal = topic.is_internal();
         if self.with_operations {
-            response.topic_authorized_operations = TOPIC_OPERATIONS;
+            response.topic_authorized_operations =
+                self.ctx.operations(ResourceType::Topic, &topic.name);
         }
         let indexes = 0..topic.partitions.len() as i32;
         response.partitions = indexes.map(|index| self.partition(topic, index)).collect();

@@ -6,6 +6,7 @@ use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::classic::MemberIdentity;
 use millrace_group::memory::offset_bytes;
 use millrace_group::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
+use millrace_metadata::acls::Operation;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -31,12 +32,10 @@ pub async fn handle(
     let mut indexes = HashMap::new();
     let hosting = ctx.broker.replicas.hosted();
     for topic in &request.topics {
-        let found = resolve_topic(
-            &hosting,
-            &topic.name,
-            &topic.topic_id,
-            ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
-        );
+        let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+        let found = ctx
+            .authorize_topic(Operation::Read, &topic.name, &topic.topic_id, by_id)
+            .and_then(|()| resolve_topic(&hosting, &topic.name, &topic.topic_id, by_id));
         let mut topic_response = OffsetCommitResponseTopic::default();
         match ctx.version {
             FIRST_VERSION_WITH_TOPIC_IDS.. => topic_response.topic_id = topic.topic_id,

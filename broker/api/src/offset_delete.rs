@@ -3,6 +3,7 @@
 use super::groups::{code, require_group_id, resolve_topic};
 use super::{Reply, RequestContext};
 use millrace_group::Name;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -18,7 +19,9 @@ pub async fn handle(
     let mut positions = Vec::new();
     let mut partitions: Vec<(Name, i32)> = Vec::new();
     for topic in &request.topics {
-        let found = resolve_topic(&hosting, &topic.name, &Default::default(), false);
+        let found = ctx
+            .authorize(Operation::Read, ResourceType::Topic, &topic.name)
+            .and_then(|()| resolve_topic(&hosting, &topic.name, &Default::default(), false));
         let mut topic_response = OffsetDeleteResponseTopic::default();
         topic_response.name = topic.name.clone();
         for requested in &topic.partitions {
@@ -30,7 +33,8 @@ pub async fn handle(
                     positions.push((response.topics.len(), topic_response.partitions.len()));
                     partitions.push((name.clone(), requested.partition_index));
                 }
-                _ => entry.error_code = ErrorCode::UnknownTopicOrPartition.code(),
+                Err(error) => entry.error_code = error.code(),
+                Ok(_) => entry.error_code = ErrorCode::UnknownTopicOrPartition.code(),
             }
             topic_response.partitions.push(entry);
         }
@@ -57,7 +61,18 @@ async fn delete(
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
     let group = require_group_id(&request.group_id)?;
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
-    coordinator
-        .step(|state_machine, _, effects| state_machine.delete_offsets(effects, group, partitions))
-        .await?
+    let deleted = coordinator
+        .step(|state_machine, _, effects| state_machine.delete_offsets(effects, group, partitions));
+    let deleted = deleted.await.flatten();
+    let error = deleted.as_ref().map_or_else(
+        |error| Some(*error),
+        |results| results.iter().find_map(|it| *it),
+    );
+    ctx.audit(
+        ResourceType::Group,
+        group,
+        &format!("delete the offsets of {partitions:?}"),
+        error,
+    );
+    deleted
 }

@@ -5,6 +5,7 @@ use super::{Reply, RequestContext};
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_group::Name;
 use millrace_group::offsets::{CommittedOffset, OffsetsByTopic};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -137,18 +138,27 @@ async fn fetch(
             let mut seen = HashSet::new();
             let topics = topics.iter();
             let mut results: Vec<_> = topics
-                .map(|topic| fetch_topic(&hosting, &committed, topic, by_id, &mut seen))
+                .map(|topic| {
+                    let access = ctx.authorize_topic(
+                        Operation::Describe,
+                        &topic.name,
+                        &topic.topic_id,
+                        by_id,
+                    );
+                    fetch_topic(&hosting, &committed, topic, access, by_id, &mut seen)
+                })
                 .collect();
-            // As in Kafka, unknown topic IDs come last.
-            let is_unknown = |result: &OffsetFetchResponseTopics| {
+            // As in Kafka, denied topics and unknown topic IDs come last.
+            let has_failed = |result: &OffsetFetchResponseTopics| {
                 let mut partitions = result.partitions.iter();
-                partitions.any(|offset| offset.error_code == ErrorCode::UnknownTopicId.code())
+                partitions.any(|offset| offset.error_code != 0)
             };
-            results.sort_by_key(is_unknown);
+            results.sort_by_key(has_failed);
             results
         }
         None => committed
             .iter()
+            .filter(|(name, _)| ctx.may(Operation::Describe, ResourceType::Topic, name))
             .filter_map(|(name, partitions)| {
                 let mut result = OffsetFetchResponseTopics::default();
                 let current_id = current_topic_id(&hosting, name);
@@ -188,7 +198,7 @@ fn hide_pending(
         return;
     };
     for offset in &mut topic.partitions {
-        if pending.contains(&(name.clone(), offset.partition_index)) {
+        if offset.error_code == 0 && pending.contains(&(name.clone(), offset.partition_index)) {
             *offset = entry(offset.partition_index, None)
                 .with_error_code(ErrorCode::UnstableOffsetCommit.code());
         }
@@ -203,6 +213,7 @@ async fn committed(
     require_stable: bool,
 ) -> Result<(OffsetsByTopic, BTreeSet<(Name, i32)>), ErrorCode> {
     let group = request.group_id.as_str();
+    ctx.authorize(Operation::Describe, ResourceType::Group, group)?;
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     let hosting = ctx.broker.replicas.hosted();
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
@@ -242,6 +253,7 @@ fn fetch_topic<'a>(
     hosting: &HostedTopics,
     committed: &OffsetsByTopic,
     topic: &'a OffsetFetchRequestTopics,
+    access: Result<(), ErrorCode>,
     by_id: bool,
     seen: &mut HashSet<(&'a str, Uuid, i32)>,
 ) -> OffsetFetchResponseTopics {
@@ -256,6 +268,7 @@ fn fetch_topic<'a>(
             Ok(Name::from(topic.name.as_str()))
         }
     };
+    let found = access.and(found);
     let current_id = found
         .as_ref()
         .ok()

@@ -4,6 +4,7 @@
 use super::topics;
 use super::{Reply, RequestContext, code};
 use millrace_cluster::reconcile::HostedTopic;
+use millrace_metadata::acls::Operation;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use millrace_wire::messages::offset_for_leader_epoch_response::{
@@ -22,7 +23,10 @@ pub async fn handle(
     let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in request.topics {
-        let found = topics::find(&hosting, &topic.topic, &Default::default(), false);
+        let found = match ctx.may_on_cluster(Operation::ClusterAction) {
+            true => topics::find(&hosting, &topic.topic, &Default::default(), false),
+            false => ctx.find_topic(Operation::Describe, &hosting, &topic.topic),
+        };
         let ends = topic
             .partitions
             .iter()

@@ -11,8 +11,10 @@ pub async fn handle(
     request: RemoveRaftVoterRequest,
 ) -> Reply<RemoveRaftVoterResponse> {
     let mut response = RemoveRaftVoterResponse::default();
-    (response.error_code, response.error_message) =
-        voters::error_fields(remove(ctx, &request).await);
+    let result = remove(ctx, &request).await;
+    let change = format!("remove metadata voter {}", request.voter_id);
+    ctx.audit_cluster(&change, result.as_ref().err().map(|error| error.code));
+    (response.error_code, response.error_message) = voters::error_fields(result);
     Reply::Response(response)
 }
 

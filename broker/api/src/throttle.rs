@@ -16,9 +16,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// The principal of every client, since authentication is not supported yet.
-const ANONYMOUS_USER: &str = "ANONYMOUS";
-
 /// A broker's quota limiter, and the clock that it uses.
 #[derive(Debug)]
 pub struct Quotas {
@@ -142,7 +139,7 @@ impl RequestThrottle {
 impl RequestContext {
     fn client(&self) -> ClientIdentity<'_> {
         ClientIdentity {
-            user: ANONYMOUS_USER,
+            user: self.caller.access.principal().name(),
             client_id: self.client_id.as_deref().unwrap_or_default(),
         }
     }
@@ -284,15 +281,21 @@ pub trait Throttled {
     fn set_throttle_time_ms(&mut self, ms: i32);
 }
 
-/// This response has no throttle time field.
-impl Throttled for m::DescribeQuorumResponse {
-    fn set_throttle_time_ms(&mut self, _: i32) {}
+/// Implements [`Throttled`] for responses that have no throttle time field.
+macro_rules! unthrottled {
+    ($($response:ident),*) => {
+        $(impl Throttled for m::$response {
+            fn set_throttle_time_ms(&mut self, _: i32) {}
+        })*
+    };
 }
 
-/// This response has no throttle time field.
-impl Throttled for m::WriteTxnMarkersResponse {
-    fn set_throttle_time_ms(&mut self, _: i32) {}
-}
+unthrottled!(
+    DescribeQuorumResponse,
+    SaslAuthenticateResponse,
+    SaslHandshakeResponse,
+    WriteTxnMarkersResponse
+);
 
 macro_rules! throttled {
     ($($response:ident,)*) => {
@@ -367,6 +370,7 @@ throttled! {
     AlterConfigsResponse,
     AlterPartitionReassignmentsResponse,
     AlterReplicaLogDirsResponse,
+    AlterUserScramCredentialsResponse,
     ApiVersionsResponse,
     ConsumerGroupDescribeResponse,
     ConsumerGroupHeartbeatResponse,
@@ -386,6 +390,7 @@ throttled! {
     DescribeProducersResponse,
     DescribeTopicPartitionsResponse,
     DescribeTransactionsResponse,
+    DescribeUserScramCredentialsResponse,
     ElectLeadersResponse,
     EndTxnResponse,
     FetchResponse,

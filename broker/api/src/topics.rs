@@ -204,9 +204,7 @@ impl Broker {
                 self.await_created([&*topic.name], deadline).await;
                 Ok(topic)
             }
-            MetadataOutput::Done | MetadataOutput::ProducerIds(_) => {
-                Err(ErrorCode::UnknownServerError.into())
-            }
+            _ => Err(ErrorCode::UnknownServerError.into()),
         }
     }
 

@@ -6,6 +6,7 @@ use millrace_coordinator::{OFFSETS_TOPIC, TransactionalWrite};
 use millrace_group::classic::MemberIdentity;
 use millrace_group::placement::partition_of;
 use millrace_group::state_machine::{CommitParams, CommitPartition};
+use millrace_metadata::acls::Operation;
 use millrace_transaction::Protocol;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::txn_offset_commit_response::{
@@ -27,7 +28,9 @@ pub async fn handle(
     let mut response = TxnOffsetCommitResponse::default();
     let mut partitions = Vec::new();
     for topic in &request.topics {
-        let found = resolve_topic(&hosting, &topic.name, &topic.topic_id, by_id);
+        let found = ctx
+            .authorize_topic(Operation::Read, &topic.name, &topic.topic_id, by_id)
+            .and_then(|()| resolve_topic(&hosting, &topic.name, &topic.topic_id, by_id));
         let entries = topic.partitions.iter().map(|requested| {
             let index = requested.partition_index;
             let error = match &found {

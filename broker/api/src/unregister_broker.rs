@@ -30,6 +30,6 @@ async fn unregister(ctx: &RequestContext, id: i32) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     }
     let command = MetadataCommand::UnregisterBroker(id);
-    ctx.broker.change_metadata(command, ctx.deadline(0)).await?;
+    ctx.change_metadata(command, ctx.deadline(0)).await?;
     Ok(())
 }

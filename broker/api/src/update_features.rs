@@ -73,18 +73,14 @@ async fn apply_updates(
     let broker = &ctx.broker;
     let command = MetadataCommand::UpdateFeatures {
         controller: broker.id(),
-        updates: updates.clone(),
+        updates,
     };
     if validate_only {
         broker.preview_metadata(&broker.metadata.image(), command)?;
         return Ok(());
     }
-    broker
-        .change_metadata(command, ctx.deadline(timeout_ms))
+    ctx.change_metadata(command, ctx.deadline(timeout_ms))
         .await?;
-    for FeatureUpdate { feature, level, .. } in updates {
-        tracing::info!(feature, level, "feature level updated");
-    }
     Ok(())
 }
 

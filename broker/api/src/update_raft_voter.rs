@@ -75,8 +75,7 @@ async fn update(
         peer,
         ..(**known).clone()
     };
-    broker
-        .change_metadata(MetadataCommand::RegisterBroker(moved), ctx.deadline(0))
+    ctx.change_metadata(MetadataCommand::RegisterBroker(moved), ctx.deadline(0))
         .await?;
     Ok(())
 }

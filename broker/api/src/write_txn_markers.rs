@@ -2,6 +2,7 @@
 //! transaction (KIP-664). Millrace's own coordinators use the inter-broker port instead.
 
 use super::{Reply, RequestContext, code, transactions};
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_transaction::{Marker, Protocol};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::write_txn_markers_response::{
@@ -15,6 +16,10 @@ pub async fn handle(
 ) -> Reply<WriteTxnMarkersResponse> {
     let (broker, deadline) = (&ctx.broker, ctx.deadline(0));
     let mut response = WriteTxnMarkersResponse::default();
+    let access = match ctx.may_on_cluster(Operation::Alter) {
+        true => Ok(()),
+        false => ctx.authorize_cluster(Operation::ClusterAction),
+    };
     for requested in request.markers {
         let marker = Marker {
             producer: transactions::producer(requested.producer_id, requested.producer_epoch),
@@ -27,6 +32,7 @@ pub async fn handle(
             let mut partitions = Vec::new();
             for index in topic.partition_indexes {
                 let write = async {
+                    access?;
                     broker
                         .check_transactions_enabled()
                         .map_err(|error| error.code)?;
@@ -38,6 +44,14 @@ pub async fn handle(
                 };
                 let written = tokio::time::timeout_at(deadline, write).await;
                 let error = written.unwrap_or(Err(ErrorCode::RequestTimedOut)).err();
+                if access.is_ok() {
+                    let verb = if marker.is_commit { "commit" } else { "abort" };
+                    let change = format!(
+                        "{verb} the transaction of producer {} in partition {index}",
+                        marker.producer.id
+                    );
+                    ctx.audit(ResourceType::Topic, &topic.name, &change, error);
+                }
                 partitions.push(
                     WritableTxnMarkerPartitionResult::default()
                         .with_partition_index(index)

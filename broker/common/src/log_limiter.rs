@@ -9,6 +9,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct LogLimiter {
+    lines_per_period: u32,
     state: Mutex<State>,
 }
 
@@ -21,7 +22,14 @@ struct State {
 
 impl Default for LogLimiter {
     fn default() -> LogLimiter {
+        LogLimiter::new(LINES_PER_PERIOD)
+    }
+}
+
+impl LogLimiter {
+    pub fn new(lines_per_second: u32) -> LogLimiter {
         LogLimiter {
+            lines_per_period: lines_per_second,
             state: Mutex::new(State {
                 since: Instant::now(),
                 lines: 0,
@@ -29,9 +37,7 @@ impl Default for LogLimiter {
             }),
         }
     }
-}
 
-impl LogLimiter {
     /// Returns `None` if a line must be suppressed now. Otherwise returns the number of lines
     /// suppressed since the last one.
     pub fn try_acquire(&self) -> Option<u64> {
@@ -44,7 +50,7 @@ impl LogLimiter {
             state.since = now;
             state.lines = 0;
         }
-        if state.lines == LINES_PER_PERIOD {
+        if state.lines == self.lines_per_period {
             state.suppressed += 1;
             return None;
         }

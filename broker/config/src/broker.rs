@@ -3,6 +3,7 @@
 use super::derived::{self, DerivedConfig};
 use super::layers::Layers;
 use super::listeners::{HostPort, Listener};
+use super::per_listener::ListenerSettings;
 use super::quorum::QuorumVoter;
 use super::sources::{ConfigSources, ParsedSources};
 use super::topic::{TopicConfig, TopicSettings};
@@ -26,6 +27,10 @@ macro_rules! broker_config {
             pub node_id: i32,
             /// The client listeners. Never empty.
             pub listeners: Vec<Listener>,
+            /// The settings of each client listener, by name.
+            pub listener_settings: BTreeMap<String, ListenerSettings>,
+            /// `super.users`
+            pub super_users: Vec<String>,
             /// The entries of `listeners` reserved for inter-broker traffic by
             /// `controller.listener.names`, in that setting's order.
             pub peer_listeners: Vec<Listener>,
@@ -68,6 +73,8 @@ macro_rules! broker_config {
                 BrokerConfig {
                     node_id: derived.node_id,
                     listeners: derived.listeners,
+                    listener_settings: derived.listener_settings,
+                    super_users: derived.super_users,
                     peer_listeners: derived.peer_listeners,
                     peer_advertised: derived.peer_advertised,
                     peer_secret_files: derived.peer_secret_files,
@@ -99,6 +106,10 @@ broker_config! {
     socket_request_max_bytes: i32 = "socket.request.max.bytes";
     queued_max_request_bytes: i64 = "queued.max.request.bytes";
     socket_listen_backlog_size: i32 = "socket.listen.backlog.size";
+    authorizer_class_name: String = "authorizer.class.name";
+    allow_everyone_if_no_acl_found: bool = "allow.everyone.if.no.acl.found";
+    authentication_timeout_ms: u64 = "millrace.authentication.timeout.ms";
+    connection_failed_authentication_delay_ms: u64 = "connection.failed.authentication.delay.ms";
     quota_window_num: i32 = "quota.window.num";
     quota_window_size_seconds: i32 = "quota.window.size.seconds";
     controller_quota_window_num: i32 = "controller.quota.window.num";
@@ -253,14 +264,14 @@ impl BrokerConfig {
             static_values,
             listener_values,
             mut errors,
-            warnings,
+            mut warnings,
         } = ParsedSources::from(sources);
         let mut layers = Layers {
             static_values,
             listener_values,
             ..Layers::default()
         };
-        let derived = DerivedConfig::from(&mut layers, &mut errors);
+        let derived = DerivedConfig::from(&mut layers, &mut errors, &mut warnings);
         if !errors.is_empty() {
             return Err(errors);
         }
@@ -275,6 +286,11 @@ impl BrokerConfig {
         let row = table::broker_setting(name)?;
         let value = self.layers.effective(row)?;
         (!row.is_sensitive()).then(|| value.to_string())
+    }
+
+    /// Returns true if ACLs are enforced.
+    pub fn has_authorizer(&self) -> bool {
+        !self.authorizer_class_name.is_empty()
     }
 
     /// Returns true if the file, the environment or `--override` sets `name`.
@@ -293,6 +309,8 @@ impl BrokerConfig {
         let derived = DerivedConfig {
             node_id: self.node_id,
             listeners: self.listeners.clone(),
+            listener_settings: self.listener_settings.clone(),
+            super_users: self.super_users.clone(),
             peer_listeners: self.peer_listeners.clone(),
             peer_advertised: self.peer_advertised.clone(),
             peer_secret_files: self.peer_secret_files.clone(),

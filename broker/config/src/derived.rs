@@ -3,10 +3,10 @@
 
 use super::layers::{Layers, StaticValue};
 use super::listeners::{self, HostPort, Listener, ProtocolMap};
+use super::per_listener::{self, ListenerKey, ListenerReader, ListenerSettings};
 use super::quorum::{self, QuorumVoter};
-use super::tls;
 use super::value::Value;
-use super::{ConfigErrors, ConfigProblem, constraints, table};
+use super::{ConfigErrors, ConfigProblem, ConfigWarning, constraints, table, tls};
 use millrace_tls::TlsSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,6 +15,8 @@ use std::path::PathBuf;
 pub(super) struct DerivedConfig {
     pub node_id: i32,
     pub listeners: Vec<Listener>,
+    pub listener_settings: BTreeMap<String, ListenerSettings>,
+    pub super_users: Vec<String>,
     pub peer_listeners: Vec<Listener>,
     pub peer_advertised: Option<HostPort>,
     pub peer_secret_files: Vec<PathBuf>,
@@ -32,14 +34,23 @@ pub(super) struct DerivedConfig {
 
 impl DerivedConfig {
     /// Derives values from the settings that parsed. The others are already reported in `errors`.
-    pub fn from(layers: &mut Layers, errors: &mut ConfigErrors) -> DerivedConfig {
+    pub fn from(
+        layers: &mut Layers,
+        errors: &mut ConfigErrors,
+        warnings: &mut Vec<ConfigWarning>,
+    ) -> DerivedConfig {
         let mut derived = DerivedConfig {
             node_id: node_id(layers, errors),
             ..DerivedConfig::default()
         };
-        let mut reader = SettingsReader { layers, errors };
+        let mut reader = SettingsReader {
+            layers,
+            errors,
+            warnings,
+        };
         reader.listeners(&mut derived);
         quorum::derive(&mut reader, &mut derived);
+        derived.super_users = reader.super_users();
         derived.log_dirs = reader.directories();
         derived.max_connections_by_address = reader.connections_by_address();
         derived.metrics_listener = reader.host_port("millrace.metrics.listener");
@@ -51,7 +62,11 @@ impl DerivedConfig {
 
 /// Resolves the node ID and stores it under both `node.id` and `broker.id`, as Kafka does.
 fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
-    let reader = SettingsReader { layers, errors };
+    let reader = SettingsReader {
+        layers,
+        errors,
+        warnings: &mut Vec::new(),
+    };
     let (node, broker) = (
         reader.static_value("node.id"),
         reader.static_value("broker.id"),
@@ -105,6 +120,7 @@ fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
 pub(super) struct SettingsReader<'a> {
     layers: &'a Layers,
     errors: &'a mut ConfigErrors,
+    warnings: &'a mut Vec<ConfigWarning>,
 }
 
 impl<'a> SettingsReader<'a> {
@@ -112,12 +128,11 @@ impl<'a> SettingsReader<'a> {
         self.layers.static_values.get(name)
     }
 
-    /// Returns the per-listener settings, keyed by upper-case listener name and setting name.
-    pub fn listener_values(&self) -> &'a BTreeMap<(String, &'static str), StaticValue> {
+    pub fn listener_values(&self) -> &'a BTreeMap<ListenerKey, StaticValue> {
         &self.layers.listener_values
     }
 
-    fn value(&self, name: &str) -> Option<Value> {
+    pub fn value(&self, name: &str) -> Option<Value> {
         self.layers.effective(table::broker_setting(name)?)
     }
 
@@ -143,8 +158,22 @@ impl<'a> SettingsReader<'a> {
         self.errors.iter().count()
     }
 
+    /// Reports a problem once, even if it affects several listeners.
     pub fn report(&mut self, problem: ConfigProblem) {
-        self.errors.push(problem);
+        if !self.errors.iter().any(|other| *other == problem) {
+            self.errors.push(problem);
+        }
+    }
+
+    pub fn warn(&mut self, given: &StaticValue, name: &'static str, reason: &'static str) {
+        let warning = ConfigWarning {
+            origin: given.origin.clone(),
+            name,
+            reason,
+        };
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     pub fn report_invalid(&mut self, name: &str, message: String) {
@@ -154,7 +183,7 @@ impl<'a> SettingsReader<'a> {
             true => "[hidden]".to_owned(),
             false => self.text(name),
         };
-        self.errors.push(ConfigProblem {
+        self.report(ConfigProblem {
             origin: given.map(|given| given.origin.clone()),
             setting: format!("{name}={shown}"),
             message,
@@ -170,11 +199,8 @@ impl<'a> SettingsReader<'a> {
         const MAP: &str = "listener.security.protocol.map";
         let is_default = self.static_value(MAP).is_none();
         let map = ProtocolMap::parse(&self.text(MAP), controllers.clone(), is_default);
-        let map = match map.and_then(|map| Ok((map.peer_protocol()?, map))) {
-            Ok((for_peers, map)) => {
-                derived.peer_tls = tls::derive(self, controllers.first(), for_peers);
-                map
-            }
+        let map = match map {
+            Ok(map) => map,
             Err(message) => return self.report_invalid(MAP, message),
         };
         let (mut peers, client): (Vec<Listener>, Vec<Listener>) = self
@@ -199,6 +225,29 @@ impl<'a> SettingsReader<'a> {
             }
             return;
         }
+        let protocol = map.peer_protocol();
+        // A broker without a peer listener uses that listener's settings for its own connections.
+        let outbound = controllers.first().map(|name| Listener {
+            name: name.clone(),
+            protocol,
+            host: String::new(),
+            port: 0,
+        });
+        if let Some(Listener { name, .. }) = outbound.as_ref().filter(|_| protocol.uses_tls()) {
+            let mut reader = ListenerReader {
+                reader: self,
+                listener: name,
+                mechanism: None,
+            };
+            derived.peer_tls = tls::for_peers(&mut reader, protocol);
+        }
+        for listener in &client {
+            let settings = per_listener::derive(self, listener);
+            derived
+                .listener_settings
+                .insert(listener.name.clone(), settings);
+        }
+        per_listener::warn_about_unused(self, &[all, Vec::from_iter(outbound)].concat());
         let position =
             |listener: &Listener| controllers.iter().position(|name| *name == listener.name);
         peers.sort_by_key(position);
@@ -257,11 +306,6 @@ impl<'a> SettingsReader<'a> {
         const PROTOCOL: &str = "security.inter.broker.protocol";
         if self.static_value(NAME).is_none() {
             let protocol = self.text(PROTOCOL);
-            if protocol != "PLAINTEXT" {
-                let message =
-                    "TLS and SASL are not supported here yet; use PLAINTEXT on a trusted network";
-                self.report_invalid(PROTOCOL, message.to_owned());
-            }
             let by_protocol = client.iter().find(|listener| listener.name == protocol);
             return by_protocol.unwrap_or(&client[0]).name.clone();
         }
@@ -293,6 +337,21 @@ impl<'a> SettingsReader<'a> {
             }
         }
         listeners
+    }
+
+    fn super_users(&mut self) -> Vec<String> {
+        const NAME: &str = "super.users";
+        let text = self.text(NAME);
+        let users = text
+            .split(';')
+            .map(str::trim)
+            .filter(|user| !user.is_empty());
+        let users: Vec<String> = users.map(str::to_owned).collect();
+        if let Some(invalid) = users.iter().find(|user| !user.contains(':')) {
+            let message = format!("{invalid:?} has no principal type; write User:{invalid}");
+            self.report_invalid(NAME, message);
+        }
+        users
     }
 
     fn host_port(&mut self, name: &str) -> Option<HostPort> {

@@ -3,6 +3,7 @@
 use super::broker::BrokerConfig;
 use super::derived::{CONNECTION_OVERRIDES, connections_by_address};
 use super::overrides::{ConfigChange, Overrides};
+use super::per_listener::ListenerKey;
 use super::setting::{Scope, Support};
 use super::suggest::similar_names;
 use super::table;
@@ -44,10 +45,10 @@ pub enum DynamicConfigError {
         max: &'static str,
     },
     #[error(
-        "{name} cannot be changed at runtime. Certificates are reloaded whenever their files \
-         change; to use other files, change the broker's settings and restart it"
+        "{name} cannot be changed at runtime; change it in the broker's settings and restart. \
+         Certificates are reloaded whenever their files change"
     )]
-    TlsSetting { name: &'static str },
+    ListenerSetting { name: &'static str },
     #[error(
         "{name} would be {value}, so your address {requester} could not connect to undo this \
          change; it must be at least {min}"
@@ -149,6 +150,9 @@ impl DynamicSettings {
             self.0.delete(name);
             return Ok(());
         }
+        if let Some((_, row)) = ListenerKey::parse(name) {
+            return Err(DynamicConfigError::ListenerSetting { name: row.name });
+        }
         let Some(row) = table::broker_setting(name) else {
             let suggestions = similar_names(name, table::broker_settings().map(|row| row.name));
             return Err(DynamicConfigError::Unknown {
@@ -165,8 +169,9 @@ impl DynamicSettings {
         if row.scope == Scope::PerBroker && level == DynamicLevel::Cluster {
             return Err(DynamicConfigError::PerBrokerOnly { name: row.name });
         }
-        if row.name.starts_with("ssl.") && row.support == Support::Supported {
-            return Err(DynamicConfigError::TlsSetting { name: row.name });
+        let is_security = row.name.starts_with("ssl.") || row.name.starts_with("sasl.");
+        if is_security && row.support == Support::Supported {
+            return Err(DynamicConfigError::ListenerSetting { name: row.name });
         }
         let changed = match change {
             ConfigChange::Delete => None,

@@ -3,6 +3,7 @@
 
 use super::describe::ConfigSource;
 use super::overrides::Overrides;
+use super::per_listener::ListenerKey;
 use super::setting::Setting;
 use super::table;
 use super::value::Value;
@@ -41,9 +42,8 @@ pub(super) struct StaticValue {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Layers {
     pub static_values: BTreeMap<&'static str, StaticValue>,
-    /// Values of `listener.name.<listener>.<setting>`, keyed by upper-case listener name and
-    /// setting.
-    pub listener_values: BTreeMap<(String, &'static str), StaticValue>,
+    /// The values whose names start with `listener.name.`.
+    pub listener_values: BTreeMap<ListenerKey, StaticValue>,
     pub dynamic_broker: Overrides,
     pub dynamic_default: Overrides,
 }

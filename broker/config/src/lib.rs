@@ -20,8 +20,10 @@ mod group;
 mod layers;
 mod listeners;
 mod overrides;
+mod per_listener;
 mod quorum;
 pub mod reference;
+mod sasl;
 mod sources;
 mod suggest;
 #[cfg(test)]
@@ -40,7 +42,9 @@ pub use listeners::{HostPort, Listener, SecurityProtocol};
 pub use millrace_settings::{setting, table};
 pub use millrace_wire::properties::{self, Properties};
 pub use overrides::ConfigChange;
+pub use per_listener::ListenerSettings;
 pub use quorum::{QuorumVoter, is_wildcard};
+pub use sasl::SaslSettings;
 pub use setting::{Importance, Scope, Setting, Support};
 pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
 pub use topic::{

@@ -6,8 +6,9 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
     Plaintext,
-    /// TLS, which is currently supported only between brokers.
     Ssl,
+    SaslPlaintext,
+    SaslSsl,
 }
 
 impl SecurityProtocol {
@@ -16,7 +17,30 @@ impl SecurityProtocol {
         match self {
             SecurityProtocol::Plaintext => "PLAINTEXT",
             SecurityProtocol::Ssl => "SSL",
+            SecurityProtocol::SaslPlaintext => "SASL_PLAINTEXT",
+            SecurityProtocol::SaslSsl => "SASL_SSL",
         }
+    }
+
+    fn from_name(name: &str) -> Option<SecurityProtocol> {
+        let all = [
+            Self::Plaintext,
+            Self::Ssl,
+            Self::SaslPlaintext,
+            Self::SaslSsl,
+        ];
+        all.into_iter().find(|protocol| protocol.name() == name)
+    }
+
+    pub fn uses_tls(self) -> bool {
+        matches!(self, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
+    }
+
+    pub fn uses_sasl(self) -> bool {
+        matches!(
+            self,
+            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl
+        )
     }
 }
 
@@ -99,7 +123,7 @@ impl fmt::Display for Listener {
 /// `listener.security.protocol.map`: the security protocol of each listener name.
 #[derive(Clone, Debug)]
 pub(super) struct ProtocolMap {
-    pairs: Vec<(String, String)>,
+    pairs: Vec<(String, SecurityProtocol)>,
     /// The names of the inter-broker listeners.
     peer_names: Vec<String>,
     /// True if the map is unset. As in Kafka, inter-broker listeners then need no entry.
@@ -112,7 +136,7 @@ impl ProtocolMap {
         peer_names: Vec<String>,
         is_default: bool,
     ) -> Result<ProtocolMap, String> {
-        let mut pairs: Vec<(String, String)> = Vec::new();
+        let mut pairs: Vec<(String, SecurityProtocol)> = Vec::new();
         for item in text.split(',').map(str::trim) {
             if item.is_empty() {
                 continue;
@@ -124,12 +148,12 @@ impl ProtocolMap {
             };
             let name = name.trim().to_uppercase();
             let protocol = protocol.trim().to_uppercase();
-            if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
+            let Some(protocol) = SecurityProtocol::from_name(&protocol) else {
                 return Err(format!(
                     "unknown protocol {protocol:?}; expected PLAINTEXT, SSL, SASL_PLAINTEXT or \
                      SASL_SSL"
                 ));
-            }
+            };
             if pairs.iter().any(|(other, _)| *other == name) {
                 return Err(format!("{name} is listed twice"));
             }
@@ -143,27 +167,19 @@ impl ProtocolMap {
     }
 
     /// Returns the protocol for inter-broker connections, even if this broker has no peer listener.
-    pub fn peer_protocol(&self) -> Result<SecurityProtocol, String> {
-        match self.peer_names.first() {
-            Some(name) if self.pairs.iter().any(|(other, _)| other == name) => self.protocol(name),
-            _ => Ok(SecurityProtocol::Plaintext),
-        }
+    pub fn peer_protocol(&self) -> SecurityProtocol {
+        let protocol = self
+            .peer_names
+            .first()
+            .and_then(|name| self.protocol(name).ok());
+        protocol.unwrap_or(SecurityProtocol::Plaintext)
     }
 
     fn protocol(&self, name: &str) -> Result<SecurityProtocol, String> {
         let mapped = self.pairs.iter().find(|(other, _)| other == name);
         let is_peer_listener = self.peer_names.iter().any(|other| other == name);
-        match mapped.map(|(_, protocol)| protocol.as_str()) {
-            Some("PLAINTEXT") => Ok(SecurityProtocol::Plaintext),
-            Some("SSL") if is_peer_listener => Ok(SecurityProtocol::Ssl),
-            Some(other) if is_peer_listener => Err(format!(
-                "listener {name} uses {other}, but SASL is not supported between brokers; use SSL \
-                 with certificates, or PLAINTEXT"
-            )),
-            Some(other) => Err(format!(
-                "listener {name} uses {other}, but TLS and SASL are not supported for clients yet; \
-                 use PLAINTEXT on a trusted network"
-            )),
+        match mapped {
+            Some((_, protocol)) => Ok(*protocol),
             None if is_peer_listener && self.is_default => Ok(SecurityProtocol::Plaintext),
             None => Err(format!(
                 "listener {name} has no protocol; add {name}:PLAINTEXT to \

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 const ROLES: &str = "process.roles";
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
-const SECRETS: &str = "millrace.peer.secret.files";
+pub(super) const SECRETS: &str = "millrace.peer.secret.files";
 
 /// The first secret is presented to peers. A second one is also accepted, to allow rotation.
 const MAX_SECRETS: usize = 2;

@@ -2,6 +2,7 @@
 //! order of precedence.
 
 use super::layers::{ConfigOrigin, StaticValue};
+use super::per_listener::ListenerKey;
 use super::properties::{self, Properties};
 use super::setting::{Setting, Support, Validator};
 use super::suggest::similar_names;
@@ -73,7 +74,7 @@ impl SettingsFile {
 #[derive(Debug, Default)]
 pub(super) struct ParsedSources {
     pub static_values: BTreeMap<&'static str, StaticValue>,
-    pub listener_values: BTreeMap<(String, &'static str), StaticValue>,
+    pub listener_values: BTreeMap<ListenerKey, StaticValue>,
     pub errors: ConfigErrors,
     pub warnings: Vec<ConfigWarning>,
 }
@@ -121,9 +122,10 @@ impl ParsedSources {
                 continue;
             }
             let origin = ConfigOrigin::Environment(variable.clone());
-            match rows.get(variable) {
-                Some(row) => self.add_known(row, value, origin),
-                None => {
+            match (rows.get(variable), ListenerKey::name_of_variable(variable)) {
+                (Some(row), _) => self.add_known(row, value, origin),
+                (None, Some(name)) => self.add_by_name(&name, value, origin),
+                (None, None) => {
                     let suggestions = similar_names(variable, rows.keys().map(String::as_str));
                     self.errors.push(ConfigProblem {
                         origin: None,
@@ -139,10 +141,9 @@ impl ParsedSources {
         if let Some(row) = table::broker_setting(name) {
             return self.add_known(row, value, origin);
         }
-        let message = if let Some((listener, row)) = split_listener_setting(name) {
-            if row.support == Support::Supported && row.name.starts_with("ssl.") {
+        let message = if let Some((key, row)) = ListenerKey::parse(name) {
+            if key.is_valid() {
                 if let Some(given) = self.parse_value(row, name, value, origin) {
-                    let key = (listener.to_uppercase(), row.name);
                     self.listener_values.insert(key, given);
                 }
                 return;
@@ -219,7 +220,15 @@ impl ParsedSources {
     }
 
     fn collect_warnings(&mut self) {
-        for (name, given) in &self.static_values {
+        let broker_wide = self
+            .static_values
+            .iter()
+            .map(|(name, given)| (*name, given));
+        let per_listener = self
+            .listener_values
+            .iter()
+            .map(|(key, given)| (key.setting, given));
+        for (name, given) in broker_wide.chain(per_listener) {
             let row = table::broker_setting(name);
             if let Some(Support::Ignored(reason)) = row.map(|row| row.support) {
                 self.warnings.push(ConfigWarning {
@@ -271,19 +280,6 @@ fn unknown_setting_message(suggestions: &[&str]) -> String {
         "unknown setting; did you mean {}?",
         suggestions.join(" or ")
     )
-}
-
-/// Splits a name such as `listener.name.internal.ssl.keystore.location` into the listener name and
-/// the setting.
-fn split_listener_setting(name: &str) -> Option<(&str, &'static Setting)> {
-    let (listener, mut rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    loop {
-        if let Some(row) = table::broker_setting(rest) {
-            return Some((listener, row));
-        }
-        // A SASL mechanism name may come between the two.
-        rest = rest.split_once('.')?.1;
-    }
 }
 
 /// Returns true for the service link variables that Kubernetes injects, such as

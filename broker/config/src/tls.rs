@@ -1,262 +1,210 @@
-//! TLS settings for the inter-broker listener. `listener.name.<listener>.ssl.*` takes precedence
-//! over `ssl.*`.
+//! The TLS settings of client listeners and of the inter-broker listener.
 
-use super::ConfigProblem;
-use super::derived::SettingsReader;
-use super::layers::StaticValue;
+use super::BrokerConfig;
 use super::listeners::SecurityProtocol;
-use super::table;
+use super::per_listener::{ListenerKey, ListenerReader};
+use super::quorum;
 use millrace_tls::{
-    ClientAuth, KeyStoreSettings, Password, StoreSource, TlsProtocols, TlsSettings,
-    TrustStoreSettings,
+    ClientAuth, KeyStoreSettings, Password, PrincipalMappingRules, StoreSource, TlsProtocols,
+    TlsSettings, TrustStoreSettings,
 };
 
-const TYPE: &str = "ssl.keystore.type";
 const LOCATION: &str = "ssl.keystore.location";
 const CHAIN: &str = "ssl.keystore.certificate.chain";
 const KEY: &str = "ssl.keystore.key";
-const KEY_PASSWORD: &str = "ssl.key.password";
-const TRUST_TYPE: &str = "ssl.truststore.type";
 const TRUST_LOCATION: &str = "ssl.truststore.location";
 const TRUSTED: &str = "ssl.truststore.certificates";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const IDENTIFICATION: &str = "ssl.endpoint.identification.algorithm";
+const VERSIONS: &str = "ssl.enabled.protocols";
+const CIPHER_SUITES: &str = "ssl.cipher.suites";
+const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
 
-const ALL: [&str; 10] = [
-    TYPE,
-    LOCATION,
-    CHAIN,
-    KEY,
-    KEY_PASSWORD,
-    TRUST_TYPE,
-    TRUST_LOCATION,
-    TRUSTED,
-    CLIENT_AUTH,
-    IDENTIFICATION,
-];
-
-/// Derives the TLS settings. Returns `None` if TLS is disabled or if errors were reported.
-pub(super) fn derive(
-    reader: &mut SettingsReader<'_>,
-    listener: Option<&String>,
+/// Derives the settings of a client listener. Returns `None` if it reported an error.
+pub(super) fn for_clients(
+    reader: &mut ListenerReader<'_, '_>,
     protocol: SecurityProtocol,
 ) -> Option<TlsSettings> {
-    let errors_before = reader.error_count();
-    reject_unused_settings(reader, listener, protocol);
-    if protocol == SecurityProtocol::Plaintext {
-        return None;
-    }
-    let mut listener_settings = ListenerSettings {
-        reader,
-        listener: listener?.clone(),
+    // The broker-wide value does not apply to SASL_SSL listeners (KIP-684).
+    let applies = !protocol.uses_sasl() || reader.own(CLIENT_AUTH).is_some();
+    let client_auth = match reader.text(CLIENT_AUTH).as_deref().filter(|_| applies) {
+        Some("required") => ClientAuth::Required,
+        Some("requested") => ClientAuth::Requested,
+        _ => ClientAuth::None,
     };
-    let keystore = listener_settings.keystore();
-    let truststore = listener_settings.truststore();
-    let verifies_hostnames = listener_settings.verifies_hostnames();
-    listener_settings.check_client_auth();
-    let settings = TlsSettings {
-        keystore: KeyStoreSettings {
-            source: keystore?,
-            password: None,
-            key_password: listener_settings.text(KEY_PASSWORD).map(Password),
-        },
-        truststore: Some(TrustStoreSettings {
-            source: truststore?,
-            password: None,
-        }),
-        client_auth: ClientAuth::Required,
-        protocols: TlsProtocols::tls13_only(),
-        verifies_hostnames,
-        listener: listener_settings.listener,
-    };
-    (reader.error_count() == errors_before).then_some(settings)
+    let protocols = protocols(reader)?;
+    settings(reader, client_auth, protocols)
 }
 
-/// Rejects TLS settings for listeners that do not use TLS, where they would protect nothing.
-fn reject_unused_settings(
-    reader: &mut SettingsReader<'_>,
-    listener: Option<&String>,
+/// Derives the settings for connections between brokers. On an SSL listener, brokers require
+/// certificates from each other, unless `ssl.client.auth` says otherwise and they share a secret.
+pub(super) fn for_peers(
+    reader: &mut ListenerReader<'_, '_>,
     protocol: SecurityProtocol,
-) {
-    let message = "no listener uses TLS, which is currently supported only between brokers; remove \
-         this setting, or map the first of controller.listener.names to SSL in \
-         listener.security.protocol.map";
-    if protocol == SecurityProtocol::Plaintext {
-        for name in ALL {
-            let is_default = |given: &StaticValue| {
-                let row = table::broker_setting(name);
-                row.and_then(|row| row.default_value()).as_ref() == Some(&given.value)
-            };
-            if reader
-                .static_value(name)
-                .is_some_and(|given| !is_default(given))
-            {
-                reader.report_invalid(name, message.to_owned());
+) -> Option<TlsSettings> {
+    let is_required = reader.text(CLIENT_AUTH).as_deref() == Some("required");
+    let has_secret = !reader.reader.items(quorum::SECRETS).is_empty();
+    let is_mutual = match protocol.uses_sasl() {
+        true => is_required && reader.own(CLIENT_AUTH).is_some(),
+        false => is_required || !reader.is_set(CLIENT_AUTH) || !has_secret,
+    };
+    let client_auth = if is_mutual {
+        ClientAuth::Required
+    } else {
+        ClientAuth::None
+    };
+    settings(reader, client_auth, TlsProtocols::tls13_only())
+}
+
+pub(super) fn principal_mapping_rules(
+    reader: &mut ListenerReader<'_, '_>,
+) -> PrincipalMappingRules {
+    let rules = PrincipalMappingRules::parse(&reader.text(MAPPING_RULES).unwrap_or_default());
+    rules.unwrap_or_else(|message| {
+        reader.report_invalid(MAPPING_RULES, message);
+        PrincipalMappingRules::default()
+    })
+}
+
+fn protocols(reader: &mut ListenerReader<'_, '_>) -> Option<TlsProtocols> {
+    let (versions, suites) = (reader.items(VERSIONS), reader.items(CIPHER_SUITES));
+    match TlsProtocols::parse(&versions, &suites) {
+        Ok((protocols, skipped)) => {
+            for (setting, names) in [(VERSIONS, versions), (CIPHER_SUITES, suites)] {
+                let given = reader.own(setting).map(|(_, given)| given);
+                if let Some(given) = given.or(reader.reader.static_value(setting))
+                    && names.iter().any(|name| skipped.contains(name))
+                {
+                    let reason = "some of its entries are skipped, because only TLS 1.2 and 1.3 with \
+                         forward secrecy and AEAD ciphers are supported";
+                    reader.reader.warn(given, setting, reason);
+                }
             }
+            Some(protocols)
         }
-    }
-    for ((listener_name, name), given) in reader.listener_values() {
-        let uses_tls = protocol == SecurityProtocol::Ssl && listener == Some(listener_name);
-        if !uses_tls {
-            reader.report(ConfigProblem {
-                origin: Some(given.origin.clone()),
-                setting: full_name(listener_name, name),
-                message: match protocol {
-                    SecurityProtocol::Plaintext => message.to_owned(),
-                    SecurityProtocol::Ssl => format!(
-                        "TLS is currently supported only between brokers, on listener {}; remove \
-                         this setting",
-                        listener.map_or("", String::as_str)
-                    ),
+        Err(message) => {
+            reader.report_invalid(
+                if suites.is_empty() {
+                    VERSIONS
+                } else {
+                    CIPHER_SUITES
                 },
-            });
-        }
-    }
-}
-
-fn full_name(listener: &str, name: &str) -> String {
-    format!("listener.name.{}.{name}", listener.to_lowercase())
-}
-
-struct ListenerSettings<'a, 'b> {
-    reader: &'a mut SettingsReader<'b>,
-    listener: String,
-}
-
-impl ListenerSettings<'_, '_> {
-    fn listener_value(&self, name: &'static str) -> Option<&StaticValue> {
-        let key = (self.listener.clone(), name);
-        self.reader.listener_values().get(&key)
-    }
-
-    /// Returns the listener's own value, or else the broker-wide value, or `None` if neither is
-    /// set.
-    fn text(&self, name: &'static str) -> Option<String> {
-        if let Some(listener_value) = self.listener_value(name) {
-            return Some(listener_value.value.to_string());
-        }
-        let row = table::broker_setting(name)?;
-        (self.reader.static_value(name).is_some() || row.default.is_some())
-            .then(|| self.reader.text(name))
-    }
-
-    fn report_invalid(&mut self, name: &'static str, message: String) {
-        match self.listener_value(name) {
-            None => self.reader.report_invalid(name, message),
-            Some(listener_value) => {
-                let problem = ConfigProblem {
-                    origin: Some(listener_value.origin.clone()),
-                    setting: full_name(&self.listener, name),
-                    message,
-                };
-                self.reader.report(problem);
-            }
-        }
-    }
-
-    fn report_missing(&mut self, name: &'static str, message: &str) {
-        self.reader.report(ConfigProblem {
-            origin: None,
-            setting: name.to_owned(),
-            message: format!("missing; {message}"),
-        });
-    }
-
-    fn keystore(&mut self) -> Option<StoreSource> {
-        let location = self.text(LOCATION);
-        let file = location.as_deref().unwrap_or("keystore.jks");
-        self.check_type(TYPE, |kind| {
-            let to_pkcs12 = format!(
-                "`keytool -importkeystore -srckeystore {file} -destkeystore keystore.p12 \
-                 -deststoretype PKCS12`, then "
+                message,
             );
-            let (first, from) = match kind.eq_ignore_ascii_case("PKCS12") {
-                true => ("", file),
-                false => (to_pkcs12.as_str(), "keystore.p12"),
-            };
-            format!("{first}`openssl pkcs12 -in {from} -nodes -out keystore.pem`")
-        })?;
-        match (location, self.text(CHAIN), self.text(KEY)) {
-            (Some(file), None, None) => Some(StoreSource::File(file.into())),
-            (None, Some(chain), Some(key)) => Some(StoreSource::Text(format!("{key}\n{chain}"))),
-            (None, None, None) => {
-                let message = "inter-broker TLS needs a certificate for each broker: set this to a \
-                     PEM file with this broker's key and certificate";
-                self.report_missing(LOCATION, message);
-                None
-            }
-            (Some(_), _, _) => {
-                let message = format!(
-                    "conflicts with {CHAIN} and {KEY}; use either the file or the inline values"
-                );
-                self.report_invalid(LOCATION, message);
-                None
-            }
-            (None, chain, _) => {
-                let (present, missing) = match chain {
-                    Some(_) => (CHAIN, KEY),
-                    None => (KEY, CHAIN),
-                };
-                self.report_invalid(present, format!("{missing} is missing; both are needed"));
-                None
-            }
+            None
         }
     }
+}
 
-    fn truststore(&mut self) -> Option<StoreSource> {
-        let location = self.text(TRUST_LOCATION);
-        let file = location.as_deref().unwrap_or("truststore.jks");
-        self.check_type(TRUST_TYPE, |_| {
-            format!("`keytool -list -rfc -keystore {file} > truststore.pem`")
-        })?;
-        match (location, self.text(TRUSTED)) {
-            (Some(file), None) => Some(StoreSource::File(file.into())),
-            (None, Some(text)) => Some(StoreSource::Text(text)),
-            (None, None) => {
-                let message = "set this to a PEM file with the certificate of the CA that signs \
-                     the broker certificates";
-                self.report_missing(TRUST_LOCATION, message);
-                None
-            }
-            (Some(_), Some(_)) => {
-                let message = format!("conflicts with {TRUSTED}; set only one of them");
-                self.report_invalid(TRUST_LOCATION, message);
-                None
-            }
+fn settings(
+    reader: &mut ListenerReader<'_, '_>,
+    client_auth: ClientAuth,
+    protocols: TlsProtocols,
+) -> Option<TlsSettings> {
+    let keystore = keystore(reader).map(|source| KeyStoreSettings {
+        source,
+        password: reader.text("ssl.keystore.password").map(Password),
+        key_password: reader.text("ssl.key.password").map(Password),
+    });
+    let truststore = truststore(reader, client_auth).map(|source| TrustStoreSettings {
+        source,
+        password: reader.text("ssl.truststore.password").map(Password),
+    });
+    Some(TlsSettings {
+        listener: reader.listener.to_owned(),
+        verifies_hostnames: verifies_hostnames(reader),
+        keystore: keystore?,
+        truststore,
+        client_auth,
+        protocols,
+    })
+}
+
+/// Returns a store's file and its inline value. If the listener sets only one of the two itself,
+/// the broker-wide value of the other does not apply.
+fn file_and_inline(
+    reader: &ListenerReader<'_, '_>,
+    file: &'static str,
+    inline: &'static str,
+) -> (Option<String>, Option<String>) {
+    let unless_replaced = |setting, other| {
+        let is_replaced = reader.own(setting).is_none() && reader.own(other).is_some();
+        reader.text(setting).filter(|_| !is_replaced)
+    };
+    (unless_replaced(file, inline), unless_replaced(inline, file))
+}
+
+fn keystore(reader: &mut ListenerReader<'_, '_>) -> Option<StoreSource> {
+    match (file_and_inline(reader, LOCATION, KEY), reader.text(CHAIN)) {
+        ((Some(file), None), _) => return Some(StoreSource::File(file.into())),
+        ((None, Some(key)), Some(chain)) => {
+            return Some(StoreSource::Text(format!("{key}\n{chain}")));
+        }
+        ((None, None), None) => reader.report_missing(
+            LOCATION,
+            "a TLS listener needs a PEM, PKCS12 or JKS file with this broker's key and certificate",
+        ),
+        ((Some(_), Some(_)), _) => reader.report_invalid(
+            LOCATION,
+            format!("conflicts with {KEY}; use either the file or the inline values"),
+        ),
+        ((None, Some(_)), None) => {
+            reader.report_invalid(KEY, format!("{CHAIN} is missing; both are needed"))
+        }
+        ((None, None), Some(_)) => {
+            reader.report_invalid(CHAIN, format!("{KEY} is missing; both are needed"))
         }
     }
+    None
+}
 
-    fn check_type(&mut self, name: &'static str, command: impl Fn(&str) -> String) -> Option<()> {
-        let kind = self.text(name).unwrap_or_default();
-        if kind.eq_ignore_ascii_case("PEM") {
-            return Some(());
-        }
-        let message = format!(
-            "only PEM is supported; set {name}=PEM and convert the file with {}",
-            command(&kind)
-        );
-        self.report_invalid(name, message);
-        None
+fn truststore(reader: &mut ListenerReader<'_, '_>, client_auth: ClientAuth) -> Option<StoreSource> {
+    match file_and_inline(reader, TRUST_LOCATION, TRUSTED) {
+        (Some(file), None) => return Some(StoreSource::File(file.into())),
+        (None, Some(text)) => return Some(StoreSource::Text(text)),
+        (None, None) if client_auth == ClientAuth::None => {}
+        // With the system's CAs, any public certificate would authenticate.
+        (None, None) => reader.report_missing(
+            TRUST_LOCATION,
+            "the listener verifies certificates, so it needs a file with the CAs that sign them",
+        ),
+        (Some(_), Some(_)) => reader.report_invalid(
+            TRUST_LOCATION,
+            format!("conflicts with {TRUSTED}; set only one of them"),
+        ),
     }
+    None
+}
 
-    fn verifies_hostnames(&mut self) -> bool {
-        let algorithm = self.text(IDENTIFICATION).unwrap_or_default();
-        if !algorithm.is_empty() && !algorithm.eq_ignore_ascii_case("https") {
-            let message =
-                "expected https (the default), or an empty value to disable hostname verification";
-            self.report_invalid(IDENTIFICATION, message.to_owned());
-        }
-        !algorithm.is_empty()
+fn verifies_hostnames(reader: &mut ListenerReader<'_, '_>) -> bool {
+    let algorithm = reader.text(IDENTIFICATION).unwrap_or_default();
+    if !algorithm.is_empty() && !algorithm.eq_ignore_ascii_case("https") {
+        let message =
+            "expected https (the default), or an empty value to disable hostname verification";
+        reader.report_invalid(IDENTIFICATION, message.to_owned());
     }
+    !algorithm.is_empty()
+}
 
-    /// Checks `ssl.client.auth`. Unlike in Kafka, client certificates are always required.
-    fn check_client_auth(&mut self) {
-        let is_given = self.listener_value(CLIENT_AUTH).is_some()
-            || self.reader.static_value(CLIENT_AUTH).is_some();
-        if is_given && self.text(CLIENT_AUTH).as_deref() != Some("required") {
-            let message = "brokers always require certificates from each other; use required, or \
-                 remove this setting";
-            self.report_invalid(CLIENT_AUTH, message.to_owned());
-        }
+impl BrokerConfig {
+    /// Returns the listener if `name=value` only restates the file or type of one of its stores.
+    /// That is how Kafka's tools ask a broker to reload a store.
+    pub fn listener_to_reload(&self, name: &str, value: &str) -> Option<String> {
+        let (key, _) = ListenerKey::parse(name)?;
+        let client = self
+            .listener_settings
+            .get(&key.listener)
+            .and_then(|it| it.tls.as_ref());
+        let tls = client.or(self
+            .peer_tls
+            .as_ref()
+            .filter(|it| it.listener == key.listener))?;
+        let file = StoreSource::File(value.into());
+        let is_current = match key.setting {
+            LOCATION => tls.keystore.source == file,
+            TRUST_LOCATION => tls.truststore.as_ref().is_some_and(|it| it.source == file),
+            setting => ["ssl.keystore.type", "ssl.truststore.type"].contains(&setting),
+        };
+        is_current.then_some(key.listener)
     }
 }

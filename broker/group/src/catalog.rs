@@ -64,7 +64,8 @@ impl TopicCatalog {
         }
     }
 
-    /// Returns true if the two images are known to produce the same catalog.
+    /// Returns true if the two images are known to produce the same catalog. A change of the ACLs
+    /// counts as a difference, so that regex subscriptions are resolved again.
     pub fn is_same(left: &MetadataImage, right: &MetadataImage) -> bool {
         let topics = left.topics.values().zip(right.topics.values());
         left.version == right.version
@@ -73,6 +74,7 @@ impl TopicCatalog {
                     .into_iter()
                     .all(|(left, right)| Arc::ptr_eq(left, right))
                 && left.brokers == right.brokers
+                && left.acls.is_same(&right.acls)
     }
 
     pub fn topic_by_name(&self, name: &str) -> Option<&Arc<TopicInfo>> {

@@ -1,8 +1,11 @@
 //! The stored format of the metadata log's entries and snapshots. It uses protobuf so that later
 //! releases can add fields.
 
+use super::acls::{AclRecord, AclsChanged};
+use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
+use super::scram::{ScramChanged, ScramRecord};
 use super::{BrokerId, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -14,7 +17,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25"
     )]
     pub kind: Option<ChangeKind>,
 }
@@ -50,6 +53,10 @@ pub enum ChangeKind {
     /// An unclean election replaced the partition's whole assignment, including its `created` list.
     #[prost(message, tag = "23")]
     UncleanLeaderElected(PartitionReassigned),
+    #[prost(message, tag = "24")]
+    AclsChanged(AclsChanged),
+    #[prost(message, tag = "25")]
+    ScramChanged(ScramChanged),
 }
 
 impl ChangeKind {
@@ -79,6 +86,7 @@ impl ChangeKind {
             | ChangeKind::FeaturesChanged(_)
             | ChangeKind::BrokerUnregistered(_) => MillraceVersion::Base,
             ChangeKind::UncleanLeaderElected(_) => MillraceVersion::UncleanElection,
+            ChangeKind::AclsChanged(_) | ChangeKind::ScramChanged(_) => MillraceVersion::Security,
         }
     }
 }
@@ -300,6 +308,12 @@ pub struct MetadataSnapshot {
     pub quotas: Vec<EntityQuotas>,
     #[prost(btree_map = "string, int32", tag = "21")]
     pub features: BTreeMap<String, i32>,
+    #[prost(message, repeated, tag = "22")]
+    pub acls: Vec<AclRecord>,
+    #[prost(message, repeated, tag = "23")]
+    pub scram_credentials: Vec<ScramRecord>,
+    #[prost(message, repeated, tag = "24")]
+    pub deleted_topics: Vec<DeletedTopicRecord>,
     /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.
     #[prost(uint64, repeated, tag = "40")]
     pub fenced_replicas: Vec<u64>,

@@ -1,9 +1,11 @@
 //! Metadata commands, their outputs and their rejections.
 
+use super::acls::{Acl, AclFilter};
 use super::change::ObservedProgress;
 use super::features::{FeatureUpdate, SupportedFeatures};
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
+use super::scram::{ScramChanged, ScramRecord};
 use super::{BrokerId, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -101,6 +103,13 @@ pub enum MetadataCommand {
     AllocateProducerIds,
     /// Applies all of the alterations atomically.
     ChangeQuotas(Vec<QuotaAlteration>),
+    /// Adds the ACLs that do not exist yet.
+    CreateAcls(Vec<Acl>),
+    DeleteAcls(Vec<AclFilter>),
+    ChangeScram(ScramChanged),
+    /// Creates the first users of a new cluster. It has no effect once a broker has registered, so
+    /// restarting or reformatting a broker never restores a deleted user.
+    BootstrapScram(Vec<ScramRecord>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -146,6 +155,8 @@ pub enum MetadataOutput {
     Topic(Arc<Topic>),
     /// The first ID of the allocated block.
     ProducerIds(i64),
+    /// The ACLs that each filter matched.
+    DeletedAcls(Vec<Vec<Acl>>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]

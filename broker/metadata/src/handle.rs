@@ -1,6 +1,7 @@
 //! The handle through which the rest of the broker reads the metadata image, watches it and submits
 //! commands.
 
+use super::acls::Acls;
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
 use super::image::MetadataImage;
 use super::limits;
@@ -89,6 +90,11 @@ impl MetadataHandle {
     /// Returns this broker's current image.
     pub fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
+    }
+
+    /// Returns the current ACLs. Holding them does not make the next change copy the whole image.
+    pub fn acls(&self) -> Acls {
+        self.image.borrow().acls.clone()
     }
 
     /// Subscribes to image changes.

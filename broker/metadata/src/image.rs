@@ -1,13 +1,16 @@
 //! The metadata image: the cluster metadata as of one log index.
 
+use super::acls::{Acls, AclsChanged};
 use super::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
     ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
     TopicRecord,
 };
+use super::deleted_topics::DeletedTopics;
 use super::features::{self, SupportedFeatures};
 use super::machine::MetadataFault;
 use super::quotas::{self, EntityQuotas, Quotas};
+use super::scram::{ScramChanged, ScramCredentials};
 use super::usage::{self, ImageUsage};
 use super::{BrokerId, UncleanElection};
 use millrace_common::ports::{GroupId, PeerId};
@@ -37,6 +40,9 @@ pub struct MetadataImage {
     pub next_group: u64,
     /// Quotas of users, client IDs and IP addresses.
     pub quotas: Quotas,
+    pub acls: Acls,
+    pub scram: ScramCredentials,
+    deleted_topics: DeletedTopics,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
     /// Metadata replicas abandoned by a cluster recovery. They may hold entries that the recovery
@@ -134,6 +140,9 @@ impl Default for MetadataImage {
             next_producer_id: 0,
             next_group: super::GROUP.0 + 1,
             quotas: Quotas::default(),
+            acls: Acls::default(),
+            scram: ScramCredentials::default(),
+            deleted_topics: DeletedTopics::default(),
             usage: ImageUsage::default(),
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
@@ -149,6 +158,12 @@ impl MetadataImage {
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
         self.by_id.get(id).and_then(|name| self.topics.get(name))
+    }
+
+    /// Returns the name of a topic that exists or was deleted recently.
+    pub fn topic_name(&self, id: &Uuid) -> Option<&str> {
+        let current = self.by_id.get(id).map(String::as_str);
+        current.or_else(|| self.deleted_topics.name(id))
     }
 
     pub fn partition_of(&self, group: GroupId) -> Option<&Partition> {
@@ -264,6 +279,7 @@ impl MetadataImage {
                 let name = self.by_id.remove(&id(&record.id)?);
                 if let Some(topic) = name.and_then(|name| self.topics.remove(&name)) {
                     self.usage.remove_topic(&topic);
+                    self.deleted_topics.insert(topic.id, &topic.name, index);
                     for (group, _) in topic.group_ranges() {
                         self.by_group.remove(&group);
                     }
@@ -287,6 +303,8 @@ impl MetadataImage {
             })?,
             ChangeKind::UncleanLeaderElected(record) => self.assign(record, |_, _| ())?,
             ChangeKind::QuotasChanged(record) => self.change_quotas(&record.entities)?,
+            ChangeKind::AclsChanged(record) => self.change_acls(record)?,
+            ChangeKind::ScramChanged(record) => self.change_scram(record),
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
                 if let Some(removed) = self.brokers.remove(&record.id) {
@@ -420,6 +438,18 @@ impl MetadataImage {
         quotas::apply(&mut self.quotas, changed)
     }
 
+    fn change_acls(&mut self, change: &AclsChanged) -> Result<(), MetadataFault> {
+        let (before, after) = change.bytes_before_and_after();
+        self.usage.resize(before, after);
+        self.acls.apply(change)
+    }
+
+    fn change_scram(&mut self, change: &ScramChanged) {
+        let (before, after) = self.scram.bytes_before_and_after(change);
+        self.usage.resize(before, after);
+        self.scram.apply(change);
+    }
+
     pub(super) fn to_snapshot(&self) -> MetadataSnapshot {
         let configs = self
             .configs
@@ -442,6 +472,9 @@ impl MetadataImage {
             next_group: self.next_group,
             version: self.version,
             quotas: quotas::records(&self.quotas),
+            acls: self.acls.records(),
+            scram_credentials: self.scram.iter().cloned().collect(),
+            deleted_topics: self.deleted_topics.records(),
             features: self
                 .features
                 .iter()
@@ -481,6 +514,19 @@ impl MetadataImage {
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
         image.change_quotas(&snapshot.quotas)?;
+        image.change_acls(&AclsChanged {
+            added: snapshot.acls.clone(),
+            removed: Vec::new(),
+        })?;
+        image.change_scram(&ScramChanged {
+            upserted: snapshot.scram_credentials.clone(),
+            deleted: Vec::new(),
+        });
+        for record in &snapshot.deleted_topics {
+            image
+                .deleted_topics
+                .insert(id(&record.id)?, &record.name, record.index);
+        }
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image
             .excluded_from_voting

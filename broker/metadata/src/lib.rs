@@ -1,5 +1,5 @@
-//! The cluster metadata: brokers, topics, configs, producer ID blocks and quotas, replicated by a
-//! dedicated raft group (the metadata quorum).
+//! The cluster metadata: brokers, topics, configs, producer ID blocks, quotas, ACLs and SCRAM
+//! credentials, replicated by a dedicated raft group (the metadata quorum).
 //!
 //! The active controller validates each [`MetadataCommand`] against its state, including
 //! uncommitted proposals, and turns it into a [`change::MetadataChange`]. Every replica applies
@@ -8,8 +8,10 @@
 //! This layer knows nothing about Kafka requests. Callers validate config values before they submit
 //! a command.
 
+pub mod acls;
 pub mod change;
 mod command;
+mod deleted_topics;
 pub mod features;
 mod handle;
 mod image;
@@ -17,6 +19,7 @@ mod limits;
 mod machine;
 mod placement;
 mod quotas;
+mod scram;
 mod unclean_election;
 mod usage;
 
@@ -31,6 +34,7 @@ pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
+pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
 pub use unclean_election::UncleanElection;
 pub use usage::ImageUsage;
 

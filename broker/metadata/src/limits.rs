@@ -144,6 +144,8 @@ fn bytes_before_and_after(image: &MetadataImage, change: &ChangeKind) -> (usize,
         ChangeKind::QuotasChanged(record) => {
             quotas::bytes_before_and_after(&image.quotas, &record.entities)
         }
+        ChangeKind::AclsChanged(record) => record.bytes_before_and_after(),
+        ChangeKind::ScramChanged(record) => image.scram.bytes_before_and_after(record),
         _ => (0, 0),
     }
 }

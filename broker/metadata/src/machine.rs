@@ -10,7 +10,7 @@ use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopi
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
 use super::limits::{self, MetadataLimits};
-use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
+use super::{BrokerId, PRODUCER_ID_BLOCK, ScramChanged, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -347,6 +347,31 @@ fn change_for(
         MetadataCommand::ChangeQuotas(alterations) => {
             let changed = quotas::decide(&image.quotas, alterations);
             Ok((changed.map(ChangeKind::QuotasChanged), MetadataOutput::Done))
+        }
+        MetadataCommand::CreateAcls(acls) => {
+            let changed = image.acls.decide_create(acls);
+            Ok((changed.map(ChangeKind::AclsChanged), MetadataOutput::Done))
+        }
+        MetadataCommand::DeleteAcls(filters) => {
+            let (changed, matches) = image.acls.decide_delete(&filters)?;
+            Ok((
+                changed.map(ChangeKind::AclsChanged),
+                MetadataOutput::DeletedAcls(matches),
+            ))
+        }
+        MetadataCommand::ChangeScram(changed) => Ok((
+            Some(ChangeKind::ScramChanged(changed)),
+            MetadataOutput::Done,
+        )),
+        MetadataCommand::BootstrapScram(upserted) => {
+            let changed = ChangeKind::ScramChanged(ScramChanged {
+                upserted,
+                deleted: Vec::new(),
+            });
+            Ok((
+                image.brokers.is_empty().then_some(changed),
+                MetadataOutput::Done,
+            ))
         }
     }
 }

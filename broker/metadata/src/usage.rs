@@ -4,8 +4,10 @@
 //! counts at least twice, so a snapshot is at most about half as large as the estimate.
 
 use super::BrokerId;
+use super::acls::AclRecord;
 use super::image::{ConfigResource, Topic};
 use super::quotas::{QuotaEntity, QuotaName, QuotaValues};
+use super::scram::ScramRecord;
 use std::collections::BTreeMap;
 
 /// The fixed cost of a topic, config resource or quota entity: its map nodes and index entries.
@@ -13,6 +15,8 @@ const OBJECT_BYTES: usize = 1024;
 pub(super) const PARTITION_BYTES: usize = 256;
 /// The fixed cost of a config value, of an item in a list, or of a quota value.
 const VALUE_BYTES: usize = 64;
+/// The fixed cost of an ACL or of a SCRAM credential.
+const ACCESS_RECORD_BYTES: usize = 640;
 /// The largest compiled regular expression in a client metrics subscription.
 const PATTERN_BYTES: usize = 1 << 20;
 
@@ -111,4 +115,12 @@ pub(super) fn quota_bytes(entity: &QuotaEntity, values: &QuotaValues) -> usize {
     let names = names.flatten().filter_map(QuotaName::name);
     let name_bytes: usize = names.map(str::len).sum();
     OBJECT_BYTES + name_bytes + values.len() * (name_bytes + VALUE_BYTES)
+}
+
+pub(super) fn acl_bytes(acl: &AclRecord) -> usize {
+    ACCESS_RECORD_BYTES + 2 * (acl.name.len() + acl.principal.len() + acl.host.len())
+}
+
+pub(super) fn scram_bytes(credential: &ScramRecord) -> usize {
+    ACCESS_RECORD_BYTES + 2 * (credential.user.len() + credential.salt.len())
 }

@@ -212,6 +212,10 @@ fn check_certificate(
     let (Some(tls), Some(chain)) = (&context.settings.tls, stream.peer_certificates()) else {
         return Ok(());
     };
+    // On a SASL_SSL listener, only the shared secret authenticates the dialer.
+    if tls.certificates.client_auth() == millrace_tls::ClientAuth::None {
+        return Ok(());
+    }
     let authorities = tls.certificates.authorities();
     authorities
         .check_broker(chain, &context.hosts(broker))

@@ -354,9 +354,9 @@ impl Peers {
     }
 
     /// Returns this broker's certificates if TLS is enabled.
-    pub fn certificates(&self) -> Option<&Certificates> {
+    pub fn certificates(&self) -> Option<&Arc<Certificates>> {
         let tls = self.context.settings.tls.as_ref();
-        tls.map(|tls| &*tls.certificates)
+        tls.map(|tls| &tls.certificates)
     }
 
     pub fn stats(&self) -> Vec<PeerStats> {

@@ -3,6 +3,7 @@
 use crate::identity::BrokerIdentity;
 use crate::server::ServerError;
 use millrace_config::{BrokerConfig, Listener, SecurityProtocol, is_wildcard};
+use millrace_tls::ClientAuth;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::TcpListener;
 
@@ -99,13 +100,31 @@ fn is_loopback(host: &str) -> bool {
             .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
 }
 
-/// Returns true if a process on another machine needs only the cluster ID, which any client can
-/// read, to join as a broker through the listener at `address`.
+/// Returns true if brokers must present certificates to each other.
+pub fn requires_certificates(config: &BrokerConfig) -> bool {
+    let is_mutual = config
+        .peer_tls
+        .as_ref()
+        .is_some_and(|tls| tls.client_auth == ClientAuth::Required);
+    is_mutual && !config.peer_allow_plaintext
+}
+
+/// Returns true if a client on another machine could join as a broker through the listener at
+/// `address`, with the cluster ID that any client can read. With ACLs, certificates do not count as
+/// protection, because the same CA often signs those of clients.
 pub fn is_exposed(config: &BrokerConfig, address: SocketAddr) -> bool {
-    let requires_tls = config.peer_tls.is_some() && !config.peer_allow_plaintext;
     config.peer_secret_files.is_empty()
-        && !requires_tls
+        && (config.has_authorizer() || !requires_certificates(config))
         && !address.ip().to_canonical().is_loopback()
+}
+
+/// Returns true if the listener must admit no broker at all, because a process that joined through
+/// it would bypass the security of the client listeners.
+pub fn is_closed(config: &BrokerConfig, address: SocketAddr) -> bool {
+    let mut listeners = config.listeners.iter();
+    let is_secured =
+        config.has_authorizer() || listeners.any(|it| it.protocol != SecurityProtocol::Plaintext);
+    is_secured && is_exposed(config, address) && !config.peer_allow_unauthenticated
 }
 
 /// Rejects an exposed listener in a cluster of several brokers, unless the settings allow it.

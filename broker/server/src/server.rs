@@ -19,10 +19,13 @@ use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, Endpoint, MetadataCommand, MetadataRejection, features};
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress};
-use millrace_tls::{self as tls, Certificates, TlsSettings};
+use millrace_sasl::scram::bootstrap;
+use millrace_security::{ListenerSecurity, SecurityLoadError};
+use millrace_tls::{Certificates, TlsSettings};
 use millrace_wire::uuid;
 use rustix::process::{Resource, getrlimit};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -62,16 +65,13 @@ pub enum ServerError {
     Secret { path: String, reason: String },
     #[error(
         "the inter-broker listener {address} is reachable from other machines, and any process \
-         could join the cluster through it: set millrace.peer.secret.files, use TLS without \
-         millrace.peer.allow.plaintext, or set millrace.peer.allow.unauthenticated=true on a \
-         trusted network"
+         could join the cluster through it: set millrace.peer.secret.files, or set \
+         millrace.peer.allow.unauthenticated=true on a trusted network. Without ACLs, mutual TLS \
+         without millrace.peer.allow.plaintext is also enough"
     )]
     UnauthenticatedPeers { address: SocketAddr },
-    #[error("cannot load the certificates of listener {listener}: {error}")]
-    Tls {
-        listener: String,
-        error: tls::TlsLoadError,
-    },
+    #[error(transparent)]
+    Security(#[from] SecurityLoadError),
     #[error(transparent)]
     Bootstrap(#[from] cluster::BootstrapError),
     #[error("no active controller after {CONTROLLER_TIMEOUT:?}")]
@@ -107,6 +107,10 @@ impl Server {
         // Bind first, so that a second broker on the same port fails before it opens any directory.
         let reserved = reserve_all(&config).await?;
         let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
+        let listeners = config.listeners.iter();
+        let listeners =
+            listeners.map(|it| ListenerSecurity::load(&config, &it.name, &metrics).map(Arc::new));
+        let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
         let admin_state = Arc::new(Admin::new(metrics.clone()));
         let admin = AdminPorts::bind(&config)
             .await?
@@ -120,6 +124,9 @@ impl Server {
         let recovery = load_recovery(&config, &identity)?;
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
+        for listener in &listeners {
+            listener.spawn_reloaders(&stop, &tasks);
+        }
         let (cluster, peer_endpoint) =
             start_cluster(&config, &identity, peer_listener.as_ref(), &stop, &tasks).await?;
         let engine = open_engine(&config, &identity, &cluster).await?;
@@ -145,7 +152,7 @@ impl Server {
             features: features::supported(),
         };
         tokio::select! {
-            registered = register(&metadata, &identity, broker) => registered?,
+            registered = register(&metadata, &config, &identity, broker) => registered?,
             // The replica stops if it catches up to a feature level that this release lacks.
             failure = engine.metadata_failed() => return Err(failure.into()),
         }
@@ -204,18 +211,26 @@ impl Server {
             replicas,
             groups,
             transactions,
+            listeners,
             metrics,
             memory,
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
         let mut addresses = Vec::new();
-        for (listener, port) in reserved {
-            let bound = port.listen(&listener.name, limits.backlog);
+        // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
+        for ((listener, port), security) in reserved.into_iter().zip(&broker.listeners) {
+            let bound = port.listen(limits.backlog);
             let bound = bound.map_err(listen_error(&listener))?;
-            tracing::info!(listener = listener.name, address = %bound.address, "listening");
+            tracing::info!(listener = listener.name, protocol = listener.protocol.name(), address = %bound.address, "listening");
             addresses.push((listener.name, bound.address));
-            tasks.spawn(bound.serve(broker.clone(), limits.clone(), stop.clone(), tasks.clone()));
+            tasks.spawn(bound.serve(
+                broker.clone(),
+                security.clone(),
+                limits.clone(),
+                stop.clone(),
+                tasks.clone(),
+            ));
         }
         broker.replicas.cluster().impact().set_serving(true);
         admin_state.set_serving(&broker, &limits);
@@ -456,7 +471,8 @@ async fn start_cluster(
             .all(|controller| controller.id == config.node_id);
     let address = listener.map(|listener| listener.address);
     peer_listener::check_authentication(config, address, !is_standalone)?;
-    let secrets = secrets(config, identity, is_standalone)?;
+    let is_closed = address.is_some_and(|address| peer_listener::is_closed(config, address));
+    let secrets = secrets(config, identity, is_standalone, is_closed)?;
     let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
     peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
     peers.idle_timeout = Duration::from_millis(config.peer_timeout_ms);
@@ -480,7 +496,9 @@ async fn start_cluster(
     }) = listener
     {
         tracing::info!(listener = listener.name, %address, "listening for brokers");
-        if peer_listener::is_exposed(config, *address) {
+        if is_closed {
+            tracing::info!("millrace.peer.secret.files is not set, so no other broker can join");
+        } else if peer_listener::is_exposed(config, *address) {
             tracing::warn!(
                 "millrace.peer.secret.files is not set: any process that can reach the \
                  inter-broker listener and knows the cluster ID can join as a broker"
@@ -527,19 +545,21 @@ async fn start_cluster(
 fn load_certificates(settings: &TlsSettings) -> Result<Arc<Certificates>, ServerError> {
     match Certificates::load(settings.clone()) {
         Ok(certificates) => Ok(Arc::new(certificates)),
-        Err(error) => Err(ServerError::Tls {
+        Err(error) => Err(SecurityLoadError::Tls {
             listener: settings.listener.clone(),
             error,
-        }),
+        }
+        .into()),
     }
 }
 
 /// Loads the shared secrets that authenticate brokers. If none is configured, one is derived from
-/// the cluster ID, which is not confidential.
+/// the cluster ID, which is not confidential. A closed listener gets a random secret instead.
 fn secrets(
     config: &BrokerConfig,
     identity: &BrokerIdentity,
     is_standalone: bool,
+    is_closed: bool,
 ) -> Result<rpc::Secrets, ServerError> {
     let mut secrets = Vec::new();
     for path in &config.peer_secret_files {
@@ -549,9 +569,15 @@ fn secrets(
         });
         secrets.push(read?.trim_ascii().to_vec());
     }
+    if is_closed {
+        secrets.push(
+            [uuid::random(), uuid::random()]
+                .map(|it| it.into_bytes())
+                .concat(),
+        );
+    }
     if secrets.is_empty() {
-        let uses_tls = config.peer_tls.is_some();
-        if !is_standalone && uses_tls {
+        if !is_standalone && peer_listener::requires_certificates(config) {
             tracing::info!(
                 "millrace.peer.secret.files is not set: any process with a broker certificate from \
                  a CA in ssl.truststore can join as a broker"
@@ -589,9 +615,10 @@ async fn endpoints(config: &BrokerConfig, reserved: &[(Listener, ReservedPort)])
     endpoints
 }
 
-/// Registers this broker, after choosing the feature levels if the cluster is new.
+/// Registers this broker, after choosing the feature levels and first users if the cluster is new.
 async fn register(
     metadata: &metadata::MetadataHandle,
+    config: &BrokerConfig,
     identity: &BrokerIdentity,
     broker: metadata::Broker,
 ) -> Result<(), ServerError> {
@@ -603,7 +630,25 @@ async fn register(
         ))) => {}
         result => result?,
     }
+    if metadata.image().brokers.is_empty() {
+        let users = initial_users(&config.log_dirs[0])?;
+        if !users.is_empty() {
+            submit_with_retry(metadata, MetadataCommand::BootstrapScram(users)).await?;
+        }
+    }
     submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await
+}
+
+/// Reads the users that were given to `kafka-storage.sh format --add-scram`.
+fn initial_users(directory: &Path) -> Result<Vec<metadata::ScramRecord>, ServerError> {
+    let users = bootstrap::read(directory).map_err(|error| ServerError::Secret {
+        path: directory.join(bootstrap::FILE).display().to_string(),
+        reason: error.to_string(),
+    })?;
+    let record = |user: bootstrap::InitialUser| {
+        millrace_security::scram::to_record(&user.name, user.mechanism, user.credential)
+    };
+    Ok(users.into_iter().map(record).collect())
 }
 
 /// Submits a command, retrying while the metadata quorum elects a leader.

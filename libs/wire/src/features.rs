@@ -22,10 +22,12 @@ pub enum MillraceVersion {
     UncleanElection = 1,
     /// Adds transactions: their inter-broker requests and the stored index of aborted transactions.
     Transactions = 2,
+    /// Adds the metadata records of ACLs and SCRAM credentials.
+    Security = 3,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::Transactions;
+    pub const LATEST: MillraceVersion = MillraceVersion::Security;
 
     pub const fn level(self) -> i16 {
         self as i16

@@ -21,6 +21,7 @@ use super::{Reply, RequestContext, code, topics};
 use bytes::Bytes;
 use futures_util::future::select_all;
 use millrace_common::injected::{self, InjectedBug};
+use millrace_metadata::acls::Operation;
 use millrace_partition::FetchIsolation;
 use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
@@ -77,7 +78,11 @@ pub struct PartitionKey {
 }
 
 pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchResponse> {
-    let fetch_context = match ctx.broker.sessions.begin(&request) {
+    let fetch_context = match ctx
+        .broker
+        .sessions
+        .begin(&request, ctx.caller.access.principal())
+    {
         Ok(fetch_context) => fetch_context,
         Err(error) => return Reply::Response(error_response(error)),
     };
@@ -98,6 +103,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         allow_follower: ctx.version >= FIRST_VERSION_WITH_RACK && is_consumer(&request),
     };
     let selector = RackSelector::for_request(ctx, &request).filter(|_| limits.allow_follower);
+    let is_consumer = is_consumer(&request);
     let mut wait =
         Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     ctx.release_request(request);
@@ -120,6 +126,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
     let plan = FetchPlan {
         targets: fetch_context.targets(),
         selector,
+        is_consumer,
         min_bytes,
         deadline,
     };
@@ -173,6 +180,7 @@ fn is_consumer(request: &FetchRequest) -> bool {
 struct FetchPlan<'a> {
     targets: &'a [FetchTarget],
     selector: Option<RackSelector>,
+    is_consumer: bool,
     min_bytes: u64,
     deadline: Instant,
 }
@@ -222,12 +230,37 @@ fn look_up(
         selector: plan.selector.as_ref(),
     };
     let targets = plan.targets.iter();
+    let mut previous = None;
     let partitions: Vec<PartitionLookup> = targets
-        .map(|target| PartitionLookup::look_up(&env, target, limits))
+        .map(|target| {
+            let key = &target.key;
+            let is_same_topic =
+                |(last, _): &(&PartitionKey, _)| last.id == key.id && last.name == key.name;
+            let access = previous
+                .filter(is_same_topic)
+                .map_or_else(|| authorize(ctx, plan, key, limits), |(_, access)| access);
+            previous = Some((key, access));
+            PartitionLookup::look_up(&env, target, access, limits)
+        })
         .collect();
     let respond_now = partitions.iter().any(PartitionLookup::must_respond)
         || !partitions.iter().any(PartitionLookup::is_readable);
     (partitions, respond_now)
+}
+
+/// Runs for every lookup, so a revoked ACL also applies to a fetch that is already waiting.
+fn authorize(
+    ctx: &RequestContext,
+    plan: &FetchPlan<'_>,
+    key: &PartitionKey,
+    limits: &FetchLimits,
+) -> Result<(), ErrorCode> {
+    match plan.is_consumer {
+        true => ctx.authorize_topic(Operation::Read, &key.name, &key.id, limits.by_id),
+        false => ctx
+            .authorize_cluster(Operation::ClusterAction)
+            .map_err(|_| ErrorCode::TopicAuthorizationFailed),
+    }
 }
 
 /// Waits until a partition has new records or changes leader, or until `deadline`.

@@ -148,11 +148,12 @@ impl PartitionLookup {
     pub fn look_up(
         env: &LookupEnv<'_>,
         target: &FetchTarget,
+        access: Result<(), ErrorCode>,
         limits: &FetchLimits,
     ) -> PartitionLookup {
         let requested = &target.partition;
         let offset = Offset(requested.fetch_offset);
-        let state = match env.find(target, limits) {
+        let state = match access.and_then(|()| env.find(target, limits)) {
             Err(error) => LookupState::Failed(error),
             Ok(replica) => LookupState::resolve(env, replica, target, offset),
         };
@@ -165,12 +166,14 @@ impl PartitionLookup {
     }
 
     /// Returns whether the partition has a result that more records would not change. As in Kafka,
-    /// an unknown partition does not end the wait, because clients keep fetching deleted topics.
+    /// an unknown or denied partition does not end the wait, because clients keep fetching it.
     pub fn must_respond(&self) -> bool {
         match &self.state {
-            LookupState::Failed(ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition) => {
-                false
-            }
+            LookupState::Failed(
+                ErrorCode::UnknownTopicId
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::TopicAuthorizationFailed,
+            ) => false,
             LookupState::Failed(_)
             | LookupState::Diverges { .. }
             | LookupState::Redirected { .. } => true,

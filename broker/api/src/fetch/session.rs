@@ -2,11 +2,12 @@
 //!
 //! A session caches a client's partitions and the positions last sent for each, so that requests
 //! and responses only carry changes. A client whose session was evicted gets an error and starts a
-//! new one.
+//! new one. A session belongs to the principal that created it, and does not exist for others.
 
 use super::PartitionKey;
 use super::read::PartitionResult;
 use crate::text;
+use millrace_security::Principal;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_request::FetchPartition;
 use millrace_wire::messages::{FetchRequest, TopicName};
@@ -72,6 +73,7 @@ struct SessionCache {
 
 #[derive(Debug)]
 struct Session {
+    owner: Principal,
     /// The epoch that the next request must carry.
     epoch: i32,
     by_id: bool,
@@ -114,7 +116,11 @@ impl FetchSessions {
 
     /// Resolves the partitions to fetch: those in a full request, or those in the session after
     /// applying an incremental request.
-    pub fn begin(&self, request: &FetchRequest) -> Result<FetchContext, ErrorCode> {
+    pub fn begin(
+        &self,
+        request: &FetchRequest,
+        principal: &Principal,
+    ) -> Result<FetchContext, ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
         let is_cacheable = request
             .topics
@@ -122,10 +128,16 @@ impl FetchSessions {
             .all(|topic| topic.topic.len() <= MAX_TOPIC_NAME_BYTES);
         let mut inner = self.lock();
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
-            inner.remove(id);
+            if inner
+                .sessions
+                .get(&id)
+                .is_some_and(|session| session.owner == *principal)
+            {
+                inner.remove(id);
+            }
             let targets = request_targets(request);
             let session_id = match epoch {
-                INITIAL_EPOCH if is_cacheable => self.create(&mut inner, &targets),
+                INITIAL_EPOCH if is_cacheable => self.create(&mut inner, &targets, principal),
                 _ => 0,
             };
             return Ok(FetchContext {
@@ -139,6 +151,7 @@ impl FetchSessions {
         let session = inner
             .sessions
             .get_mut(&id)
+            .filter(|session| session.owner == *principal)
             .ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.epoch != epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
@@ -204,7 +217,7 @@ impl FetchSessions {
     }
 
     /// Creates a session and returns its ID, or 0 if the cache is full.
-    fn create(&self, inner: &mut SessionCache, targets: &[FetchTarget]) -> i32 {
+    fn create(&self, inner: &mut SessionCache, targets: &[FetchTarget], owner: &Principal) -> i32 {
         if targets.is_empty() || !self.evict_for(inner, targets.len()) {
             return 0;
         }
@@ -215,6 +228,7 @@ impl FetchSessions {
             }
         };
         let mut session = Session {
+            owner: owner.clone(),
             epoch: next_epoch(INITIAL_EPOCH),
             by_id: targets.iter().any(|target| !target.key.id.is_nil()),
             last_used: Instant::now(),

@@ -71,7 +71,7 @@ fn respond(
 
 fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
     let context = sessions
-        .begin(&request(0, 0, partitions))
+        .begin(&request(0, 0, partitions), &Principal::anonymous())
         .expect("a new session");
     let parts = partitions
         .iter()
@@ -91,7 +91,7 @@ fn session_caches_partitions_and_returns_only_changes() {
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0), ("b", 0, 0)]);
     assert_ne!(id, 0);
     let context = sessions
-        .begin(&request(id, 1, &[]))
+        .begin(&request(id, 1, &[]), &Principal::anonymous())
         .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-0", "a-1", "b-0"]);
     let parts = vec![
@@ -101,7 +101,7 @@ fn session_caches_partitions_and_returns_only_changes() {
     ];
     assert_eq!(respond(&sessions, context, parts), ["a-1", "b-0"]);
     let context = sessions
-        .begin(&request(id, 2, &[]))
+        .begin(&request(id, 2, &[]), &Principal::anonymous())
         .expect("the next epoch");
     let parts = vec![
         part("a", 0, 0, ""),
@@ -116,7 +116,7 @@ fn partition_with_records_moves_to_end() {
     let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let context = sessions
-        .begin(&request(id, 1, &[]))
+        .begin(&request(id, 1, &[]), &Principal::anonymous())
         .expect("the next epoch");
     respond(
         &sessions,
@@ -124,7 +124,7 @@ fn partition_with_records_moves_to_end() {
         vec![part("a", 0, 9, "x"), part("a", 1, 0, "")],
     );
     let context = sessions
-        .begin(&request(id, 2, &[]))
+        .begin(&request(id, 2, &[]), &Principal::anonymous())
         .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-1", "a-0"]);
 }
@@ -134,11 +134,15 @@ fn partitions_are_added_changed_and_forgotten() {
     let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let change = forget(request(id, 1, &[("a", 1, 7), ("c", 3, 0)]), "a", 0);
-    let context = sessions.begin(&change).expect("the next epoch");
+    let context = sessions
+        .begin(&change, &Principal::anonymous())
+        .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-1", "c-3"]);
     assert_eq!(context.targets()[0].partition.fetch_offset, 7);
     let end = forget(forget(request(id, 2, &[]), "a", 1), "c", 3);
-    let context = sessions.begin(&end).expect("the next epoch");
+    let context = sessions
+        .begin(&end, &Principal::anonymous())
+        .expect("the next epoch");
     assert_eq!(context.session_id, 0, "an empty session ends");
     assert_eq!(sessions.count(), 0);
 }
@@ -148,7 +152,7 @@ fn unknown_session_and_wrong_epoch_are_rejected() {
     let sessions = FetchSessions::new(10, 1 << 20);
     let error_for = |request| {
         sessions
-            .begin(&request)
+            .begin(&request, &Principal::anonymous())
             .expect_err("the request should be rejected")
     };
     assert_eq!(
@@ -170,7 +174,7 @@ fn final_epoch_closes_session_and_fetches_sessionless() {
     let sessions = FetchSessions::new(10, 1 << 20);
     let id = open(&sessions, &[("a", 0, 0)]);
     let context = sessions
-        .begin(&request(id, -1, &[("b", 0, 0)]))
+        .begin(&request(id, -1, &[("b", 0, 0)]), &Principal::anonymous())
         .expect("no session");
     assert_eq!(
         (context.session_id, target_keys(&context)),
@@ -205,7 +209,7 @@ fn errors_are_always_sent_and_positions_resent_afterwards() {
         (4, part("a", 0, 0, ""), false),
     ] {
         let context = sessions
-            .begin(&request(id, epoch, &[]))
+            .begin(&request(id, epoch, &[]), &Principal::anonymous())
             .expect("the next epoch");
         assert_eq!(
             respond(&sessions, context, vec![part]).len(),
@@ -224,13 +228,13 @@ fn epoch_wraps_to_1() {
 fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
     let sessions = FetchSessions::new(10, 1 << 20);
     let partitions = &[("a", 0, 0), ("a", 1, 0)];
-    let context = sessions.begin(&request(0, 0, partitions));
+    let context = sessions.begin(&request(0, 0, partitions), &Principal::anonymous());
     assert_eq!(sessions.end_throttled(context.expect("a new session")), 0);
     assert_eq!(sessions.count(), 0);
     let id = open(&sessions, partitions);
-    let context = sessions.begin(&request(id, 1, &[]));
+    let context = sessions.begin(&request(id, 1, &[]), &Principal::anonymous());
     assert_eq!(sessions.end_throttled(context.expect("the next epoch")), id);
-    let context = sessions.begin(&request(id, 2, &[]));
+    let context = sessions.begin(&request(id, 2, &[]), &Principal::anonymous());
     let context = context.expect("the epoch after");
     let parts = vec![part("a", 0, 7, ""), part("a", 1, 0, "")];
     assert_eq!(respond(&sessions, context, parts), ["a-0"]);

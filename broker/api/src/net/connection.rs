@@ -5,20 +5,20 @@
 //! which is pipelined: appends are submitted in order and then wait for the disk together.
 
 use super::frame::{self, ReadFrameError};
-use super::listen::ConnectionLimits;
+use super::limits::ConnectionLimits;
+use super::login::ClientStream;
 use crate::{Broker, Caller, RequestOutcome, ResponseFuture, StartedFlag};
 use bytes::Buf as _;
 use futures_util::future::poll_immediate;
 use millrace_common::budget::Reservation;
-use millrace_wire::FrameParts;
 use millrace_wire::frame::decode_request_header;
+use millrace_wire::{ApiKey, FrameParts};
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, mpsc};
 use tokio::time::Instant;
@@ -44,21 +44,41 @@ struct InFlight {
     guard: PipelineGuard,
 }
 
-/// Serves a connection until the client disconnects, an error occurs or `stop` is canceled.
-/// Requests in flight still get their responses. Returns the reason for closing, if it should be
-/// logged.
+/// Serves a connection until the client disconnects, an error occurs or [`Caller::closing`] is
+/// canceled. Requests in flight still get their responses. Returns the reason for closing, if it
+/// should be logged.
 pub async fn serve(
-    socket: TcpStream,
+    stream: ClientStream,
     broker: Arc<Broker>,
     caller: Arc<Caller>,
     limits: Arc<ConnectionLimits>,
-    stop: CancellationToken,
 ) -> Option<String> {
-    // Latency matters more than small packets. Any socket error will surface on the next read.
-    let _ = socket.set_nodelay(true);
-    let (reader, writer) = socket.into_split();
+    match stream {
+        ClientStream::Plain(socket) => {
+            let (reader, writer) = socket.into_split();
+            let arrived = |reader: &OwnedReadHalf| {
+                rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize
+            };
+            serve_halves(reader, arrived, writer, broker, caller, limits).await
+        }
+        ClientStream::Tls(socket) => {
+            let (reader, writer) = tokio::io::split(socket);
+            serve_halves(reader, |_| 0, writer, broker, caller, limits).await
+        }
+    }
+}
+
+/// `arrived` returns how many bytes are known to be readable without waiting.
+async fn serve_halves<R: AsyncRead + Unpin>(
+    reader: R,
+    arrived: fn(&R) -> usize,
+    writer: impl AsyncWrite + Unpin,
+    broker: Arc<Broker>,
+    caller: Arc<Caller>,
+    limits: Arc<ConnectionLimits>,
+) -> Option<String> {
     let (queue, queued) = mpsc::channel(MAX_IN_FLIGHT);
-    let reads = read_all(reader, broker, caller, limits.clone(), stop, queue);
+    let reads = read_all(reader, arrived, broker, caller, limits.clone(), queue);
     let writes = write_all(writer, queued, limits.idle);
     let (reads, writes) = (std::pin::pin!(reads), std::pin::pin!(writes));
     match futures_util::future::select(reads, writes).await {
@@ -77,21 +97,28 @@ fn loggable_reason(result: Result<(), ReadFrameError>) -> Option<String> {
     match result {
         Ok(())
         | Err(ReadFrameError::Closed | ReadFrameError::Truncated | ReadFrameError::Idle(_)) => None,
-        Err(ReadFrameError::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionReset => {
+        // Most clients close a TLS connection without a `close_notify` alert.
+        Err(ReadFrameError::Io(error))
+            if matches!(
+                error.kind(),
+                io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof
+            ) =>
+        {
             None
         }
         Err(reason) => Some(reason.to_string()),
     }
 }
 
-async fn read_all(
-    mut reader: OwnedReadHalf,
+async fn read_all<R: AsyncRead + Unpin>(
+    mut reader: R,
+    arrived: fn(&R) -> usize,
     broker: Arc<Broker>,
     caller: Arc<Caller>,
     limits: Arc<ConnectionLimits>,
-    stop: CancellationToken,
     queue: mpsc::Sender<InFlight>,
 ) -> Result<(), ReadFrameError> {
+    let stop = &caller.closing;
     let pipeline_lock = Arc::new(RwLock::new(()));
     loop {
         let length = tokio::select! {
@@ -99,26 +126,27 @@ async fn read_all(
             length = next_length(&mut reader, &limits, &queue) => length?,
         };
         // A throttled client is not read from. If it keeps sending, the socket buffers fill up.
-        if !wait_until_unmuted(&broker, &caller, &limits, &stop).await? {
+        if !wait_until_unmuted(&broker, &caller, &limits, stop).await? {
             return Ok(());
         }
         // Do not reserve memory while an earlier request that may wait for a long time, such as a
         // Fetch, keeps this one from starting.
         drop(pipeline_lock.read().await);
-        let (pools, arrived) = match length > frame::UNRESERVED_BYTES {
+        let (mut request, memory) = match length > frame::UNRESERVED_BYTES {
             true => {
-                let pools = broker
-                    .memory
-                    .for_api(frame::peek_api_key(&mut reader).await?);
-                (
-                    pools,
-                    rustix::io::ioctl_fionread(reader.as_ref()).unwrap_or(0) as usize,
+                let key = frame::read_api_key(&mut reader).await?;
+                let frames = &broker.memory.for_api(i16::from_be_bytes(key)).frames;
+                let arrived = key.len() + arrived(&reader);
+                frame::read_body(
+                    &mut AsyncReadExt::chain(&key[..], &mut reader),
+                    length,
+                    arrived,
+                    frames,
                 )
+                .await?
             }
-            false => (&broker.memory.data, 0),
+            false => frame::read_body(&mut reader, length, 0, &broker.memory.data.frames).await?,
         };
-        let (mut request, memory) =
-            frame::read_body(&mut reader, length, arrived, &pools.frames).await?;
         let header = decode_request_header(&mut request);
         let is_pipelined = header
             .as_ref()
@@ -135,8 +163,18 @@ async fn read_all(
             },
         };
         // The previous request may have muted the connection in the meantime.
-        if !wait_until_unmuted(&broker, &caller, &limits, &stop).await? {
+        if !wait_until_unmuted(&broker, &caller, &limits, stop).await? {
             return Ok(());
+        }
+        // The pipeline guard has ordered this check after any earlier SASL request.
+        if let (Some(session), Ok(header)) = (&caller.sasl, &header)
+            && let Ok(api) = ApiKey::try_from(header.api_key)
+        {
+            session
+                .lock()
+                .await
+                .admit(api)
+                .map_err(ReadFrameError::NotAdmitted)?;
         }
         let started = StartedFlag::default();
         let mut future: ResponseFuture = match header {
@@ -187,7 +225,7 @@ async fn wait_until_unmuted(
 
 /// Reads the next frame's length. The idle timeout does not apply while requests are in flight.
 async fn next_length(
-    reader: &mut OwnedReadHalf,
+    reader: &mut (impl AsyncRead + Unpin),
     limits: &ConnectionLimits,
     queue: &mpsc::Sender<InFlight>,
 ) -> Result<usize, ReadFrameError> {
@@ -304,15 +342,23 @@ async fn write(
 ) -> io::Result<WriteResult> {
     let mut stalled_for = Duration::ZERO;
     let deadline = Instant::now() + frame::contended_time_limit(frame.remaining());
-    while frame.has_remaining() {
+    let mut is_flushed = !frame.has_remaining();
+    while !is_flushed {
         if Instant::now() > deadline && is_contended() {
             return Ok(WriteResult::TooSlow);
         }
         let step = CONTENDED_WRITE_TIMEOUT.min(write_timeout);
-        match tokio::time::timeout(step, writer.write_buf(&mut frame)).await {
-            Ok(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
+        let progress = async {
+            match frame.has_remaining() {
+                true => writer.write_buf(&mut frame).await.map(Some),
+                // TLS buffers what the socket has not accepted yet.
+                false => writer.flush().await.map(|()| None),
+            }
+        };
+        match tokio::time::timeout(step, progress).await {
+            Ok(Ok(Some(0))) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(written) => {
-                written?;
+                is_flushed = written?.is_none();
                 stalled_for = Duration::ZERO;
             }
             Err(_) if is_contended() => return Ok(WriteResult::TimedOutContended),

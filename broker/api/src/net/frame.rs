@@ -6,7 +6,6 @@ use millrace_common::budget::{MemoryBudget, Reservation};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::{Instant, timeout};
 
 /// This much of a frame is read before any memory is reserved. Most requests fit in it, and a
@@ -49,24 +48,29 @@ pub enum ReadFrameError {
     TooSlow,
     #[error("invalid request length of {length} bytes: {}", explain_length(*.length, *.limit))]
     InvalidLength { length: i32, limit: i32 },
+    /// The SASL session does not admit the request.
+    #[error("{0}")]
+    NotAdmitted(String),
     #[error("read failed: {0}")]
     Io(#[from] io::Error),
 }
 
 fn explain_length(length: i32, limit: i32) -> String {
-    match length.to_be_bytes() {
-        [0x16, 0x03, ..] => {
-            "this looks like a TLS handshake, but the listener is plaintext".to_owned()
+    match other_protocol(length) {
+        Some(explanation) => explanation.to_owned(),
+        None if length < 0 => "the length must not be negative".to_owned(),
+        None => format!("the maximum is {limit} (socket.request.max.bytes)"),
+    }
+}
+
+/// Recognizes the first bytes of another protocol in a frame length.
+pub fn other_protocol(length: i32) -> Option<&'static str> {
+    match &length.to_be_bytes() {
+        [0x16, 0x03, ..] => Some("this looks like a TLS handshake, but the listener is plaintext"),
+        b"GET " | b"POST" | b"HEAD" | b"PUT " => {
+            Some("this looks like an HTTP request, but the listener expects the Kafka protocol")
         }
-        [b'G', b'E', b'T', b' ']
-        | [b'P', b'O', b'S', b'T']
-        | [b'H', b'E', b'A', b'D']
-        | [b'P', b'U', b'T', b' '] => {
-            "this looks like an HTTP request, but the listener expects the Kafka protocol"
-                .to_owned()
-        }
-        _ if length < 0 => "the length must not be negative".to_owned(),
-        _ => format!("the maximum is {limit} (socket.request.max.bytes)"),
+        _ => None,
     }
 }
 
@@ -93,16 +97,13 @@ pub async fn read_length(
     }
 }
 
-/// Returns the API key at the start of the frame body without consuming it, or -1 if only part of
-/// it has arrived.
-pub async fn peek_api_key(socket: &mut OwnedReadHalf) -> Result<i16, ReadFrameError> {
+/// Reads the API key at the start of a frame body.
+pub async fn read_api_key(
+    socket: &mut (impl AsyncRead + Unpin),
+) -> Result<[u8; 2], ReadFrameError> {
     let mut key = [0; 2];
-    let peeked = require_progress(timeout(STALL_TIMEOUT, socket.peek(&mut key)).await)?;
-    Ok(if peeked == key.len() {
-        i16::from_be_bytes(key)
-    } else {
-        -1
-    })
+    require_progress(timeout(STALL_TIMEOUT, socket.read_exact(&mut key)).await)?;
+    Ok(key)
 }
 
 /// Returns how long transferring `bytes` may take while other requests are waiting for memory.

@@ -1,16 +1,16 @@
-//! Accepts client connections and enforces the connection limits.
+//! Accepts client connections, and starts a task for each.
 
 use super::connection;
+use super::limits::{ConnectionLimits, ConnectionSlot};
+use super::login::{self, Handshake};
 use super::throttle::{ConnectionThrottle, DelayedClosePermit};
-use crate::{Broker, Caller};
+use crate::Broker;
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::metrics::ListenerCounters;
-use millrace_config::BrokerConfig;
-use std::collections::HashMap;
+use millrace_security::ListenerSecurity;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -18,106 +18,6 @@ use tokio_util::task::TaskTracker;
 
 /// Backoff after `accept` fails, typically because file descriptors ran out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-
-/// Client connections leave a quarter of the open file limit unused, up to this many files.
-const MAX_RESERVED_FILES: u64 = 16_384;
-
-/// Limits and counters shared by all of a broker's client connections.
-#[derive(Debug)]
-pub struct ConnectionLimits {
-    /// `connections.max.idle.ms`
-    pub idle: Duration,
-    /// `socket.request.max.bytes`
-    pub max_request_bytes: i32,
-    /// `socket.listen.backlog.size`
-    pub backlog: u32,
-    /// The most connections that the open file limit allows. See [`max_connections_for`].
-    pub max_open: usize,
-    pub open: OpenConnections,
-    pub throttle: ConnectionThrottle,
-}
-
-/// Returns how many client connections an open file limit allows. The rest of the limit is kept for
-/// probes, other brokers and the log directories.
-pub fn max_connections_for(max_files: Option<u64>) -> usize {
-    let connections = max_files.map(|files| files - (files / 4).min(MAX_RESERVED_FILES));
-    connections.map_or(usize::MAX, |count| count.try_into().unwrap_or(usize::MAX))
-}
-
-/// The number of open connections per IP address.
-#[derive(Debug, Default)]
-pub struct OpenConnections(Mutex<HashMap<IpAddr, usize>>);
-
-/// One admitted connection. Dropping it decrements the count.
-struct ConnectionSlot {
-    limits: Arc<ConnectionLimits>,
-    address: IpAddr,
-}
-
-impl OpenConnections {
-    pub fn count(&self) -> usize {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .sum()
-    }
-}
-
-impl ConnectionLimits {
-    fn admit(
-        self: &Arc<ConnectionLimits>,
-        config: &BrokerConfig,
-        address: IpAddr,
-    ) -> Result<ConnectionSlot, String> {
-        let count = |limit: i32| usize::try_from(limit).unwrap_or(0);
-        let mut open = self.open.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let total: usize = open.values().sum();
-        if total >= count(config.max_connections) {
-            return Err(format!(
-                "the broker already has {total} connections (max.connections)"
-            ));
-        }
-        if total >= self.max_open {
-            return Err(format!(
-                "the broker already has {total} connections (open file limit, ulimit -n)"
-            ));
-        }
-        let max = usize::try_from(config.max_connections_from(address)).unwrap_or(0);
-        let address_count = open.entry(address).or_default();
-        if *address_count >= max {
-            let reason = format!(
-                "the address already has {address_count} connections (max.connections.per.ip)"
-            );
-            if *address_count == 0 {
-                open.remove(&address);
-            }
-            return Err(reason);
-        }
-        *address_count += 1;
-        Ok(ConnectionSlot {
-            limits: self.clone(),
-            address,
-        })
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        let mut open = self
-            .limits
-            .open
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if let Some(count) = open.get_mut(&self.address) {
-            *count -= 1;
-            if *count == 0 {
-                open.remove(&self.address);
-            }
-        }
-    }
-}
 
 /// A client port that is bound but does not listen yet. Connections to it are refused, so clients
 /// try another broker instead of waiting for this one to start.
@@ -143,12 +43,11 @@ impl ReservedPort {
         Ok(ReservedPort { socket, address })
     }
 
-    pub fn listen(self, name: &str, backlog: u32) -> io::Result<BoundListener> {
+    pub fn listen(self, backlog: u32) -> io::Result<BoundListener> {
         // Connections inherit this, so that they do not block the port after a restart.
         self.socket.set_reuseaddr(true)?;
         Ok(BoundListener {
             listener: self.socket.listen(backlog)?,
-            name: name.into(),
             address: self.address,
         })
     }
@@ -157,7 +56,6 @@ impl ReservedPort {
 /// A listening client port. Clients may already be waiting in its backlog.
 pub struct BoundListener {
     listener: TcpListener,
-    name: Arc<str>,
     pub address: SocketAddr,
 }
 
@@ -167,12 +65,18 @@ impl BoundListener {
     pub async fn serve(
         self,
         broker: Arc<Broker>,
+        security: Arc<ListenerSecurity>,
         limits: Arc<ConnectionLimits>,
         stop: CancellationToken,
         tasks: TaskTracker,
     ) {
-        let log_limiter = Arc::new(LogLimiter::default());
-        let counters = broker.metrics.connections.listener(&self.name);
+        let listener = Arc::new(Listener {
+            broker: broker.clone(),
+            security,
+            log_limiter: LogLimiter::default(),
+        });
+        let (counters, own_throttle) = (&listener.security.counters, ConnectionThrottle::default());
+        let own_rate = listener.security.settings.max_connection_creation_rate;
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => return,
@@ -186,14 +90,17 @@ impl BoundListener {
                 }
                 Err(error) => {
                     log_limited(
-                        &log_limiter,
-                        |more| tracing::error!(listener = &*self.name, %error, more, "failed to accept a connection"),
+                        &listener.log_limiter,
+                        |more| tracing::error!(listener = &*listener.security.name, %error, more, "failed to accept a connection"),
                     );
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             };
-            let wait = limits.throttle.accept_delay(&broker);
+            let wait = limits
+                .throttle
+                .accept_delay(&broker, broker.config().max_connection_creation_rate);
+            let wait = wait.max(own_throttle.accept_delay(&broker, own_rate.unwrap_or(i32::MAX)));
             if !wait.is_zero() {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!(
@@ -219,37 +126,81 @@ impl BoundListener {
                 }
                 continue;
             }
-            match limits.admit(&broker.config(), address.ip()) {
-                Err(reason) => {
-                    counters.rejected.fetch_add(1, Ordering::Relaxed);
-                    log_limited(
-                        &log_limiter,
-                        |more| tracing::warn!(%address, reason, more, "connection rejected"),
-                    );
-                }
+            let closing = stop.child_token();
+            let admitted = limits
+                .admit(&broker.config(), address.ip())
+                .and_then(|mut slot| {
+                    match listener.security.has_handshake() {
+                        true => slot.begin_authentication(closing.clone()),
+                        false => slot.establish(&broker.config(), &listener.security)?,
+                    }
+                    Ok(slot)
+                });
+            match admitted {
+                Err(reason) => listener.reject(address, &reason),
                 Ok(slot) => {
                     counters.accepted.fetch_add(1, Ordering::Relaxed);
-                    let caller = Arc::new(Caller {
-                        listener: self.name.clone(),
-                        address,
-                        mute: Default::default(),
-                        read_ahead: Default::default(),
-                        deferred_appends: Default::default(),
-                        software: Default::default(),
-                    });
-                    let served = serve_connection(
-                        socket,
-                        broker.clone(),
-                        caller,
-                        slot,
-                        counters.clone(),
-                        log_limiter.clone(),
-                        stop.clone(),
-                    );
-                    tasks.spawn(served);
+                    tasks.spawn(listener.clone().serve(socket, address, slot, closing));
                 }
             }
         }
+    }
+}
+
+/// The state that the connections of one listener share.
+struct Listener {
+    broker: Arc<Broker>,
+    security: Arc<ListenerSecurity>,
+    log_limiter: LogLimiter,
+}
+
+impl Listener {
+    async fn serve(
+        self: Arc<Self>,
+        socket: TcpStream,
+        address: SocketAddr,
+        mut slot: ConnectionSlot,
+        closing: CancellationToken,
+    ) {
+        // Latency matters more than small packets. Any socket error will surface on the next read.
+        let _ = socket.set_nodelay(true);
+        let handshake = Handshake::new(&self.broker, &self.security, address);
+        // The future is boxed, so that an established connection does not keep its memory.
+        let Some((stream, caller)) = Box::pin(login::run(handshake, socket, closing)).await else {
+            return;
+        };
+        if self.security.has_handshake()
+            && let Err(reason) = slot.establish(&self.broker.config(), &self.security)
+        {
+            return self.reject(address, &reason);
+        }
+        let served = connection::serve(
+            stream,
+            self.broker.clone(),
+            Arc::new(caller),
+            slot.limits.clone(),
+        );
+        if let Some(reason) = served.await {
+            self.security
+                .counters
+                .aborted
+                .fetch_add(1, Ordering::Relaxed);
+            log_limited(
+                &self.log_limiter,
+                |more| tracing::warn!(%address, reason, more, "connection closed"),
+            );
+        }
+    }
+
+    fn reject(&self, address: SocketAddr, reason: &str) {
+        self.security
+            .counters
+            .rejected
+            .fetch_add(1, Ordering::Relaxed);
+        log_limited(
+            &self.log_limiter,
+            |more| tracing::warn!(%address, reason, more, "connection rejected"),
+        );
     }
 }
 
@@ -267,85 +218,10 @@ async fn close_after(
     drop((socket, permit));
 }
 
-async fn serve_connection(
-    socket: TcpStream,
-    broker: Arc<Broker>,
-    caller: Arc<Caller>,
-    slot: ConnectionSlot,
-    counters: Arc<ListenerCounters>,
-    log_limiter: Arc<LogLimiter>,
-    stop: CancellationToken,
-) {
-    let address = caller.address;
-    let limits = slot.limits.clone();
-    if let Some(reason) = connection::serve(socket, broker, caller, limits, stop).await {
-        counters.aborted.fetch_add(1, Ordering::Relaxed);
-        log_limited(
-            &log_limiter,
-            |more| tracing::warn!(%address, reason, more, "connection closed"),
-        );
-    }
-    drop(slot);
-}
-
 /// Logs a line if the rate limit allows it. `line` receives the number of similar lines suppressed
 /// before it.
 fn log_limited(log_limiter: &LogLimiter, line: impl FnOnce(u64)) {
     if let Some(more) = log_limiter.try_acquire() {
         line(more);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use millrace_config::ConfigSources;
-
-    fn config() -> BrokerConfig {
-        let sources = ConfigSources {
-            overrides: [
-                "node.id=1",
-                "listeners=PLAINTEXT://localhost:0",
-                "log.dirs=/nowhere",
-                "max.connections=3",
-                "max.connections.per.ip=2",
-                "max.connections.per.ip.overrides=10.0.0.9:0",
-            ]
-            .map(str::to_owned)
-            .into(),
-            ..ConfigSources::default()
-        };
-        BrokerConfig::load(&sources).unwrap().config
-    }
-
-    fn limits() -> Arc<ConnectionLimits> {
-        Arc::new(ConnectionLimits {
-            max_open: usize::MAX,
-            idle: Duration::from_secs(1),
-            max_request_bytes: 1,
-            backlog: 1,
-            open: OpenConnections::default(),
-            throttle: ConnectionThrottle::default(),
-        })
-    }
-
-    fn address(last: u8) -> IpAddr {
-        IpAddr::from([10, 0, 0, last])
-    }
-
-    #[test]
-    fn connections_are_limited_in_total_and_per_address() {
-        let (limits, config) = (limits(), config());
-        let admit = |last: u8| limits.admit(&config, address(last));
-        let first = admit(1).unwrap();
-        let _second = admit(1).unwrap();
-        assert!(admit(1).err().unwrap().contains("per.ip"));
-        let _third = admit(2).unwrap();
-        assert!(admit(3).err().unwrap().contains("(max.connections)"));
-        drop(first);
-        assert!(admit(9).is_err(), "this address has an override of 0");
-        let _again = admit(1).unwrap();
-        assert_eq!(limits.open.count(), 3);
     }
 }

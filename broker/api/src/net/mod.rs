@@ -1,12 +1,16 @@
 //! The client network layer: reads request frames and writes response frames, in order and with
 //! bounded memory.
 //!
-//! [`listen`] accepts and counts connections, [`connection`] serves one client, and [`frame`] reads
-//! its requests. The API layer interprets them.
+//! [`listen`] accepts connections within the [`limits`], [`login`] runs their TLS and SASL
+//! handshakes, [`connection`] serves one client, and [`frame`] reads its requests. The API layer
+//! interprets them.
 
 mod connection;
 mod frame;
+mod limits;
 mod listen;
+mod login;
 mod throttle;
 
-pub use listen::{BoundListener, ConnectionLimits, ReservedPort, max_connections_for};
+pub use limits::{ConnectionLimits, max_connections_for};
+pub use listen::{BoundListener, ReservedPort};

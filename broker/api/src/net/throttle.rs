@@ -30,9 +30,8 @@ impl Drop for DelayedClosePermit {
 impl ConnectionThrottle {
     /// Records a new connection and returns how long to pause the accept loop
     /// (`max.connection.creation.rate`).
-    pub fn accept_delay(&self, broker: &Broker) -> Duration {
-        let config = broker.config();
-        let limit = config.max_connection_creation_rate;
+    pub fn accept_delay(&self, broker: &Broker, limit: i32) -> Duration {
+        let config = &broker.static_config;
         if limit == i32::MAX {
             return Duration::ZERO;
         }

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::clock;
 use millrace_common::ports::Ack;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
 use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
 use millrace_quota::QuotaKind;
@@ -76,8 +77,19 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut record_errors_left = MAX_RECORD_ERRORS;
-    let mut transactional =
-        TransactionalAppends::new(request.transactional_id.as_deref(), ctx.version);
+    // Without an authorized ID, every transactional batch is rejected.
+    let transactional_id = request.transactional_id.as_deref();
+    let transactional_id = transactional_id.filter(|id| {
+        ctx.authorize(Operation::Write, ResourceType::TransactionalId, id)
+            .is_ok()
+    });
+    let access =
+        match transactional_id.is_none() && transactional::has_transactional_batch(&request) {
+            true => Err(ErrorCode::TransactionalIdAuthorizationFailed),
+            false => Ok(()),
+        };
+    let mut transactional = TransactionalAppends::new(transactional_id, ctx.version);
+    let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -86,12 +98,9 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
             partition_data,
             ..
         } = topic;
-        let found = topics::find(
-            &hosting,
-            &name,
-            &topic_id,
-            ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
-        );
+        let found = access
+            .and_then(|()| ctx.authorize_topic(Operation::Write, &name, &topic_id, by_id))
+            .and_then(|()| topics::find(&hosting, &name, &topic_id, by_id));
         let mut appends = Vec::with_capacity(partition_data.len());
         for data in partition_data {
             let index = data.index;
@@ -132,13 +141,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
             misdirected.filter(|entry| entry.error_code == ErrorCode::NotLeaderOrFollower.code());
         for partition in misdirected {
             // Include the current leader, if known (KIP-951).
-            let found = topics::find(
-                &hosting,
-                &name,
-                &topic_id,
-                ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS,
-            );
-            let Ok(topic) = found else {
+            let Ok(topic) = topics::find(&hosting, &name, &topic_id, by_id) else {
                 continue;
             };
             let new_leader =

@@ -15,7 +15,8 @@ use millrace_common::ports::Ack;
 use millrace_coordinator::TransactionalWrite;
 use millrace_partition::TransactionGuard;
 use millrace_transaction::{Name, ProducerEpoch, Protocol};
-use millrace_wire::messages::StrBytes;
+use millrace_wire::batch::BatchHeader;
+use millrace_wire::messages::{ProduceRequest, StrBytes};
 use millrace_wire::{Batch, ErrorCode};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -41,6 +42,16 @@ pub(super) struct TransactionalAppends {
     version: i16,
     producer: Option<ProducerEpoch>,
     batches: Vec<(TransactionalBatch, oneshot::Sender<AppendState>)>,
+}
+
+/// Returns true if the first batch of any partition has the transactional flag.
+pub(super) fn has_transactional_batch(request: &ProduceRequest) -> bool {
+    let partitions = request
+        .topic_data
+        .iter()
+        .flat_map(|topic| &topic.partition_data);
+    let mut headers = partitions.filter_map(|it| BatchHeader::decode(it.records.as_deref()?).ok());
+    headers.any(|header| header.attributes.is_transactional())
 }
 
 /// Returns the batch's producer if the batch is transactional.

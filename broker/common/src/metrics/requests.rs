@@ -122,6 +122,13 @@ pub struct ListenerCounters {
     pub delayed: AtomicU64,
     /// Closed by the broker because of an error, which was logged.
     pub aborted: AtomicU64,
+    /// Successful logins by certificate or SASL, including re-authentications.
+    pub logins: AtomicU64,
+    pub failed_logins: AtomicU64,
+    /// Closed because they sent a request after their SASL session had expired.
+    pub expired: AtomicU64,
+    /// Operations that the ACLs denied.
+    pub denials: AtomicU64,
 }
 
 impl ConnectionMetrics {

@@ -84,6 +84,23 @@ metrics! {
          (max.connection.creation.rate)."
         ; "kafka.server:type=socket-server-metrics,name=connection-accept-throttle-time and \
              ip-connection-accept-throttle-time",
+    CONNECTIONS_AUTHENTICATING: Gauge "millrace_connections_authenticating" []
+        "Client connections that have not completed their TLS and SASL handshakes yet.",
+    CONNECTIONS_EXPIRED: Counter "millrace_connections_expired" ["listener"]
+        "Client connections closed because they sent a request after their SASL session expired."
+        ; "kafka.server:type=socket-server-metrics,name=expired-connections-killed-count",
+    LOGINS: Counter "millrace_logins" ["listener"]
+        "Successful authentications by certificate or SASL, including re-authentications."
+        ; "kafka.server:type=socket-server-metrics,name=successful-authentication-total",
+    LOGINS_FAILED: Counter "millrace_logins_failed" ["listener"]
+        "TLS and SASL handshakes that failed or timed out."
+        ; "kafka.server:type=socket-server-metrics,name=failed-authentication-total",
+    AUTHORIZATION_DENIALS: Counter "millrace_authorization_denials" ["listener"]
+        "Operations that the ACLs denied."
+        ; "kafka.server:type=authorizer-metrics,name=authorization-denied-rate-per-minute",
+    ACLS: Gauge "millrace_acls" []
+        "ACLs in the cluster metadata."
+        ; "kafka.server:type=authorizer-metrics,name=acls-total-count",
     CONNECTIONS_MUTED: Gauge "millrace_connections_muted" []
         "Connections that the broker has paused reading from because the client exceeded a quota.",
     THROTTLE_DURATION: Histogram "millrace_throttle_duration_seconds" ["quota"]

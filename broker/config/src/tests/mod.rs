@@ -8,6 +8,7 @@ mod names;
 mod quorum;
 mod reference;
 mod samples;
+mod sasl;
 mod table;
 mod tls;
 mod topics;

@@ -1,9 +1,10 @@
-//! Settings for inter-broker TLS.
+//! TLS settings.
 
 use expect_test::{Expect, expect};
 
 use super::{broker, try_load};
 use crate::SecurityProtocol;
+use millrace_tls::ClientAuth;
 use millrace_tls::StoreSource;
 
 const TLS_LISTENERS: [&str; 3] = [
@@ -20,7 +21,7 @@ const FILES: [&str; 4] = [
 ];
 
 #[track_caller]
-fn rejected(settings: &[&str], expected: Expect) {
+pub(super) fn rejected(settings: &[&str], expected: Expect) {
     let mut all = vec!["node.id=1"];
     all.extend(settings);
     match try_load("", &[], &all) {
@@ -96,81 +97,75 @@ fn certificates_can_be_inline() {
 }
 
 #[test]
-fn invalid_stores_are_reported_with_a_fix() {
+fn missing_and_conflicting_stores_are_reported() {
+    rejected(&TLS_LISTENERS, expect![[""]]);
+    rejected(&with(&["ssl.keystore.key=key"]), expect![[""]]);
     rejected(
-        &TLS_LISTENERS,
-        expect![[r#"
-            ssl.keystore.type=JKS: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
-            ssl.truststore.type=JKS: only PEM is supported; set ssl.truststore.type=PEM and convert the file with `keytool -list -rfc -keystore truststore.jks > truststore.pem`
-        "#]],
-    );
-    let jks = [
-        "ssl.keystore.location=/tls/keystore.jks",
-        "ssl.truststore.location=/tls/truststore.jks",
-    ];
-    rejected(
-        &[&TLS_LISTENERS[..], &jks[..]].concat(),
-        expect![[r#"
-            ssl.keystore.type=JKS: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `keytool -importkeystore -srckeystore /tls/keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12`, then `openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem`
-            ssl.truststore.type=JKS: only PEM is supported; set ssl.truststore.type=PEM and convert the file with `keytool -list -rfc -keystore /tls/truststore.jks > truststore.pem`
-        "#]],
-    );
-    rejected(
-        &with(&["ssl.keystore.type=PKCS12"]),
-        expect![[r#"
-            --override: ssl.keystore.type=PKCS12: only PEM is supported; set ssl.keystore.type=PEM and convert the file with `openssl pkcs12 -in /tls/keystore.pem -nodes -out keystore.pem`
-        "#]],
-    );
-    rejected(
-        &with(&["ssl.keystore.key=key"]),
-        expect![[r#"
-            --override: ssl.keystore.location=/tls/keystore.pem: conflicts with ssl.keystore.certificate.chain and ssl.keystore.key; use either the file or the inline values
-        "#]],
-    );
-    rejected(
-        &with(&["ssl.client.auth=requested"]),
-        expect![[r#"
-            --override: ssl.client.auth=requested: brokers always require certificates from each other; use required, or remove this setting
-        "#]],
+        &[
+            "listeners=SSL://:9093",
+            FILES[1],
+            "ssl.client.auth=requested",
+        ],
+        expect![[""]],
     );
 }
 
 #[test]
-fn unused_or_unsupported_tls_settings_are_rejected() {
-    rejected(
-        &FILES,
-        expect![[r#"
-            --override: ssl.keystore.type=PEM: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
-            --override: ssl.keystore.location=/tls/keystore.pem: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
-            --override: ssl.truststore.type=PEM: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
-            --override: ssl.truststore.location=/tls/ca.pem: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
-        "#]],
-    );
-    rejected(
-        &["listener.name.plaintext.ssl.key.password=x"],
-        expect![[r#"
-            --override: listener.name.plaintext.ssl.key.password: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
-        "#]],
-    );
-    rejected(
-        &with(&["listener.name.plaintext.ssl.key.password=x"]),
-        expect![[r#"
-            --override: listener.name.plaintext.ssl.key.password: TLS is currently supported only between brokers, on listener CONTROLLER; remove this setting
-        "#]],
-    );
-    rejected(
-        &["listener.security.protocol.map=PLAINTEXT:SSL"],
-        expect![[r#"
-            listeners=PLAINTEXT://:9092: listener PLAINTEXT uses SSL, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network
-        "#]],
-    );
-    rejected(
+fn tls_settings_without_a_tls_listener_are_warned_about() {
+    let settings = [
+        "node.id=1",
+        FILES[1],
+        "listener.name.typo.ssl.key.password=x",
+    ];
+    let warnings = try_load("", &[], &settings)
+        .expect("valid settings")
+        .warnings;
+    let names: Vec<&str> = warnings.iter().map(|warning| warning.name).collect();
+    assert_eq!(names, ["ssl.keystore.location", "ssl.key.password"]);
+}
+
+#[test]
+fn broker_wide_client_auth_does_not_apply_to_sasl_listeners() {
+    let config = broker(
         &[
-            TLS_LISTENERS[0],
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL",
-        ],
-        expect![[r#"
-            --override: listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL: listener CONTROLLER uses SASL_SSL, but SASL is not supported between brokers; use SSL with certificates, or PLAINTEXT
-        "#]],
+            &FILES[..],
+            &[
+                "listeners=SSL://:1,SASL_SSL://:2,BOTH://:3",
+                "listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,BOTH:SASL_SSL",
+                "sasl.enabled.mechanisms=SCRAM-SHA-512",
+                "ssl.client.auth=required",
+                "listener.name.both.ssl.client.auth=requested",
+            ],
+        ]
+        .concat(),
     );
+    let client_auth = |name: &str| {
+        config.listener_settings[name]
+            .tls
+            .as_ref()
+            .map(|tls| tls.client_auth)
+    };
+    let expected = [
+        ClientAuth::Required,
+        ClientAuth::None,
+        ClientAuth::Requested,
+    ];
+    assert_eq!(
+        ["SSL", "SASL_SSL", "BOTH"].map(client_auth),
+        expected.map(Some)
+    );
+}
+
+#[test]
+fn brokers_require_certificates_unless_a_secret_replaces_them() {
+    let client_auth = |more: &[&str]| {
+        broker(&with(more))
+            .peer_tls
+            .expect("TLS is enabled")
+            .client_auth
+    };
+    let (none, secret) = ("ssl.client.auth=none", "millrace.peer.secret.files=/secret");
+    assert_eq!(client_auth(&[secret]), ClientAuth::Required);
+    assert_eq!(client_auth(&[none]), ClientAuth::Required);
+    assert_eq!(client_auth(&[none, secret]), ClientAuth::None);
 }

@@ -93,7 +93,7 @@ impl ConsumerGroup {
             }
             None => self.update_metadata(ctx, &id, member_metadata),
         };
-        self.reconcile_member(ctx, &id, subscription_changed, Some(&owned));
+        self.reconcile_member(ctx, &id, subscription_changed, Some(&owned), None);
         self.reset_session_timer(ctx, &id);
         ctx.timers.cancel(&self.rejoin_timer(&id));
         let timeout_ms = u64::try_from(rebalance_timeout_ms).unwrap_or(0);
@@ -185,7 +185,7 @@ impl ConsumerGroup {
     ) -> Result<(), ErrorCode> {
         let id = self.validate_classic_member(identity)?.0.id.clone();
         self.reset_session_timer(ctx, &id);
-        self.maybe_bump_epoch(ctx, false);
+        self.maybe_bump_epoch(ctx, false, None);
         self.maybe_update_target(ctx);
         let (member, _) = self.validate_classic_member(identity)?;
         let must_rejoin = match member.current.state {

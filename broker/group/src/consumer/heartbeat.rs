@@ -4,6 +4,7 @@
 use super::admission::Admission;
 use super::group::ConsumerGroup;
 use super::member::{CurrentAssignment, Member, MemberMetadata, MemberState};
+use super::pattern::TopicFilter;
 use super::reconcile::Reconciler;
 use super::{JOIN_EPOCH, Partitions};
 use crate::classic::ClientInfo;
@@ -26,6 +27,7 @@ pub struct HeartbeatParams {
     pub topics: Option<BTreeSet<Name>>,
     /// An empty pattern clears the previous one.
     pub pattern: Option<Name>,
+    pub topic_filter: TopicFilter,
     pub assignor: Option<Name>,
     pub owned: Option<Partitions>,
 }
@@ -120,8 +122,13 @@ impl ConsumerGroup {
                 self.apply_heartbeat(ctx, id, request)
             }
         };
-        let assignment_changed =
-            self.reconcile_member(ctx, id, subscription_changed, request.owned.as_ref());
+        let assignment_changed = self.reconcile_member(
+            ctx,
+            id,
+            subscription_changed,
+            request.owned.as_ref(),
+            Some(&request.topic_filter),
+        );
         self.reset_session_timer(ctx, id);
         let member = self.member(id)?;
         let include_assignment =
@@ -225,8 +232,9 @@ impl ConsumerGroup {
         id: &Name,
         subscription_changed: bool,
         owned: Option<&Partitions>,
+        filter: Option<&TopicFilter>,
     ) -> bool {
-        self.maybe_bump_epoch(ctx, subscription_changed);
+        self.maybe_bump_epoch(ctx, subscription_changed, filter);
         self.maybe_update_target(ctx);
         let Some(member) = self.members.get(id) else {
             return false;

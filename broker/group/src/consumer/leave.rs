@@ -100,7 +100,7 @@ impl ConsumerGroup {
         // If the group is about to be downgraded, keep the epoch: it becomes the generation, and
         // the remaining members must still match it.
         if !self.can_downgrade(ctx.settings) {
-            self.maybe_bump_epoch(ctx, true);
+            self.maybe_bump_epoch(ctx, true, None);
         }
     }
 

@@ -5,6 +5,8 @@ use crate::{GroupRejection, Name};
 use millrace_wire::ErrorCode;
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
 
 /// Limit on the size of a compiled pattern, since patterns are untrusted input.
 const MAX_COMPILED_BYTES: usize = 256 << 10;
@@ -16,6 +18,26 @@ pub struct ResolvedPattern {
     /// The version of the catalog that the pattern was resolved against.
     pub version: u64,
     pub resolved_at_ms: i64,
+}
+
+/// Limits pattern matches to the topics that a client may describe. The default allows all.
+#[derive(Clone, Default)]
+pub struct TopicFilter(Option<Arc<dyn Fn(&str) -> bool + Send + Sync>>);
+
+impl TopicFilter {
+    pub fn new(allows: impl Fn(&str) -> bool + Send + Sync + 'static) -> TopicFilter {
+        TopicFilter(Some(Arc::new(allows)))
+    }
+
+    pub fn allows(&self, topic: &str) -> bool {
+        self.0.as_ref().is_none_or(|allows| allows(topic))
+    }
+}
+
+impl fmt::Debug for TopicFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TopicFilter")
+    }
 }
 
 /// Checks that a pattern is a valid regular expression.

@@ -2,23 +2,27 @@
 
 use super::assignor::Subscriber;
 use super::group::{ConsumerGroup, NO_PARTITIONS};
-use super::pattern::{self, ResolvedPattern};
+use super::pattern::{self, ResolvedPattern, TopicFilter};
 use crate::{Name, StepContext};
 
 impl ConsumerGroup {
     /// Bumps the group epoch if the subscriptions or the subscribed topics' metadata changed.
+    /// Patterns are only resolved with a `filter`, which has the rights of the requesting client.
     pub(super) fn maybe_bump_epoch(
         &mut self,
         ctx: &mut StepContext<'_>,
         subscription_changed: bool,
+        filter: Option<&TopicFilter>,
     ) {
         let catalog_changed = self.catalog_version != ctx.catalog.version;
         if !subscription_changed && !catalog_changed {
             return;
         }
-        let patterns_changed = self.resolve_patterns(ctx, catalog_changed);
+        let patterns_changed = self.resolve_patterns(ctx, catalog_changed, filter);
         let hash = self.compute_metadata_hash(ctx.catalog);
-        self.catalog_version = ctx.catalog.version;
+        if filter.is_some() || self.patterns.is_empty() {
+            self.catalog_version = ctx.catalog.version;
+        }
         if subscription_changed || patterns_changed || hash != self.metadata_hash {
             self.metadata_hash = hash;
             self.bump_epoch(ctx);
@@ -32,7 +36,12 @@ impl ConsumerGroup {
 
     /// Resolves new patterns (or all patterns, if `all` is set) and drops unused ones. Returns true
     /// if anything changed.
-    fn resolve_patterns(&mut self, ctx: &mut StepContext<'_>, all: bool) -> bool {
+    fn resolve_patterns(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        all: bool,
+        filter: Option<&TopicFilter>,
+    ) -> bool {
         let members = self.members.values();
         let patterns: std::collections::BTreeSet<Name> = members
             .filter_map(|member| member.metadata.pattern.clone())
@@ -48,12 +57,16 @@ impl ConsumerGroup {
             self.patterns.remove(&pattern);
             ctx.effects.records.push(self.pattern_tombstone(&pattern));
         }
+        let Some(filter) = filter else {
+            return has_changed;
+        };
         for pattern in patterns {
             let previous = self.patterns.get(&pattern);
             if previous.is_some() && !all {
                 continue;
             }
-            let topics = pattern::matches(&pattern, ctx.catalog);
+            let mut topics = pattern::matches(&pattern, ctx.catalog);
+            topics.retain(|topic| filter.allows(topic));
             if previous.is_some_and(|previous| previous.topics == topics) {
                 continue;
             }

@@ -316,6 +316,7 @@ impl Harness {
         let epoch = epoch.parse().unwrap();
         let owned = line.options.get("owns").map(|text| self.owned(text));
         HeartbeatParams {
+            topic_filter: Default::default(),
             member_id: member.into(),
             epoch,
             client: ClientInfo {

@@ -122,15 +122,6 @@ pub fn cluster(
         cluster.discovery().bootstrap_servers(),
     ));
     peer_connections(families, &cluster.peers().stats());
-    let certificates = cluster
-        .peers()
-        .certificates()
-        .into_iter()
-        .map(|certificate| {
-            let listener = vec![certificate.listener()];
-            (listener, MetricValue::Integer(certificate.valid_until()))
-        });
-    families.push(MetricFamily::new(&table::CERTIFICATE_EXPIRY, certificates));
 }
 
 fn metadata(families: &mut Vec<MetricFamily>, quorum: Option<&LocalQuorumStatus>) {

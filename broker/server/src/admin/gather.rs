@@ -74,6 +74,7 @@ pub fn all(admin: &Admin, quorum: Option<&LocalQuorumStatus>) -> Vec<MetricFamil
     {
         requests(&mut families, admin);
         connections(&mut families, admin, limits);
+        security(&mut families, &broker);
         memory(&mut families, &broker);
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
@@ -138,6 +139,14 @@ fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &Connect
         by_listener(&table::CONNECTIONS_REJECTED, |counters| &counters.rejected),
         by_listener(&table::CONNECTIONS_ABORTED, |counters| &counters.aborted),
         by_listener(&table::CONNECTIONS_DELAYED, |counters| &counters.delayed),
+        MetricFamily::single(
+            &table::CONNECTIONS_AUTHENTICATING,
+            limits.open.authenticating() as u64,
+        ),
+        by_listener(&table::CONNECTIONS_EXPIRED, |counters| &counters.expired),
+        by_listener(&table::LOGINS, |counters| &counters.logins),
+        by_listener(&table::LOGINS_FAILED, |counters| &counters.failed_logins),
+        by_listener(&table::AUTHORIZATION_DENIALS, |counters| &counters.denials),
     ]);
     let throttles = &admin.metrics.throttles;
     let times = throttles.durations().map(|(quota, times)| {
@@ -147,6 +156,16 @@ fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &Connect
     families.extend([
         MetricFamily::single(&table::CONNECTIONS_MUTED, throttles.muted()),
         MetricFamily::new(&table::THROTTLE_DURATION, times),
+    ]);
+}
+
+fn security(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let expiry = broker
+        .certificates()
+        .map(|it| (vec![it.listener()], MetricValue::Integer(it.valid_until())));
+    families.extend([
+        MetricFamily::single(&table::ACLS, broker.metadata.acls().len() as u64),
+        MetricFamily::new(&table::CERTIFICATE_EXPIRY, expiry),
     ]);
 }
 

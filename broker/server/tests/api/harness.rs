@@ -26,7 +26,7 @@ use millrace_wire::{
 };
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// Maximum time to wait for a response or a condition.
@@ -87,20 +87,28 @@ impl Broker {
         let stream = TcpStream::connect(address)
             .await
             .expect("connect to broker");
-        Client {
-            stream,
-            correlation_id: 0,
-        }
+        Client::over(stream)
     }
 }
 
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
 pub struct Client {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     /// The correlation ID of the latest request.
     pub correlation_id: i32,
 }
 
 impl Client {
+    pub fn over(stream: impl Stream + 'static) -> Client {
+        Client {
+            stream: Box::new(stream),
+            correlation_id: 0,
+        }
+    }
+
     /// Sends a request and waits for its response.
     pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.send(version, request).await;
@@ -116,6 +124,7 @@ impl Client {
 
     pub async fn send_frame(&mut self, frame: &[u8]) {
         self.stream.write_all(frame).await.expect("write request");
+        self.stream.flush().await.expect("flush request");
     }
 
     pub async fn receive<R: Request>(&mut self, version: i16) -> R::Response {

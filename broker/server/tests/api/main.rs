@@ -19,6 +19,7 @@ mod produce;
 mod producers;
 mod quotas;
 mod records;
+mod security;
 mod telemetry;
 mod throttling;
 mod topics;

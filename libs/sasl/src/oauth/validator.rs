@@ -11,7 +11,7 @@ use millrace_tls::ClientTlsSettings;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +20,8 @@ const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a login waits for a refresh.
 const REFRESH_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How many logins may wait for a refresh. Each holds a parsed, unverified token in memory.
+const MAX_WAITING_LOGINS: usize = 128;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +55,7 @@ pub struct TokenValidator {
     started_refreshes: AtomicU64,
     /// The highest refresh number that a login has waited for.
     requested_refresh: watch::Sender<u64>,
+    waiting_logins: Semaphore,
 }
 
 impl TokenValidator {
@@ -70,6 +73,7 @@ impl TokenValidator {
             loaded: watch::Sender::default(),
             started_refreshes: AtomicU64::new(0),
             requested_refresh: watch::Sender::default(),
+            waiting_logins: Semaphore::new(MAX_WAITING_LOGINS),
         }))
     }
 
@@ -151,6 +155,9 @@ impl TokenValidator {
             }
             self.requested_refresh
                 .send_modify(|number| *number = decisive_refresh.max(*number));
+            let Ok(_waiting) = self.waiting_logins.try_acquire() else {
+                return Err(error);
+            };
             if !matches!(timeout_at(deadline, updates.changed()).await, Ok(Ok(()))) {
                 return Err(error);
             }

@@ -1,6 +1,6 @@
 //! Legacy settings that Kafka 4 has removed, but that tutorials and old files still contain.
 
-use super::reasons::{LIVENESS, METRICS, NO_CLASSES, SECURITY, TOKENS, ZOOKEEPER};
+use super::reasons::{LIVENESS, METRICS, NO_CLASSES, TOKENS, ZOOKEEPER};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected};
 use crate::setting::Validator::Any;
@@ -61,7 +61,7 @@ settings! {
         "The address that was advertised to clients.";
     "advertised.port", Int, none, Any, High, Internal, Rejected(LISTENERS),
         "The port that was advertised to clients.";
-    "password.encoder.secret", Password, none, Any, Medium, Internal, Rejected(SECURITY),
+    "password.encoder.secret", Password, none, Any, Medium, Internal, Ignored(ZOOKEEPER),
         "The key that encrypted passwords stored in ZooKeeper.";
     "delegation.token.master.key", Password, none, Any, Medium, Internal, Rejected(TOKENS),
         "A legacy alias for delegation.token.secret.key.";

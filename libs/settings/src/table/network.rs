@@ -1,6 +1,6 @@
 //! Listeners, connections and requests.
 
-use super::reasons::{KERNEL_BUFFERS, NO_SECURITY, PEERS, PURGATORY, THREADS};
+use super::reasons::{KERNEL_BUFFERS, PEERS, PURGATORY, THREADS};
 use super::settings;
 use crate::setting::Support::{Ignored, Supported};
 use crate::setting::Validator::{Any, AtLeast, OneOf};
@@ -34,11 +34,11 @@ settings! {
         "How many new connections the broker accepts per second. Further connections wait.";
     "connections.max.idle.ms", Long, "600000", Any, Medium, ReadOnly, Supported,
         "How long a connection may go without a request before it is closed.";
-    "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), Low, ReadOnly, Ignored(NO_SECURITY),
+    "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), Low, ReadOnly, Supported,
         "How long the broker delays the response to a failed authentication.";
-    "connections.max.reauth.ms", Long, "0", Any, Medium, ReadOnly, Ignored(NO_SECURITY),
-        "How long a session lasts before the client must authenticate again. With 0, it never \
-         expires.";
+    "connections.max.reauth.ms", Long, "0", Any, Medium, ReadOnly, Supported,
+        "How long a session lasts before the client must authenticate again. With 0, it only \
+         expires together with an OAuth token.";
     "socket.request.max.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
         "The size limit for a request. A larger request closes its connection.";
     "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Supported,

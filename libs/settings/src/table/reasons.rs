@@ -1,26 +1,23 @@
 //! Shared explanations of why a setting is ignored or rejected.
 
-pub(super) const ANY_NAME: &str =
-    "a new certificate may have any names that the other brokers accept";
-pub(super) const CIPHERS: &str =
-    "brokers use the TLS 1.3 cipher suites, which are all secure; remove this setting";
+pub(super) const ANY_NAME: &str = "a new certificate may have any names";
+pub(super) const BROKER_LOGIN: &str =
+    "brokers authenticate each other with millrace.peer.secret.files or certificates";
 pub(super) const CLEANER: &str = "compaction sizes its buffers automatically";
 pub(super) const COORDINATOR_LOG: &str =
     "coordinator logs are read and written like any other partition";
 pub(super) const JAVA_TLS: &str =
     "this configures Java's TLS implementation, which Millrace does not use";
+pub(super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported; remove this setting";
 pub(super) const KERNEL_BUFFERS: &str = "the kernel sizes socket buffers automatically";
 pub(super) const LIVENESS: &str = "raft groups detect failed brokers on their own";
 pub(super) const METADATA: &str =
     "brokers store the metadata in a raft group that has its own timeouts and limits";
 pub(super) const METRICS: &str = "metrics are exposed at /metrics in the Prometheus format";
 pub(super) const NO_CLASSES: &str = "Java classes cannot be loaded; remove this setting";
-pub(super) const NO_SECURITY: &str = "client authentication is not supported yet";
 pub(super) const NO_TIERS: &str =
     "tiered storage is not supported, so all records stay on the brokers' disks";
-pub(super) const PATTERNS: &str = "patterns are matched again whenever topics change";
-pub(super) const PEM_PASSWORD: &str = "PEM files have no store password; use ssl.key.password for \
-     an encrypted key, and convert JKS or PKCS12 files to PEM (see docs/cluster.md)";
+pub(super) const PATTERNS: &str = "patterns are matched again whenever topics or ACLs change";
 pub(super) const PEERS: &str =
     "the raft transport manages connections between brokers and their retries";
 pub(super) const PURGATORY: &str = "a delayed request is released as soon as it completes";
@@ -29,16 +26,13 @@ pub(super) const MOVES: &str =
 pub(super) const QUOTAS: &str = "replication is throttled continuously, without sample windows";
 pub(super) const RAFT: &str = "records are replicated by raft, not by follower fetches";
 pub(super) const RETRIES: &str = "the broker asks the coordinator once, and clients retry";
-pub(super) const SECURITY: &str = "TLS and SASL are not supported for clients yet; use PLAINTEXT \
-     on a trusted network and remove this setting";
 pub(super) const SHARED_LOG: &str =
     "partitions share one log and have no segment or index files of their own";
 pub(super) const SHARE_GROUPS: &str = "share groups are not supported yet";
 pub(super) const STREAMS_GROUPS: &str = "streams groups are not supported yet";
 pub(super) const SYNCED: &str = "every record is synced to disk before it is acknowledged";
 pub(super) const THREADS: &str = "thread counts are derived from the number of cores";
-pub(super) const TLS_VERSION: &str = "brokers always use TLS 1.3 with each other";
-pub(super) const TOKENS: &str = "delegation tokens are not supported yet; remove this setting";
+pub(super) const TOKENS: &str = "delegation tokens are not supported; remove this setting";
 pub(super) const UNSTABLE: &str = "only stable versions are offered";
 pub(super) const ZOOKEEPER: &str =
     "ZooKeeper is not needed, because brokers store the metadata themselves";

@@ -40,6 +40,10 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
         ],
         "the operator configures the brokers' internal connections; remove this setting",
     ),
+    (
+        &["authorizer.class.name"],
+        "the operator cannot authenticate to brokers yet, so ACLs would lock it out",
+    ),
 ];
 
 /// Returns the rules for the whole object.

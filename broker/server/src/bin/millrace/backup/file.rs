@@ -12,6 +12,7 @@ use millrace_metadata::{BrokerId, MetadataStateMachine};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 const MAGIC: &str = "millrace-metadata 1";
@@ -125,7 +126,13 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), String> {
     name.push(".tmp");
     let temporary = path.with_file_name(name);
     let save = || {
-        let mut file = File::create(&temporary)?;
+        // A backup contains the SCRAM credentials, so only its owner may read it.
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&temporary, path)?;

@@ -1,4 +1,4 @@
-//! `millrace metadata`: backs up the cluster metadata (topics, configs and quotas) to a file,
+//! `millrace metadata`: backs up the cluster metadata (topics, configs, ACLs, users) to a file,
 //! restores a cluster from such a file, or lets a broker that lost its metadata rejoin.
 //!
 //! [`mod@file`] defines the file format, [`mod@take`] reads the metadata from a log directory, and

@@ -1,11 +1,12 @@
 //! Formats metadata changes as JSON, in the style of `kafka-dump-log --cluster-metadata-decoder`.
 
 use millrace_common::entry::SnapshotHeader;
+use millrace_metadata::acls::AclRecord;
 use millrace_metadata::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
     PartitionReassigned, PartitionRecord, ResourceRecord, TopicReplicas,
 };
-use millrace_metadata::{EntityQuotas, QuotaNameRecord};
+use millrace_metadata::{EntityQuotas, QuotaNameRecord, ScramRecord};
 use millrace_wire::uuid::{self, Uuid};
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
@@ -83,6 +84,14 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "QuotasChanged",
             json!({ "quotas": record.entities.iter().map(quotas).collect::<Vec<_>>() }),
         ),
+        ChangeKind::AclsChanged(record) => (
+            "AclsChanged",
+            json!({ "added": acls(&record.added), "removed": acls(&record.removed) }),
+        ),
+        ChangeKind::ScramChanged(record) => (
+            "ScramChanged",
+            json!({ "upserted": users(&record.upserted), "deleted": users(&record.deleted) }),
+        ),
         ChangeKind::FeaturesChanged(record) => {
             ("FeaturesChanged", json!({ "levels": record.levels }))
         }
@@ -142,6 +151,21 @@ fn quotas(record: &EntityQuotas) -> Value {
     };
     let entity: Vec<Value> = kinds.into_iter().filter_map(part).collect();
     json!({ "entity": entity, "set": record.set, "removed": record.removed })
+}
+
+fn acls(records: &[AclRecord]) -> Vec<String> {
+    let text = |record: &AclRecord| {
+        record
+            .to_acl()
+            .map_or_else(|_| format!("{record:?}"), |acl| acl.to_string())
+    };
+    records.iter().map(text).collect()
+}
+
+/// Omits the salts and keys.
+fn users(records: &[ScramRecord]) -> Vec<Value> {
+    let user = |record: &ScramRecord| json!({ "name": record.user, "mechanism": record.mechanism });
+    records.iter().map(user).collect()
 }
 
 fn topic_replicas(topic: &TopicReplicas) -> Value {

@@ -1,0 +1,125 @@
+//! The authorization checks that handlers call. Each uses the ACLs as they are at that moment.
+//!
+//! The `authorize` functions write a denial to the audit log. [`RequestContext::may`] does not, so
+//! it serves to filter lists and to try the first of two alternative rights.
+
+use super::{RequestContext, table, topics};
+use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
+use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_security::CLUSTER_NAME;
+use millrace_wire::ErrorCode;
+use millrace_wire::messages::Uuid;
+use std::sync::Arc;
+
+impl RequestContext {
+    pub(super) fn may(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        debug_assert!(
+            table::checked_operations(self.api).contains(&(operation, kind)),
+            "the API table does not list {operation} on {kind} for {}",
+            self.api
+        );
+        let access = &self.caller.access;
+        !access.is_restricted()
+            || access.allows(&self.broker.metadata.acls(), operation, kind, name)
+    }
+
+    pub(super) fn may_on_cluster(&self, operation: Operation) -> bool {
+        self.may(operation, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    pub(super) fn authorize(
+        &self,
+        operation: Operation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Result<(), ErrorCode> {
+        match self.may(operation, kind, name) {
+            true => Ok(()),
+            false => Err(self.deny(operation, kind, name)),
+        }
+    }
+
+    pub(super) fn authorize_cluster(&self, operation: Operation) -> Result<(), ErrorCode> {
+        self.authorize(operation, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// Authorizes an operation on a topic that the request identifies by name or by ID.
+    ///
+    /// Kafka reports an unknown ID to every caller, which reveals the IDs that do exist. Here an
+    /// unknown ID is denied, unless no topic is hidden from the caller.
+    pub(super) fn authorize_topic(
+        &self,
+        operation: Operation,
+        name: &str,
+        id: &Uuid,
+        by_id: bool,
+    ) -> Result<(), ErrorCode> {
+        let access = &self.caller.access;
+        if !by_id || !access.is_restricted() {
+            return self.authorize(operation, ResourceType::Topic, name);
+        }
+        let image = self.broker.metadata.image();
+        if let Some(name) = image.topic_name(id) {
+            return self.authorize(operation, ResourceType::Topic, name);
+        }
+        let sees_all = || access.allows_all(&image.acls, Operation::Describe, ResourceType::Topic);
+        Err(match self.sees_all_topics.get_or_init(sees_all) {
+            true => ErrorCode::UnknownTopicId,
+            false => self.deny(
+                operation,
+                ResourceType::Topic,
+                &millrace_wire::uuid::to_text(*id),
+            ),
+        })
+    }
+
+    /// Authorizes the creation of a topic, by a right on the cluster or on the topic.
+    pub(super) fn authorize_creation(&self, topic: &str) -> Result<(), ErrorCode> {
+        match self.may_on_cluster(Operation::Create) {
+            true => Ok(()),
+            false => self.authorize(Operation::Create, ResourceType::Topic, topic),
+        }
+    }
+
+    /// Authorizes an operation on a topic, and then looks the topic up.
+    pub(super) fn find_topic<'a>(
+        &self,
+        operation: Operation,
+        hosting: &'a HostedTopics,
+        name: &str,
+    ) -> Result<&'a Arc<HostedTopic>, ErrorCode> {
+        self.authorize(operation, ResourceType::Topic, name)?;
+        topics::find(hosting, name, &Uuid::nil(), false)
+    }
+
+    /// Returns the value of an authorized-operations field (KIP-430).
+    pub(super) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
+        self.caller
+            .access
+            .operations(&self.broker.metadata.acls(), kind, name)
+    }
+
+    /// Like [`RequestContext::operations`]. Without Describe, no operation is reported.
+    pub(super) fn cluster_operations(&self) -> i32 {
+        match self.may_on_cluster(Operation::Describe) {
+            true => self.operations(ResourceType::Cluster, CLUSTER_NAME),
+            false => 0,
+        }
+    }
+
+    /// Writes a denial to the audit log, and returns its error code.
+    fn deny(&self, operation: Operation, kind: ResourceType, name: &str) -> ErrorCode {
+        let principal = self.caller.access.principal();
+        self.caller
+            .audit
+            .denied(principal, self.api, operation, (kind, name));
+        match kind {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
+                ErrorCode::ClusterAuthorizationFailed
+            }
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The table of supported APIs, from which ApiVersions and the dispatch of requests are derived.
+//!
+//! Every row lists the API's authorization rules, and needs at least one:
+//!
+//! - `request(operation, type, field)` is checked here, before the handler runs. The field of the
+//!   request names the resource, and [`Denied`] builds the response to a denial.
+//! - `handler(operation, type)` is checked by the handler, usually for each resource in the request.
+//!   A debug build panics if a handler checks something that its row does not list.
+//! - `none()` admits every authenticated client.
+//!
+//! An API marked `after metadata_barrier` validates against the cluster metadata, so it first waits
+//! for [`crate::Broker::metadata_barrier`].
+
+use super::denied::Denied;
+use super::{
+    Reply, RequestContext, RequestOutcome, ResponseFuture, admit_and_decode, close, encode,
+    observe, respond, throttle,
+};
+use bytes::Bytes;
+use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_wire::{ApiKey, messages};
+
+/// Evaluates to the response if a `request` rule denies the request.
+macro_rules! denial {
+    ($ctx:ident, $request:ident, request($operation:ident, Cluster)) => {
+        $ctx.authorize_cluster(Operation::$operation)
+            .err()
+            .map(|error| $request.denied($ctx.version, error))
+    };
+    ($ctx:ident, $request:ident, request($operation:ident, $kind:ident, $field:ident)) => {
+        $ctx.authorize(Operation::$operation, ResourceType::$kind, &$request.$field)
+            .err()
+            .map(|error| $request.denied($ctx.version, error))
+    };
+    ($ctx:ident, $request:ident, handler($operation:ident, $kind:ident)) => {
+        None
+    };
+    ($ctx:ident, $request:ident, none()) => {
+        None
+    };
+}
+
+macro_rules! apis {
+    ($(
+        $api:ident: $request:ident => $module:ident $(after $barrier:ident)? $(around $payloads:ident)?,
+        [$($rule:ident($($operation:ident, $kind:ident $(, $field:ident)?)?)),+];
+    )*) => {
+        /// The supported APIs, in ascending key order.
+        pub const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
+
+        /// Returns the operations that the API's rules check.
+        pub(super) fn checked_operations(api: ApiKey) -> &'static [(Operation, ResourceType)] {
+            match api {
+                $(ApiKey::$api => &[$($((Operation::$operation, ResourceType::$kind),)?)+],)*
+                _ => &[],
+            }
+        }
+
+        /// Decodes the request body, authorizes the request and calls the API's handler.
+        pub(super) fn dispatch(ctx: RequestContext, correlation_id: i32, body: Bytes) -> ResponseFuture {
+            let api = ctx.api;
+            match api {
+                $(ApiKey::$api => Box::pin(async move {
+                    let request = match admit_and_decode::<messages::$request>(&ctx, api, body).await {
+                        Ok(request) => request,
+                        Err(reason) => return RequestOutcome::Close(reason),
+                    };
+                    let denial = None$(.or_else(|| denial!(ctx, request, $rule($($operation, $kind $(, $field)?)?))))+;
+                    let reply = match denial {
+                        Some(response) => Reply::Response(response),
+                        None => {
+                            $(ctx.broker.$barrier().await;)?
+                            super::$module::handle(&ctx, request).await
+                        }
+                    };
+                    let frame = match reply {
+                        Reply::Response(mut response) => {
+                            throttle::finish(&ctx, &mut response);
+                            observe::count_errors(&ctx, api, &response);
+                            let payloads = std::iter::empty()$(.chain(super::$module::$payloads(&mut response)))?.collect();
+                            encode(api, ctx.version, correlation_id, &response, payloads)
+                        }
+                        Reply::NoResponse => {
+                            throttle::mute(&ctx);
+                            return RequestOutcome::NoResponse;
+                        }
+                        Reply::Close(reason) => Err(reason),
+                    };
+                    respond(&ctx, frame).await.unwrap_or_else(RequestOutcome::Close)
+                }),)*
+                other => close(format!("{other} is not supported")),
+            }
+        }
+    };
+}
+
+apis! {
+    Produce: ProduceRequest => produce, [handler(Write, TransactionalId), handler(Write, Topic)];
+    Fetch: FetchRequest => fetch around take_records,
+        [handler(Read, Topic), handler(ClusterAction, Cluster)];
+    ListOffsets: ListOffsetsRequest => list_offsets, [handler(Describe, Topic)];
+    Metadata: MetadataRequest => metadata,
+        [handler(Describe, Topic), handler(Create, Cluster), handler(Create, Topic),
+         handler(Describe, Cluster)];
+    OffsetCommit: OffsetCommitRequest => offset_commit,
+        [request(Read, Group, group_id), handler(Read, Topic)];
+    OffsetFetch: OffsetFetchRequest => offset_fetch,
+        [handler(Describe, Group), handler(Describe, Topic)];
+    FindCoordinator: FindCoordinatorRequest => find_coordinator,
+        [handler(Describe, Group), handler(Describe, TransactionalId),
+         handler(ClusterAction, Cluster)];
+    JoinGroup: JoinGroupRequest => join_group, [request(Read, Group, group_id)];
+    Heartbeat: HeartbeatRequest => heartbeat, [request(Read, Group, group_id)];
+    LeaveGroup: LeaveGroupRequest => leave_group, [request(Read, Group, group_id)];
+    SyncGroup: SyncGroupRequest => sync_group, [request(Read, Group, group_id)];
+    DescribeGroups: DescribeGroupsRequest => describe_groups, [handler(Describe, Group)];
+    ListGroups: ListGroupsRequest => list_groups,
+        [handler(Describe, Cluster), handler(Describe, Group)];
+    SaslHandshake: SaslHandshakeRequest => sasl_handshake, [none()];
+    ApiVersions: ApiVersionsRequest => api_versions, [none()];
+    CreateTopics: CreateTopicsRequest => create_topics after metadata_barrier,
+        [handler(Create, Cluster), handler(Create, Topic), handler(DescribeConfigs, Topic)];
+    DeleteTopics: DeleteTopicsRequest => delete_topics after metadata_barrier,
+        [handler(Delete, Cluster), handler(Describe, Topic), handler(Delete, Topic)];
+    DeleteRecords: DeleteRecordsRequest => delete_records, [handler(Delete, Topic)];
+    InitProducerId: InitProducerIdRequest => init_producer_id,
+        [handler(Write, TransactionalId), handler(IdempotentWrite, Cluster), handler(Write, Topic)];
+    OffsetForLeaderEpoch: OffsetForLeaderEpochRequest => offset_for_leader_epoch,
+        [handler(ClusterAction, Cluster), handler(Describe, Topic)];
+    AddPartitionsToTxn: AddPartitionsToTxnRequest => add_partitions_to_txn,
+        [handler(Write, TransactionalId), handler(Write, Topic), handler(ClusterAction, Cluster)];
+    AddOffsetsToTxn: AddOffsetsToTxnRequest => add_offsets_to_txn,
+        [request(Write, TransactionalId, transactional_id), request(Read, Group, group_id)];
+    EndTxn: EndTxnRequest => end_txn, [request(Write, TransactionalId, transactional_id)];
+    WriteTxnMarkers: WriteTxnMarkersRequest => write_txn_markers,
+        [handler(Alter, Cluster), handler(ClusterAction, Cluster)];
+    TxnOffsetCommit: TxnOffsetCommitRequest => txn_offset_commit,
+        [request(Write, TransactionalId, transactional_id), request(Read, Group, group_id),
+         handler(Read, Topic)];
+    DescribeAcls: DescribeAclsRequest => describe_acls after metadata_barrier,
+        [request(Describe, Cluster)];
+    CreateAcls: CreateAclsRequest => create_acls, [request(Alter, Cluster)];
+    DeleteAcls: DeleteAclsRequest => delete_acls, [request(Alter, Cluster)];
+    DescribeConfigs: DescribeConfigsRequest => describe_configs,
+        [handler(DescribeConfigs, Topic), handler(DescribeConfigs, Group),
+         handler(DescribeConfigs, Cluster)];
+    AlterConfigs: AlterConfigsRequest => alter_configs,
+        [handler(AlterConfigs, Topic), handler(AlterConfigs, Group),
+         handler(AlterConfigs, Cluster)];
+    AlterReplicaLogDirs: AlterReplicaLogDirsRequest => alter_replica_log_dirs,
+        [request(Alter, Cluster)];
+    DescribeLogDirs: DescribeLogDirsRequest => describe_log_dirs, [request(Describe, Cluster)];
+    SaslAuthenticate: SaslAuthenticateRequest => sasl_authenticate, [none()];
+    CreatePartitions: CreatePartitionsRequest => create_partitions after metadata_barrier,
+        [handler(Alter, Topic)];
+    DeleteGroups: DeleteGroupsRequest => delete_groups, [handler(Delete, Group)];
+    ElectLeaders: ElectLeadersRequest => elect_leaders after metadata_barrier,
+        [request(Alter, Cluster)];
+    IncrementalAlterConfigs: IncrementalAlterConfigsRequest => incremental_alter_configs,
+        [handler(AlterConfigs, Topic), handler(AlterConfigs, Group),
+         handler(AlterConfigs, Cluster)];
+    AlterPartitionReassignments: AlterPartitionReassignmentsRequest =>
+        alter_partition_reassignments after metadata_barrier,
+        [request(Alter, Cluster)];
+    ListPartitionReassignments: ListPartitionReassignmentsRequest =>
+        list_partition_reassignments after metadata_barrier,
+        [request(Describe, Cluster)];
+    OffsetDelete: OffsetDeleteRequest => offset_delete,
+        [request(Delete, Group, group_id), handler(Read, Topic)];
+    DescribeClientQuotas: DescribeClientQuotasRequest => describe_client_quotas,
+        [request(DescribeConfigs, Cluster)];
+    AlterClientQuotas: AlterClientQuotasRequest => alter_client_quotas,
+        [request(AlterConfigs, Cluster)];
+    DescribeUserScramCredentials: DescribeUserScramCredentialsRequest =>
+        describe_user_scram_credentials after metadata_barrier,
+        [request(Describe, Cluster)];
+    AlterUserScramCredentials: AlterUserScramCredentialsRequest =>
+        alter_user_scram_credentials after metadata_barrier,
+        [request(Alter, Cluster)];
+    DescribeQuorum: DescribeQuorumRequest => describe_quorum, [request(Describe, Cluster)];
+    UpdateFeatures: UpdateFeaturesRequest => update_features, [request(Alter, Cluster)];
+    DescribeCluster: DescribeClusterRequest => describe_cluster, [handler(Describe, Cluster)];
+    DescribeProducers: DescribeProducersRequest => describe_producers, [handler(Read, Topic)];
+    UnregisterBroker: UnregisterBrokerRequest => unregister_broker, [request(Alter, Cluster)];
+    DescribeTransactions: DescribeTransactionsRequest => describe_transactions,
+        [handler(Describe, TransactionalId), handler(Describe, Topic)];
+    ListTransactions: ListTransactionsRequest => list_transactions,
+        [handler(Describe, TransactionalId)];
+    ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest => consumer_group_heartbeat,
+        [request(Read, Group, group_id), handler(Describe, Topic)];
+    ConsumerGroupDescribe: ConsumerGroupDescribeRequest => consumer_group_describe,
+        [handler(Describe, Group), handler(Describe, Topic)];
+    GetTelemetrySubscriptions: GetTelemetrySubscriptionsRequest => get_telemetry_subscriptions,
+        [none()];
+    PushTelemetry: PushTelemetryRequest => push_telemetry, [none()];
+    ListConfigResources: ListConfigResourcesRequest => list_config_resources,
+        [request(DescribeConfigs, Cluster)];
+    DescribeTopicPartitions: DescribeTopicPartitionsRequest => describe_topic_partitions,
+        [handler(Describe, Topic)];
+    AddRaftVoter: AddRaftVoterRequest => add_raft_voter, [request(Alter, Cluster)];
+    RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter, [request(Alter, Cluster)];
+    UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter, [request(ClusterAction, Cluster)];
+}

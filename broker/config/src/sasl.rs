@@ -1,0 +1,140 @@
+//! The SASL settings of a client listener.
+
+use super::per_listener::ListenerReader;
+use millrace_sasl::Mechanism;
+use millrace_sasl::jaas::{self, LoginModule};
+use millrace_sasl::oauth::ValidatorSettings;
+use millrace_sasl::plain::PlainUsers;
+use millrace_tls::{ClientTlsSettings, Password, StoreSource, TrustStoreSettings};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const JAAS: &str = "sasl.jaas.config";
+const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SaslSettings {
+    /// The enabled mechanisms, each with its `connections.max.reauth.ms` if that is positive.
+    pub mechanisms: BTreeMap<Mechanism, Option<Duration>>,
+    pub plain_users: PlainUsers,
+    pub oauth: Option<ValidatorSettings>,
+    /// `sasl.server.max.receive.size`
+    pub max_request_bytes: usize,
+}
+
+pub(super) fn derive(reader: &mut ListenerReader<'_, '_>) -> SaslSettings {
+    let mut settings = SaslSettings {
+        max_request_bytes: reader.number("sasl.server.max.receive.size") as usize,
+        ..SaslSettings::default()
+    };
+    for mechanism in mechanisms(reader) {
+        reader.mechanism = Some(mechanism);
+        let lifetime = Duration::from_millis(reader.number("connections.max.reauth.ms"));
+        settings
+            .mechanisms
+            .insert(mechanism, Some(lifetime).filter(|it| !it.is_zero()));
+        let Ok(module) = login_module(reader) else {
+            continue;
+        };
+        match mechanism {
+            Mechanism::Plain => settings.plain_users = plain_users(reader, module),
+            Mechanism::OAuthBearer => settings.oauth = oauth(reader, module),
+            Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
+        }
+    }
+    reader.mechanism = None;
+    settings
+}
+
+fn mechanisms(reader: &mut ListenerReader<'_, '_>) -> Vec<Mechanism> {
+    const CHOICES: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+    let names = reader.items(MECHANISMS);
+    if names.is_empty() || !reader.is_set(MECHANISMS) {
+        let message = format!("list {CHOICES}; the default, Kerberos (GSSAPI), is not supported");
+        reader.report_missing(MECHANISMS, &message);
+        return Vec::new();
+    }
+    let mut mechanisms = Vec::new();
+    for name in names {
+        match Mechanism::from_name(&name) {
+            Some(mechanism) => mechanisms.push(mechanism),
+            None if name == "GSSAPI" => reader.report_invalid(
+                MECHANISMS,
+                format!("Kerberos (GSSAPI) is not supported; use {CHOICES}"),
+            ),
+            None => reader.report_invalid(
+                MECHANISMS,
+                format!("unknown mechanism {name}; use {CHOICES}"),
+            ),
+        }
+    }
+    mechanisms
+}
+
+/// Parses the JAAS configuration, if there is one. Login modules other than Kafka's are rejected,
+/// because they may check credentials in ways that this broker would not.
+fn login_module(reader: &mut ListenerReader<'_, '_>) -> Result<Option<LoginModule>, ()> {
+    let Some(text) = reader.text(JAAS) else {
+        return Ok(None);
+    };
+    let message = match jaas::parse(&text) {
+        Ok(module) if module.class.starts_with("org.apache.kafka.common.security.") => return Ok(Some(module)),
+        Ok(_) => "only Kafka's PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are supported".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    reader.report_invalid(JAAS, message);
+    Err(())
+}
+
+fn plain_users(reader: &mut ListenerReader<'_, '_>, module: Option<LoginModule>) -> PlainUsers {
+    if module.is_none() {
+        let message = "PLAIN needs its users, as in org.apache.kafka.common.security.plain.\
+             PlainLoginModule required user_alice=\"password\";";
+        reader.report_missing(JAAS, message);
+    }
+    module
+        .as_ref()
+        .map(PlainUsers::from_jaas)
+        .unwrap_or_default()
+}
+
+fn oauth(
+    reader: &mut ListenerReader<'_, '_>,
+    module: Option<LoginModule>,
+) -> Option<ValidatorSettings> {
+    let Some(jwks_url) = reader.text(JWKS_URL) else {
+        let message = "OAUTHBEARER needs the URL of the issuer's signing keys, because unsigned \
+             tokens are never accepted";
+        reader.report_missing(JWKS_URL, message);
+        return None;
+    };
+    let millis = |setting| Duration::from_millis(reader.number(setting));
+    Some(ValidatorSettings {
+        jwks_url,
+        expected_issuer: reader.text("sasl.oauthbearer.expected.issuer"),
+        expected_audiences: reader.items("sasl.oauthbearer.expected.audience"),
+        subject_claim: reader
+            .text("sasl.oauthbearer.sub.claim.name")
+            .unwrap_or_default(),
+        clock_skew: Duration::from_secs(reader.number("sasl.oauthbearer.clock.skew.seconds")),
+        refresh_interval: millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
+        retry_backoff: millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
+        retry_backoff_max: millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
+        tls: issuer_tls(&module.map(|module| module.options).unwrap_or_default()),
+    })
+}
+
+/// As in Kafka, the CAs of the issuer's HTTPS endpoint are options of the login module.
+fn issuer_tls(options: &BTreeMap<String, String>) -> ClientTlsSettings {
+    let option = |name: &str| options.get(name).cloned();
+    let file = option("ssl.truststore.location").map(|path| StoreSource::File(path.into()));
+    let source = file.or_else(|| option("ssl.truststore.certificates").map(StoreSource::Text));
+    ClientTlsSettings {
+        truststore: source.map(|source| TrustStoreSettings {
+            source,
+            password: option("ssl.truststore.password").map(Password),
+        }),
+        ..ClientTlsSettings::default()
+    }
+}

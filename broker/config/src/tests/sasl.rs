@@ -1,0 +1,92 @@
+//! SASL and authorizer settings.
+
+use super::tls::rejected;
+use super::{broker, try_load};
+use expect_test::expect;
+use millrace_sasl::Mechanism;
+use std::time::Duration;
+
+const LISTENER: &str = "listeners=SASL_PLAINTEXT://:9092";
+
+#[test]
+fn value_for_a_mechanism_takes_precedence() {
+    let config = broker(&[
+        LISTENER,
+        "listener.name.sasl_plaintext.sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+        "connections.max.reauth.ms=1000",
+        "listener.name.sasl_plaintext.scram-sha-512.connections.max.reauth.ms=0",
+    ]);
+    let sasl = config.listener_settings["SASL_PLAINTEXT"]
+        .sasl
+        .clone()
+        .expect("SASL is enabled");
+    let expected = [
+        (Mechanism::ScramSha256, Some(Duration::from_secs(1))),
+        (Mechanism::ScramSha512, None),
+    ];
+    assert_eq!(sasl.mechanisms, expected.into());
+}
+
+#[test]
+fn per_listener_settings_can_come_from_the_environment() {
+    let environment = [
+        (
+            "MILLRACE_LISTENER_NAME_SASL_PLAINTEXT_SASL_ENABLED_MECHANISMS",
+            "PLAIN",
+        ),
+        (
+            "MILLRACE_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG",
+            "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"b\";",
+        ),
+    ];
+    let loaded = try_load("", &environment, &["node.id=1", LISTENER]).expect("valid settings");
+    let sasl = loaded.config.listener_settings["SASL_PLAINTEXT"]
+        .sasl
+        .clone();
+    assert!(!sasl.expect("SASL is enabled").plain_users.is_empty());
+}
+
+#[test]
+fn kerberos_and_delegation_tokens_are_rejected_by_name() {
+    rejected(&[LISTENER], expect![[""]]);
+    rejected(
+        &[
+            LISTENER,
+            "sasl.enabled.mechanisms=GSSAPI",
+            "sasl.kerberos.service.name=kafka",
+            "delegation.token.secret.key=x",
+        ],
+        expect![[""]],
+    );
+}
+
+#[test]
+fn mechanism_without_a_source_of_credentials_is_rejected() {
+    rejected(
+        &[LISTENER, "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER"],
+        expect![[""]],
+    );
+}
+
+#[test]
+fn error_in_the_jaas_config_does_not_show_it() {
+    rejected(
+        &[
+            LISTENER,
+            "sasl.enabled.mechanisms=PLAIN",
+            "sasl.jaas.config=Module required user_a=\"secret",
+        ],
+        expect![[""]],
+    );
+}
+
+#[test]
+fn foreign_authorizer_and_untyped_super_user_are_rejected() {
+    rejected(
+        &[
+            "authorizer.class.name=com.example.Authorizer",
+            "super.users=User:a; b",
+        ],
+        expect![[""]],
+    );
+}

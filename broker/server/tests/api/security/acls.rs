@@ -1,0 +1,207 @@
+//! Authorization. `e2e/differential` compares every API's decisions with Apache Kafka's.
+
+use super::{connect_as, start};
+use crate::harness::{
+    Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
+};
+use millrace_metadata::acls::Operation::{Describe, Read, Write};
+use millrace_metadata::acls::ResourceType::{Group, Topic};
+use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
+use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::{
+    ConsumerGroupHeartbeatRequest, DeleteAclsRequest, DeleteTopicsRequest, FetchRequest, GroupId,
+    MetadataRequest, Uuid,
+};
+use std::time::{Duration, Instant};
+
+/// Starts a broker with the topics `open` and `hidden`. Returns it with the clients of the admin and
+/// of alice, who may read `open`.
+async fn start_with_topics() -> (Broker, Client, Client) {
+    let broker = start(&["group.consumer.assignment.interval.ms=0"]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("open", 1, &[]).await;
+    admin.create_topic("hidden", 1, &[]).await;
+    admin.allow("alice", Read, Topic, "open").await;
+    let alice = connect_as(&broker, "alice").await;
+    (broker, admin, alice)
+}
+
+async fn metadata_by_id(client: &mut Client, id: Uuid) -> ErrorCode {
+    let topic = MetadataRequestTopic::default()
+        .with_topic_id(id)
+        .with_name(None);
+    let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+    error(client.call(12, &request).await.topics[0].error_code)
+}
+
+#[tokio::test]
+async fn acls_are_enforced_after_a_restart() {
+    let (broker, mut admin, _) = start_with_topics().await;
+    admin.allow("bob", Write, Topic, "open").await;
+    let broker = broker.restart().await;
+    let (mut alice, mut bob) = (
+        connect_as(&broker, "alice").await,
+        connect_as(&broker, "bob").await,
+    );
+    assert_eq!(
+        error(alice.produce("open", 0, batch(&["a"])).await.error_code),
+        TopicAuthorizationFailed
+    );
+    bob.wait_for_leaders("open").await;
+    bob.produce_records("open", 0, 1).await;
+    assert_eq!(
+        error(bob.fetch("open", 0, 0).await.error_code),
+        TopicAuthorizationFailed
+    );
+    assert_eq!(alice.values("open", 0, 0).await, ["v"]);
+}
+
+#[tokio::test]
+async fn hidden_and_missing_topics_look_the_same() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    let (hidden, missing) = (
+        alice.topic_metadata("hidden").await,
+        alice.topic_metadata("missing").await,
+    );
+    assert_eq!(hidden.with_name(None), missing.with_name(None));
+    let all = alice
+        .call(12, &MetadataRequest::default().with_topics(None))
+        .await
+        .topics;
+    assert_eq!(
+        all.into_iter().map(|it| it.name).collect::<Vec<_>>(),
+        [Some(name("open"))]
+    );
+
+    let (hidden, missing) = (
+        admin.topic_metadata("hidden").await.topic_id,
+        Uuid::from_u128(77),
+    );
+    assert_eq!(
+        metadata_by_id(&mut alice, hidden).await,
+        TopicAuthorizationFailed
+    );
+    assert_eq!(
+        metadata_by_id(&mut alice, missing).await,
+        TopicAuthorizationFailed
+    );
+    admin.allow("alice", Describe, Topic, "*").await;
+    assert_eq!(
+        metadata_by_id(&mut alice, missing).await,
+        ErrorCode::UnknownTopicId
+    );
+}
+
+#[tokio::test]
+async fn id_of_a_deleted_topic_is_authorized_by_its_former_name() {
+    let (broker, mut admin, _) = start_with_topics().await;
+    let (open, hidden) = (
+        admin.topic_metadata("open").await,
+        admin.topic_metadata("hidden").await,
+    );
+    admin
+        .call(
+            5,
+            &DeleteTopicsRequest::default().with_topic_names(vec![name("open"), name("hidden")]),
+        )
+        .await;
+    let broker = broker.restart().await;
+    let mut alice = connect_as(&broker, "alice").await;
+    assert_eq!(
+        metadata_by_id(&mut alice, open.topic_id).await,
+        ErrorCode::UnknownTopicId
+    );
+    assert_eq!(
+        metadata_by_id(&mut alice, hidden.topic_id).await,
+        TopicAuthorizationFailed
+    );
+}
+
+#[tokio::test]
+async fn revoked_acl_applies_to_a_waiting_fetch() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    alice
+        .send(11, &fetch_request("open", 0, 0).with_max_wait_ms(50_000))
+        .await;
+    let everything = DeleteAclsFilter::default()
+        .with_resource_type_filter(1)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(1)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(1)
+        .with_permission_type(1);
+    let deleted = admin
+        .call(
+            3,
+            &DeleteAclsRequest::default().with_filters(vec![everything]),
+        )
+        .await;
+    assert_eq!(deleted.filter_results[0].matching_acls.len(), 1);
+    admin.produce_records("open", 0, 1).await;
+    let fetched = &alice.receive::<FetchRequest>(11).await.responses[0].partitions[0];
+    assert_eq!(error(fetched.error_code), TopicAuthorizationFailed);
+    assert!(
+        fetched
+            .records
+            .as_ref()
+            .is_none_or(|records| records.is_empty())
+    );
+}
+
+#[tokio::test]
+async fn fetch_session_belongs_to_its_principal() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    let id = alice
+        .call(11, &fetch_request("open", 0, 0).with_session_epoch(0))
+        .await
+        .session_id;
+    let in_session = |epoch| {
+        fetch_request("open", 0, 0)
+            .with_session_id(id)
+            .with_session_epoch(epoch)
+    };
+    assert_eq!(
+        error(admin.call(11, &in_session(1)).await.error_code),
+        ErrorCode::FetchSessionIdNotFound
+    );
+    admin.call(11, &in_session(-1)).await;
+    assert_eq!(
+        error(alice.call(11, &in_session(1)).await.error_code),
+        ErrorCode::None
+    );
+}
+
+#[tokio::test]
+async fn regex_subscription_follows_the_acls() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    admin.allow("alice", Read, Group, "g").await;
+    wait_for_coordinator(&mut alice, "g").await;
+    let mut request = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(GroupId(text("g")))
+        .with_member_id(text("m"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_regex(Some(text("open|hidden")))
+        .with_topic_partitions(Some(Vec::new()));
+    let joined = alice.call(1, &request).await;
+    assert_eq!(joined.assignment.unwrap().topic_partitions.len(), 1);
+
+    admin.allow("alice", Read, Topic, "hidden").await;
+    request.member_epoch = joined.member_epoch;
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while alice
+        .call(1, &request)
+        .await
+        .assignment
+        .unwrap()
+        .topic_partitions
+        .len()
+        < 2
+    {
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the second topic to be assigned"
+        );
+    }
+}
