@@ -12,12 +12,14 @@
 
 pub mod frame_header;
 pub mod log_segment;
+pub mod oauth_token;
 pub mod partition_snapshot;
 pub mod peer_frame;
 pub mod properties;
 pub mod request_decoder;
 pub mod response_decoder;
 pub mod rows;
+pub mod sasl_message;
 pub mod wire_batch;
 
 mod decoder;

@@ -6,8 +6,8 @@
 mod mutate;
 
 use millrace_fuzz_targets::{
-    frame_header, log_segment, partition_snapshot, peer_frame, properties, request_decoder,
-    response_decoder, rows, wire_batch,
+    frame_header, log_segment, oauth_token, partition_snapshot, peer_frame, properties,
+    request_decoder, response_decoder, rows, sasl_message, wire_batch,
 };
 use mutate::Mutator;
 use std::fmt::Write as _;
@@ -18,6 +18,9 @@ const RUNS_FULL: usize = 1_000_000;
 
 /// Each run of `properties` loads a full broker config, so it gets this many times fewer runs.
 const COST_OF_PROPERTIES: usize = 40;
+
+/// The same for targets that sign a token or derive a key in some runs.
+const COST_OF_CRYPTOGRAPHY: usize = 4;
 
 fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -94,11 +97,13 @@ macro_rules! targets {
 targets! {
     frame_header: 1,
     log_segment: 1,
+    oauth_token: COST_OF_CRYPTOGRAPHY,
     partition_snapshot: 1,
     peer_frame: 1,
     properties: COST_OF_PROPERTIES,
     request_decoder: 1,
     response_decoder: 1,
     rows: 1,
+    sasl_message: COST_OF_CRYPTOGRAPHY,
     wire_batch: 1,
 }
