@@ -207,6 +207,10 @@ bench-quick: tools ## Run three cases and report regressions against docs/perfor
 bench-transactions: build-dist ## Compare commit rate, commit latency and coordinator failover (6 minutes)
 	$(DIST_BUILD) bench/transactions/run.sh
 
+.PHONY: bench-security
+bench-security: build-dist ## Compare throughput over TLS and the cost of 10,000 ACLs (9 minutes)
+	$(DIST_BUILD) bench/security/run.sh
+
 .PHONY: bench-engine
 bench-engine: deps ## Compare the replica engine, in process, with a plain file
 	cargo bench $(WORKSPACE) --bench engine
