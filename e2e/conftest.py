@@ -21,6 +21,13 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("system", names, indirect=True, scope="session")
 
 
+def pytest_collection_modifyitems(items):
+    for item in items:
+        marker = item.get_closest_marker("millrace_only")
+        if marker and item.callspec.params["system"] != "millrace":
+            item.add_marker(pytest.mark.skip(reason=marker.args[0]))
+
+
 @pytest.fixture(scope="session")
 def system(request):
     """The broker implementation under test: Millrace or Apache Kafka."""
@@ -31,14 +38,15 @@ def system(request):
 def start_cluster(system, tmp_path):
     """Returns a function that starts a cluster and waits until every broker serves clients.
 
-    The function takes the arguments of `Cluster`: `nodes`, `settings` and `node_settings`. When the
-    test ends, the brokers are killed and the end of each log is added to the report of a failure.
+    The function takes the arguments of `Cluster`: `nodes`, `settings` and `node_settings`. A
+    subclass such as `SecuredCluster` may come first. When the test ends, the brokers are killed and
+    the end of each log is added to the report of a failure.
     """
     clusters = []
     numbers = itertools.count(1)
 
-    def start(**options):
-        cluster = Cluster(system, tmp_path / f"cluster-{next(numbers)}", **options)
+    def start(kind=Cluster, **options):
+        cluster = kind(system, tmp_path / f"cluster-{next(numbers)}", **options)
         clusters.append(cluster)
         cluster.start()
         return cluster
@@ -46,5 +54,4 @@ def start_cluster(system, tmp_path):
     yield start
     for cluster in clusters:
         cluster.close()
-        for node in cluster.nodes.values():
-            print(f"--- {node.log_path}\n{node.log_tail()}")
+        cluster.print_logs()

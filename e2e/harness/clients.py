@@ -10,7 +10,7 @@ TIMEOUT_S = 60
 
 def create_topic(cluster, name, partitions=1, config=None):
     """Creates a topic with the default replication factor and waits until it has leaders."""
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    admin = AdminClient(cluster.client_config())
     wait_until(
         "all brokers are registered",
         lambda: len(admin.list_topics(timeout=TIMEOUT_S).brokers) == len(cluster.nodes),
@@ -26,14 +26,14 @@ def create_topic(cluster, name, partitions=1, config=None):
 
 def partition_leader(cluster, topic, partition):
     """Returns the node that leads a partition."""
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    admin = AdminClient(cluster.client_config())
     metadata = admin.list_topics(topic, timeout=TIMEOUT_S)
     return cluster.nodes[metadata.topics[topic].partitions[partition].leader]
 
 
 def produce(cluster, topic, records, config=None):
     """Sends (key, value) pairs with acks=all and fails unless all are acknowledged."""
-    defaults = {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True}
+    defaults = cluster.client_config() | {"enable.idempotence": True}
     producer = Producer(defaults | (config or {}))
     results = []
     for key, value in records:

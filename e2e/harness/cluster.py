@@ -15,6 +15,11 @@ STOP_TIMEOUT_S = 60
 API_VERSIONS_KEY = 18
 
 
+def write_properties(path, settings):
+    path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+    return path
+
+
 class Node:
     """One broker process. Its settings, data and log are in `directory`."""
 
@@ -26,14 +31,17 @@ class Node:
         self.log_path = directory / "server.log"
         # Written at every start, so a test can change them before a restart.
         self.settings = system.node_settings(ports)
+        self.environment = {}
+        # An ssl.SSLContext, if the listener at `address` uses TLS.
+        self.tls = None
         self.process = None
         self._system = system
         directory.mkdir(parents=True)
         self.log_path.touch()
 
-    def format(self, cluster_id):
+    def format(self, cluster_id, *options):
         arguments = ["format", f"--cluster-id={cluster_id}", "--config", self._write_properties()]
-        self.process = self._spawn([*self._system.storage_command(), *arguments])
+        self.process = self._spawn([*self._system.storage_command(), *arguments, *options])
         if self.process.wait(START_TIMEOUT_S):
             raise RuntimeError(f"formatting node {self.id} failed:\n{self.log_tail()}")
 
@@ -55,13 +63,14 @@ class Node:
             self.process.kill()
             self.process.wait(STOP_TIMEOUT_S)
 
+    def log(self):
+        return self.log_path.read_text(errors="replace")
+
     def log_tail(self, lines=30):
-        return "\n".join(self.log_path.read_text(errors="replace").splitlines()[-lines:])
+        return "\n".join(self.log().splitlines()[-lines:])
 
     def _write_properties(self):
-        path = self.directory / "server.properties"
-        path.write_text("".join(f"{name}={value}\n" for name, value in self.settings.items()))
-        return path
+        return write_properties(self.directory / "server.properties", self.settings)
 
     def _spawn(self, command):
         # The broker reads MILLRACE_* variables as settings, so only the log filter is inherited.
@@ -74,7 +83,7 @@ class Node:
             return subprocess.Popen(
                 command,
                 cwd=self.directory,
-                env=environment,
+                env=environment | self.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -86,7 +95,10 @@ class Node:
             raise RuntimeError(f"node {self.id} exited with {code}:\n{self.log_tail()}")
         request = struct.pack(">hhih", API_VERSIONS_KEY, 0, 1, -1)
         try:
-            with socket.create_connection(("127.0.0.1", self.port), timeout=2) as connection:
+            connection = socket.create_connection(("127.0.0.1", self.port), timeout=2)
+            if self.tls:
+                connection = self.tls.wrap_socket(connection, server_hostname="127.0.0.1")
+            with connection:
                 connection.sendall(struct.pack(">i", len(request)) + request)
                 return bool(connection.recv(4))
         except OSError:
@@ -102,6 +114,7 @@ class Cluster:
 
     def __init__(self, system, directory, nodes=1, settings=None, node_settings=None):
         self.id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        self.format_options = []
         self.ports = PortPool()
         self.nodes = {
             node_id: Node(system, node_id, directory / f"node-{node_id}", self.ports)
@@ -116,9 +129,13 @@ class Cluster:
     def bootstrap(self):
         return ",".join(node.address for node in self.nodes.values())
 
+    def client_config(self):
+        """Returns the librdkafka settings of a client that may do everything."""
+        return {"bootstrap.servers": self.bootstrap}
+
     def start(self):
         for node in self.nodes.values():
-            node.format(self.id)
+            node.format(self.id, *self.format_options)
         # No node can serve before a majority of the controllers runs.
         for node in self.nodes.values():
             node.start(wait=False)
@@ -129,6 +146,11 @@ class Cluster:
         for node in self.nodes.values():
             node.kill()
         self.ports.close()
+
+    def print_logs(self):
+        """Adds the end of each broker's log to the report of a failed test."""
+        for node in self.nodes.values():
+            print(f"--- {node.log_path}\n{node.log_tail()}")
 
     def _default_settings(self, node):
         voters = [f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in self.nodes.values()]

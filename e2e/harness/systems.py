@@ -16,8 +16,8 @@ class Millrace:
     def __init__(self):
         target = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target")
         programs = Path(os.environ.get("PROGRAMS", target / "debug"))
-        self._broker, self._tools = programs / "millrace", programs / "millrace-tools"
-        for program in (self._broker, self._tools):
+        self._broker, self.tools = programs / "millrace", programs / "millrace-tools"
+        for program in (self._broker, self.tools):
             if not program.exists():
                 raise FileNotFoundError(f"{program} does not exist: run `make build-tests`")
 
@@ -27,8 +27,11 @@ class Millrace:
             "millrace.control.listener": f"127.0.0.1:{ports.take()}",
         }
 
+    def peer_secret_settings(self, path):
+        return {"millrace.peer.secret.files": path}
+
     def storage_command(self):
-        return [self._tools, "kafka-storage"]
+        return [self.tools, "kafka-storage"]
 
     def server_command(self, properties):
         return [self._broker, "server", properties]
@@ -41,22 +44,26 @@ class Kafka:
 
     def __init__(self):
         install = '. "$0" && kafka_jars >&2 && printf %s "$KAFKA_JARS"'
-        self._jars = subprocess.check_output(["bash", "-c", install, PEERS / "peers.sh"], text=True)
+        self.jars = subprocess.check_output(["bash", "-c", install, PEERS / "peers.sh"], text=True)
 
     def node_settings(self, ports):
         return {}
 
+    def peer_secret_settings(self, path):
+        return {}
+
     def storage_command(self):
-        return self._java("tools", "kafka.tools.StorageTool")
+        return self.java("tools", "kafka.tools.StorageTool")
 
     def server_command(self, properties):
-        return self._java("server", "kafka.Kafka", properties)
+        return self.java("server", "kafka.Kafka", properties)
 
-    def _java(self, log_config, *arguments):
+    def java(self, log_config, *arguments, classes=None):
         # The serial collector and a single compiler tier halve the startup time.
         options = ["-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
         log = f"-Dlog4j2.configurationFile={PEERS / f'log4j2-{log_config}.yaml'}"
-        return ["java", *options, log, "-cp", f"{self._jars}/*", *arguments]
+        class_path = f"{classes}:{self.jars}/*" if classes else f"{self.jars}/*"
+        return ["java", *options, log, "-cp", class_path, *arguments]
 
 
 SYSTEMS = {system.name: system for system in (Millrace, Kafka)}

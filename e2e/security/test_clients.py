@@ -1,0 +1,47 @@
+"""Five client libraries produce and consume by every way to log in."""
+
+import pytest
+from administration import new_topic, request
+from harness.security import LOGIN_MODULES
+from listeners import PRINCIPALS, SESSION_LIFETIME_S
+from programs import CLIENTS, round_trip
+
+CASES = [
+    ("TLS", "anonymous"),
+    ("MTLS", "certificate"),
+    ("MTLS12", "certificate"),
+    ("SASL_TLS12", "SCRAM-SHA-512"),
+    *((listener, mechanism) for listener in ("SASL", "CLIENT") for mechanism in LOGIN_MODULES),
+]
+REAUTHENTICATION_CASES = [
+    ("java", "OAUTHBEARER"),
+    ("librdkafka", "SCRAM-SHA-512"),
+    ("franz-go", "SCRAM-SHA-256"),
+    ("kafka-python", "PLAIN"),
+    ("kafkajs", "SCRAM-SHA-512"),
+]
+
+
+def assert_round_trip(broker, directory, client, listener, method, count, interval_ms=0):
+    # Only the expected principal has ACLs for this topic and group.
+    topic = new_topic(broker, PRINCIPALS[method])
+    config = broker.client_config(broker.login(method), listener)
+
+    values = round_trip(client, config, directory, topic, count, interval_ms)
+
+    assert values == [str(number) for number in range(count)]
+    offsets = request(broker, "OffsetFetch", 7, {"GroupId": topic, "Topics": None})
+    assert offsets["Topics"][0]["Partitions"][0]["CommittedOffset"] == count
+
+
+@pytest.mark.parametrize("listener, method", CASES)
+@pytest.mark.parametrize("client", CLIENTS)
+def test_client_produces_and_consumes_in_a_group(broker, tmp_path, client, listener, method):
+    assert_round_trip(broker, tmp_path, client, listener, method, count=5)
+
+
+@pytest.mark.parametrize("client, mechanism", REAUTHENTICATION_CASES)
+def test_no_write_fails_across_reauthentication(broker, tmp_path, client, mechanism):
+    interval_ms = 250
+    count = (SESSION_LIFETIME_S + 2) * 1000 // interval_ms
+    assert_round_trip(broker, tmp_path, client, "REAUTH", mechanism, count, interval_ms)

@@ -1,0 +1,144 @@
+"""Replacing the CA and all server certificates of a running cluster."""
+
+import itertools
+import ssl
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+
+import pytest
+from administration import alter_broker, new_topic, wait_for_login
+from confluent_kafka import Consumer, Producer
+from harness import wait_until
+from harness.certificates import CertificateAuthority
+from harness.clients import TIMEOUT_S, consume, produce
+from harness.security import SecuredCluster, certificate_login
+from raw_client import Connection, connect
+
+LISTENERS = ("client", "broker", "controller", "mtls")
+
+
+def replace_file(cluster, node, setting, text):
+    path = node.settings[setting]
+    staged = path.with_suffix(".staged")
+    staged.write_text(text)
+    staged.replace(path)
+
+
+def alter_location(cluster, node, setting, text):
+    previous = node.settings[setting]
+    path = previous.with_stem(f"{previous.stem}-next")
+    path.write_text(text)
+    alter_broker(cluster, node, {f"listener.name.{name}.{setting}": path for name in LISTENERS})
+    # A starting node needs a valid certificate before it can read its dynamic settings.
+    node.settings[setting] = path
+
+
+@contextmanager
+def continuous_writes(cluster, topic):
+    """Yields the list of acknowledged values. No write and no new login may fail."""
+    acknowledged, errors = [], []
+    stopping = threading.Event()
+
+    def on_delivery(error, message):
+        if error:
+            errors.append(error)
+        else:
+            acknowledged.append(message.value())
+
+    def write():
+        # Without retries, a connection that closes during a request causes an error.
+        producer = Producer(cluster.client_config() | {"retries": 0})
+        for number in itertools.count():
+            if stopping.wait(0.01):
+                break
+            partition = number % len(cluster.nodes)
+            producer.produce(topic, b"%d" % number, partition=partition, on_delivery=on_delivery)
+            producer.poll(0)
+            if number % 50 == 0:
+                connect(cluster.client_config(node=cluster.nodes[partition + 1])).socket.close()
+        assert producer.flush(TIMEOUT_S) == 0
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            wait_until("a write is acknowledged", lambda: acknowledged or writer.done())
+            yield acknowledged
+        finally:
+            stopping.set()
+    writer.result()
+    assert errors == []
+
+
+def wait_until_served(cluster, node, identity):
+    def served(listener):
+        with Connection(cluster.client_config(listener=listener, node=node)) as connection:
+            return connection.socket.getpeercert(binary_form=True)
+
+    wait_until(
+        f"node {node.id} serves its new certificate",
+        lambda: served("CLIENT") == served("BROKER") == identity.der(),
+    )
+
+
+# Apache Kafka runs trial handshakes for each change, which takes minutes on a busy machine.
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    "update",
+    [
+        alter_location,
+        pytest.param(
+            replace_file, marks=pytest.mark.millrace_only("Apache Kafka does not watch the files")
+        ),
+    ],
+)
+def test_ca_and_certificates_rotate_without_a_failed_write(start_cluster, tmp_path, update):
+    def own_trust_store(node):
+        path = node.directory / "trust.pem"
+        path.write_text(node.settings["ssl.truststore.location"].read_text())
+        return {"ssl.truststore.location": path}
+
+    cluster = start_cluster(
+        SecuredCluster,
+        nodes=3,
+        listeners={"MTLS": "SSL"},
+        settings={"listener.name.mtls.ssl.client.auth": "required"},
+        node_settings=own_trust_store,
+    )
+    nodes = cluster.nodes.values()
+    topic = new_topic(cluster, "rotation")
+    old_ca, new_ca = cluster.ca, CertificateAuthority(tmp_path / "new-ca", "New CA")
+    old_client, new_client = (certificate_login(ca.issue("c", "client")) for ca in (old_ca, new_ca))
+    both = old_ca.certificate.read_text() + new_ca.certificate.read_text()
+    # This file is the trust store of the clients only.
+    old_ca.certificate.write_text(both)
+    wait_for_login(cluster, new_client, "MTLS", accepted=False)
+
+    with continuous_writes(cluster, topic) as acknowledged:
+        for node in nodes:
+            update(cluster, node, "ssl.truststore.location", both)
+        wait_for_login(cluster, new_client, "MTLS")
+
+        identities = {node: new_ca.issue(f"node-{node.id}", "server") for node in nodes}
+        for node, identity in identities.items():
+            update(cluster, node, "ssl.keystore.location", identity.pem.read_text())
+        for node, identity in identities.items():
+            wait_until_served(cluster, node, identity)
+
+        for node in nodes:
+            update(cluster, node, "ssl.truststore.location", new_ca.certificate.read_text())
+        wait_for_login(cluster, old_client, "MTLS", accepted=False)
+
+    # A restart forces new connections between the nodes, which now trust only the new CA. A topic
+    # that the restarted node leads then needs them for every write.
+    restarted = cluster.nodes[1]
+    restarted.stop()
+    restarted.tls = ssl.create_default_context(cafile=new_ca.certificate)
+    restarted.start()
+    produce(cluster, new_topic(cluster, "rotated"), [(b"%d" % n, b"value") for n in range(30)])
+
+    group = {"group.id": "rotation", "auto.offset.reset": "earliest"}
+    with closing(Consumer(cluster.client_config() | group)) as consumer:
+        consumer.subscribe([topic])
+        values = [value for _, value in consume(consumer, len(acknowledged))]
+    assert sorted(values) == sorted(acknowledged)
