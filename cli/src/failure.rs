@@ -112,6 +112,9 @@ pub fn describe_error(error: &Error) -> String {
 pub fn exception_class(error: &Error) -> Option<String> {
     match error {
         Error::Kafka { code, .. } => Some(exception_for_code(*code)),
+        Error::Tls { .. } => {
+            Some("org.apache.kafka.common.errors.SslAuthenticationException".to_owned())
+        }
         Error::Connect { .. } | Error::Disconnected { .. } | Error::TimedOut { .. } => {
             Some("org.apache.kafka.common.errors.TimeoutException".to_owned())
         }
@@ -146,6 +149,11 @@ pub fn exception_for_code(code: ErrorCode) -> String {
         ErrorCode::InvalidTransactionTimeout => "InvalidTxnTimeout",
         ErrorCode::InvalidProducerIdMapping => "InvalidPidMapping",
         ErrorCode::CorruptMessage => "CorruptRecord",
+        ErrorCode::SaslAuthenticationFailed => "SaslAuthentication",
+        ErrorCode::TopicAuthorizationFailed => "TopicAuthorization",
+        ErrorCode::GroupAuthorizationFailed => "GroupAuthorization",
+        ErrorCode::ClusterAuthorizationFailed => "ClusterAuthorization",
+        ErrorCode::TransactionalIdAuthorizationFailed => "TransactionalIdAuthorization",
         other => {
             let words = other.name().split('_');
             let camel = words.map(|word| {

@@ -275,6 +275,8 @@ async fn produce(
             Ok(delivery) if is_sync => await_delivery(&delivery).await,
             // This send cannot fail: the watcher runs until the sender is dropped.
             Ok(delivery) => drop(pending.send(delivery).await),
+            // Otherwise every remaining line would cause another failed login.
+            Err(error) if error.is_authentication_failure() => return Err(error.into()),
             Err(error) => log_send_error(&topic, &error),
         }
     }

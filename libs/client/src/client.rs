@@ -1,7 +1,6 @@
 //! The cluster client: broker connections, the metadata cache and the retry loop.
 
-use crate::address::Address;
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionSlot};
 use crate::metadata::{Metadata, Topic};
 use crate::wire::messages::metadata_request::MetadataRequestTopic;
 use crate::wire::messages::traits::Request;
@@ -28,14 +27,9 @@ struct Shared {
     topic_errors: Mutex<BTreeMap<String, Error>>,
     /// Connections by broker ID. A slot is locked while connecting, so that each broker gets only
     /// one connection. No lock is held while a request is in flight.
-    brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<ConnectionSlot>>>,
+    brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<tokio::sync::Mutex<ConnectionSlot>>>>,
     /// The connection to the first reachable bootstrap server.
-    bootstrap: ConnectionSlot,
-}
-
-#[derive(Debug, Default)]
-struct ConnectionSlot {
-    connection: tokio::sync::Mutex<Option<(Address, Connection)>>,
+    bootstrap: tokio::sync::Mutex<ConnectionSlot>,
 }
 
 /// Selects the topics to include in a Metadata request.
@@ -55,7 +49,7 @@ impl Client {
                 metadata: Mutex::default(),
                 topic_errors: Mutex::default(),
                 brokers: tokio::sync::Mutex::default(),
-                bootstrap: ConnectionSlot::default(),
+                bootstrap: tokio::sync::Mutex::default(),
             }),
         }
     }
@@ -135,23 +129,14 @@ impl Client {
     /// Returns a connection to any broker. Reuses the open one if possible, and otherwise connects
     /// to the first reachable bootstrap server or known broker.
     pub async fn any_broker(&self) -> Result<Connection, Error> {
-        let mut slot = self.shared.bootstrap.connection.lock().await;
-        if let Some((_, connection)) = slot.as_ref().filter(|(_, open)| !open.is_closed()) {
+        let mut slot = self.shared.bootstrap.lock().await;
+        if let Some(connection) = slot.connection() {
             return Ok(connection.clone());
         }
-        let metadata = self.metadata();
+        let (config, metadata) = (&self.shared.config, self.metadata());
         let known = metadata.brokers.values().map(|broker| &broker.address);
-        let mut last_error = Error::Invalid("no bootstrap server was given".to_owned());
-        for address in self.shared.config.bootstrap.iter().chain(known) {
-            match Connection::open(address, &self.shared.config).await {
-                Ok(connection) => {
-                    *slot = Some((address.clone(), connection.clone()));
-                    return Ok(connection);
-                }
-                Err(error) => last_error = error,
-            }
-        }
-        Err(last_error)
+        let addresses = config.bootstrap.iter().chain(known).cloned().collect();
+        slot.open(addresses, config).await
     }
 
     /// Returns a connection to the given broker, opening one if needed.
@@ -162,16 +147,14 @@ impl Client {
             let mut brokers = self.shared.brokers.lock().await;
             Arc::clone(brokers.entry(id).or_default())
         };
-        let mut open = slot.connection.lock().await;
-        if let Some((address, connection)) = open.as_ref()
-            && *address == broker.address
-            && !connection.is_closed()
+        let mut slot = slot.lock().await;
+        if let Some(connection) = slot.connection()
+            && *connection.address() == broker.address
         {
             return Ok(connection.clone());
         }
-        let connection = Connection::open(&broker.address, &self.shared.config).await?;
-        *open = Some((broker.address.clone(), connection.clone()));
-        Ok(connection)
+        slot.open(vec![broker.address.clone()], &self.shared.config)
+            .await
     }
 
     /// Sends a request to any broker. Retries connection failures, possibly on another broker,
@@ -220,9 +203,13 @@ impl Client {
             if !error.is_retriable() || Instant::now() + backoff >= deadline {
                 return Err(error);
             }
-            if let Error::Connect { .. } = error
-                && warned_at.is_none_or(|at| at.elapsed() > Duration::from_secs(5))
-            {
+            // One lost connection is routine, but several may mean the wrong security protocol.
+            let is_unreachable = match error {
+                Error::Connect { .. } => true,
+                Error::Disconnected { .. } => attempt >= 2,
+                _ => false,
+            };
+            if is_unreachable && warned_at.is_none_or(|at| at.elapsed() > Duration::from_secs(5)) {
                 warned_at = Some(Instant::now());
                 warn!("{error}; retrying");
             }

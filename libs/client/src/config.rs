@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::address::Address;
 use crate::properties::Properties;
+use crate::security::Security;
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ pub struct ClientConfig {
     pub metadata_max_age: Duration,
     /// The maximum response size. The connection is closed if a broker announces a larger frame.
     pub max_frame_bytes: usize,
+    pub security: Security,
 }
 
 impl ClientConfig {
@@ -39,6 +41,7 @@ impl ClientConfig {
             retry_backoff_max: Duration::from_secs(1),
             metadata_max_age: Duration::from_secs(300),
             max_frame_bytes: 256 << 20,
+            security: Security::default(),
         }
     }
 
@@ -47,19 +50,20 @@ impl ClientConfig {
         self
     }
 
-    /// Applies the Java client settings that this client supports and ignores the others. A
-    /// `security.protocol` that needs TLS or SASL is rejected, because ignoring it would be unsafe.
+    pub fn with_security(mut self, security: Security) -> ClientConfig {
+        self.security = security;
+        self
+    }
+
+    /// Applies the Java client settings that this client supports and ignores the others. Reads the
+    /// keystore and the truststore if `security.protocol` uses TLS.
     pub fn apply(&mut self, properties: &Properties) -> Result<(), Error> {
         if let Some(servers) = properties.get("bootstrap.servers") {
             self.bootstrap =
                 Address::parse_list(servers).map_err(|error| Error::Invalid(error.to_string()))?;
         }
-        if let Some(protocol) = properties.get("security.protocol")
-            && !protocol.trim().eq_ignore_ascii_case("PLAINTEXT")
-        {
-            return Err(Error::Invalid(format!(
-                "security.protocol={protocol} is not supported yet: use PLAINTEXT"
-            )));
+        if let Some(security) = Security::from_properties(properties)? {
+            self.security = security;
         }
         if let Some(client_id) = properties.get("client.id") {
             self.client_id = client_id.to_owned();
@@ -114,15 +118,6 @@ mod tests {
         assert_eq!(config.bootstrap.len(), 2);
         assert_eq!(config.client_id, "x");
         assert_eq!(config.request_timeout, Duration::from_millis(5));
-    }
-
-    #[test]
-    fn unsupported_security_protocol_is_rejected() {
-        let text = "security.protocol=SASL_SSL";
-        let error = config()
-            .apply(&Properties::parse(text))
-            .expect_err("the protocol is rejected");
-        assert!(error.to_string().contains("security.protocol=SASL_SSL"));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 use crate::address::Address;
 use crate::admin::group_offsets::is_coordinator_error;
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionSlot};
 use crate::wire::messages::traits::Request;
 use crate::{Client, Error};
 use millrace_wire::ErrorCode;
@@ -36,7 +36,7 @@ pub struct CoordinatorConnection {
     key: String,
     /// How long the connection waits for a response before it is closed.
     response_timeout: Duration,
-    connection: Mutex<Option<Connection>>,
+    connection: Mutex<ConnectionSlot>,
 }
 
 impl CoordinatorConnection {
@@ -46,7 +46,7 @@ impl CoordinatorConnection {
             client,
             key_type,
             key,
-            connection: Mutex::new(None),
+            connection: Mutex::default(),
         }
     }
 
@@ -70,8 +70,8 @@ impl CoordinatorConnection {
 
     /// Returns the open connection, or looks up the coordinator and connects to it.
     pub async fn connection(&self) -> Result<Connection, Error> {
-        let mut open = self.connection.lock().await;
-        if let Some(connection) = open.as_ref().filter(|open| !open.is_closed()) {
+        let mut slot = self.connection.lock().await;
+        if let Some(connection) = slot.connection() {
             return Ok(connection.clone());
         }
         let coordinator = self
@@ -86,13 +86,12 @@ impl CoordinatorConnection {
         })?;
         let mut config = self.client.config().clone();
         config.request_timeout = self.response_timeout;
-        let connection = Connection::open(&Address::new(coordinator.host, port), &config).await?;
-        *open = Some(connection.clone());
-        Ok(connection)
+        slot.open(vec![Address::new(coordinator.host, port)], &config)
+            .await
     }
 
     pub async fn disconnect(&self) {
-        *self.connection.lock().await = None;
+        *self.connection.lock().await = ConnectionSlot::default();
     }
 
     /// Sends a request with the client's normal request timeout instead of this connection's longer

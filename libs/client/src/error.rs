@@ -9,6 +9,9 @@ pub enum Error {
     Connect { address: String, reason: String },
     #[error("connection to {address} lost: {reason}")]
     Disconnected { address: String, reason: String },
+    /// The TLS handshake failed for a reason that a retry does not change.
+    #[error("cannot establish TLS with {address}: {reason}")]
+    Tls { address: String, reason: String },
     #[error("{operation} timed out after {} ms", .after.as_millis())]
     TimedOut { operation: String, after: Duration },
     #[error("{address} supports no version of {api} that this client supports")]
@@ -71,7 +74,8 @@ impl Error {
             Error::Connect { .. } | Error::Disconnected { .. } | Error::TimedOut { .. } => true,
             Error::UnknownBroker(_) => true,
             Error::Kafka { code, .. } => code.is_retriable(),
-            Error::Unsupported { .. }
+            Error::Tls { .. }
+            | Error::Unsupported { .. }
             | Error::FrameTooLarge { .. }
             | Error::Wire(_)
             | Error::Group(_)
@@ -80,6 +84,16 @@ impl Error {
             | Error::TransactionAborted
             | Error::Closed => false,
         }
+    }
+
+    /// Returns whether TLS or SASL failed. Other brokers would reject the client in the same way.
+    pub fn is_authentication_failure(&self) -> bool {
+        use ErrorCode::{IllegalSaslState, SaslAuthenticationFailed, UnsupportedSaslMechanism};
+        matches!(self, Error::Tls { .. })
+            || matches!(
+                self.code(),
+                Some(SaslAuthenticationFailed | UnsupportedSaslMechanism | IllegalSaslState)
+            )
     }
 
     /// Returns whether stale leader or broker metadata may have caused the error.

@@ -5,6 +5,7 @@
 //! - [`producer`]: batching, compression, ordered retries, idempotence and transactions.
 //! - [`consumer`]: manual assignment or consumer groups, with seeking and `read_committed`.
 //! - [`connection`]: a single connection with pipelined requests and in-order responses.
+//! - [`security`]: TLS and SASL.
 //! - [`properties`]: client settings in the form Kafka's tools accept, from files or options.
 //!
 //! **Invariant:** every queue, frame and wait is bounded, so a misbehaving or unresponsive broker
@@ -22,6 +23,7 @@ mod error;
 mod metadata;
 pub mod producer;
 pub mod properties;
+pub mod security;
 mod versions;
 
 pub use client::{Client, TopicSelection};

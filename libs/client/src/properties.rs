@@ -3,13 +3,23 @@
 
 use crate::Error;
 use crate::wire::properties as format;
+use std::fmt;
 use std::fs::File;
 use std::path::Path;
 use std::str::FromStr;
 
 /// An ordered list of settings. If a name appears twice, the last value wins.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Properties(format::Properties);
+
+/// Omits the values, which may be secrets.
+impl fmt::Debug for Properties {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set()
+            .entries(self.iter().map(|(name, _)| name))
+            .finish()
+    }
+}
 
 impl Properties {
     pub fn parse(text: &str) -> Properties {

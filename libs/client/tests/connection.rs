@@ -5,7 +5,9 @@ use bytes::Bytes;
 use millrace_client::address::Address;
 use millrace_client::connection::Connection;
 use millrace_client::wire::messages::api_versions_response::ApiVersion;
-use millrace_client::wire::messages::{ApiVersionsResponse, MetadataRequest, MetadataResponse};
+use millrace_client::wire::messages::{
+    ApiVersionsResponse, MetadataRequest, MetadataResponse, SaslAuthenticateRequest,
+};
 use millrace_client::wire::{ApiKey, ErrorCode, encode_response, frame};
 use millrace_client::{Client, ClientConfig, Error};
 use std::future::Future;
@@ -207,6 +209,19 @@ async fn disconnect_fails_in_flight_requests_immediately() {
         send_expecting_error(&connection).await,
         Error::Disconnected { .. }
     ));
+}
+
+#[tokio::test]
+async fn request_without_a_response_fails_unless_it_is_written() {
+    // The broker closes the connection after one byte, long before the request fits in the buffers.
+    let connection = connected(LONG_TIMEOUT, |mut stream| async move {
+        stream.read_u8().await.expect("a request");
+    })
+    .await;
+    let mut request = SaslAuthenticateRequest::default();
+    request.auth_bytes = vec![0; 32 << 20].into();
+    let result = connection.send_without_response(1, &request).await;
+    assert!(matches!(result, Err(Error::Disconnected { .. })));
 }
 
 #[tokio::test]

@@ -7,12 +7,13 @@ use super::queue::{
 use super::transaction::{ErrorSource, TransactionManager, TransactionProtocol};
 use super::{Acks, BatchAck, Queues, Shared};
 use crate::client::{TopicSelection, topic_name, transactional_id};
-use crate::connection::{Connection, PendingResponse};
+use crate::connection::{Connection, PendingResponse, PendingWrite};
 use crate::wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use crate::wire::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId};
 use crate::{Error, TopicPartition};
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
+use millrace_wire::ErrorCode;
 use millrace_wire::batch::Batch;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +117,18 @@ impl Shared {
             delivery_timeout: self.config.delivery_timeout,
             may_bump_epoch: self.transactions.is_none(),
         }
+    }
+
+    /// Fails a topic's queued batches, which would otherwise wait for a leader until they expire.
+    fn reject_queued(&self, topic: &str, error: &Error) {
+        let mut queues = self.queues();
+        let mut rejected = Completion::default();
+        for (partition, queue) in &mut queues.partitions {
+            if *partition.topic == *topic {
+                rejected.merge(queue.reject_queued(error));
+            }
+        }
+        self.apply_completion(&mut queues, &rejected);
     }
 
     /// Releases the buffer memory of completed batches and wakes senders that wait for it. A failed
@@ -350,12 +363,24 @@ fn spawn_refresh(shared: &Arc<Shared>, topics: BTreeSet<Arc<str>>) {
     let shared = Arc::clone(shared);
     tokio::spawn(async move {
         let names: Vec<&str> = topics.iter().map(|topic| topic.as_ref()).collect();
-        if let Err(error) = shared
+        let refreshed = shared
             .client
             .refresh(TopicSelection::Named(&names), true)
-            .await
-        {
+            .await;
+        if let Err(error) = &refreshed {
             debug!(%error, "cannot refresh metadata");
+        }
+        for topic in names {
+            let error = match &refreshed {
+                Ok(_) => shared.client.last_topic_error(topic),
+                Err(error) => Some(error.clone()),
+            };
+            if let Some(error) = error
+                && (error.is_authentication_failure()
+                    || error.code() == Some(ErrorCode::TopicAuthorizationFailed))
+            {
+                shared.reject_queued(topic, &error);
+            }
         }
         shared.wake_sender.notify_one();
     });
@@ -373,6 +398,13 @@ struct SentBatch {
     partition: TopicPartition,
     key: u64,
     encoded: Bytes,
+}
+
+enum PendingProduce {
+    Response(PendingResponse<ProduceRequest>),
+    /// With `acks=0`, a batch completes when it has been written to the socket. If it completed
+    /// earlier, a program that exits after a flush would lose the queued requests.
+    Write(PendingWrite),
 }
 
 impl BrokerSender {
@@ -399,11 +431,13 @@ impl BrokerSender {
             }
             let request = self.request(&sent);
             match self.send(&request).await {
-                Ok(None) => self.finish(sent, Ok(None)),
-                Ok(Some(pending)) => {
+                Ok(pending) => {
                     let sender = self.clone();
                     tokio::spawn(async move {
-                        let response = pending.response().await.map(Some);
+                        let response = match pending {
+                            PendingProduce::Response(pending) => pending.response().await.map(Some),
+                            PendingProduce::Write(write) => write.written().await.map(|()| None),
+                        };
                         sender.finish(sent, response);
                     });
                 }
@@ -474,11 +508,7 @@ impl BrokerSender {
         request
     }
 
-    /// Sends the request. Returns `None` with `acks=0`, which gets no response.
-    async fn send(
-        &self,
-        request: &ProduceRequest,
-    ) -> Result<Option<PendingResponse<ProduceRequest>>, Error> {
+    async fn send(&self, request: &ProduceRequest) -> Result<PendingProduce, Error> {
         let connection: Connection = self.shared.client.broker(self.broker).await?;
         let transactions = self.shared.transactions.as_ref();
         let max_version = match transactions.map(|transactions| transactions.protocol) {
@@ -487,10 +517,13 @@ impl BrokerSender {
         };
         let version = connection.negotiated_version::<ProduceRequest>(max_version)?;
         if self.shared.config.acks == Acks::None {
-            connection.send_without_response(version, request).await?;
-            return Ok(None);
+            let write = connection.enqueue_without_response(version, request).await;
+            return write.map(PendingProduce::Write);
         }
-        connection.enqueue(version, request).await.map(Some)
+        connection
+            .enqueue(version, request)
+            .await
+            .map(PendingProduce::Response)
     }
 
     fn finish(&self, sent: Vec<SentBatch>, response: Result<Option<ProduceResponse>, Error>) {

@@ -2,12 +2,14 @@
 //! Redirects are not followed and proxies are not used.
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use millrace_tls::ClientTlsSettings;
 use rustls::pki_types::ServerName;
+use serde_json::Value;
 use std::fmt;
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -191,7 +193,7 @@ impl HttpEndpoint {
         if status.is_success() {
             return Ok(body);
         }
-        let document: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        let document: Value = serde_json::from_slice(&body).unwrap_or_default();
         let detail = match OAUTH_ERRORS.iter().find(|&&code| document["error"] == code) {
             Some(code) => format!(" ({code})"),
             None if status.is_redirection() => " (redirects are not followed)".to_owned(),
@@ -240,10 +242,15 @@ async fn exchange(
             .await
             .map_err(FetchError::retriable)?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
-            .collect()
-            .await;
-        Ok((status, body.map_err(FetchError::retriable)?.to_bytes()))
+        let body = read_body(response.into_body()).await;
+        Ok((
+            status,
+            if status.is_success() {
+                body?
+            } else {
+                body.unwrap_or_default()
+            },
+        ))
     };
     // The connection is driven here instead of in a task, so that a timeout closes it. Its errors
     // also reach `response`.
@@ -255,4 +262,24 @@ async fn exchange(
         result = response => result,
         never = drive => never,
     }
+}
+
+async fn read_body(mut body: Incoming) -> Result<Bytes, FetchError> {
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        match frame {
+            Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            // Some servers end a body by closing the socket without TLS's close_notify. A JSON
+            // object shows by itself that it is complete.
+            Err(_) if serde_json::from_slice(&bytes).is_ok_and(|json: Value| json.is_object()) => {
+                break;
+            }
+            Err(error) => return Err(FetchError::retriable(error)),
+        }
+        if bytes.len() > MAX_BODY_BYTES {
+            let message = format!("the response is longer than {MAX_BODY_BYTES} bytes");
+            return Err(FetchError::fatal(message));
+        }
+    }
+    Ok(bytes.into())
 }

@@ -151,6 +151,18 @@ impl PartitionQueue {
         completion
     }
 
+    /// Fails the batches that are not in flight, because the client may not send them.
+    pub fn reject_queued(&mut self, error: &Error) -> Completion {
+        let mut completion = Completion::default();
+        while let Some(index) = self.batches.iter().position(|batch| !batch.is_in_flight()) {
+            if self.batches[index].sequence.is_some() {
+                self.sequences.request_epoch_bump();
+            }
+            completion.merge(self.remove(index, Err(error.clone())));
+        }
+        completion
+    }
+
     /// Fails the batches that are not in flight, because their transaction will be aborted. This
     /// may leave a gap in the sequences, which the epoch bump of the abort closes.
     pub fn discard_queued(&mut self) -> Completion {

@@ -1,0 +1,58 @@
+//! Holds a connection for reuse, and opens a new one when needed.
+
+use super::Connection;
+use crate::address::Address;
+use crate::{ClientConfig, Error};
+use tokio_util::task::AbortOnDropHandle;
+
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionSlot {
+    connection: Option<Connection>,
+    attempt: Option<ConnectAttempt>,
+}
+
+/// An attempt runs in its own task, so that it continues if its caller is cancelled. Otherwise a
+/// consumer whose poll timeout is shorter than a login would never connect, or learn why it cannot.
+#[derive(Debug)]
+struct ConnectAttempt {
+    addresses: Vec<Address>,
+    task: AbortOnDropHandle<Result<Connection, Error>>,
+}
+
+impl ConnectionSlot {
+    /// Returns the connection if it is still open.
+    pub fn connection(&self) -> Option<&Connection> {
+        self.connection.as_ref().filter(|open| !open.is_closed())
+    }
+
+    /// Connects to the first reachable address and keeps the connection.
+    pub async fn open(
+        &mut self,
+        addresses: Vec<Address>,
+        config: &ClientConfig,
+    ) -> Result<Connection, Error> {
+        self.connection = None;
+        self.attempt
+            .take_if(|attempt| attempt.addresses != addresses);
+        let attempt = self.attempt.get_or_insert_with(|| {
+            let task = tokio::spawn(open_first(addresses.clone(), config.clone()));
+            let task = AbortOnDropHandle::new(task);
+            ConnectAttempt { addresses, task }
+        });
+        let result = (&mut attempt.task).await;
+        self.attempt = None;
+        let connection = result.map_err(|_| Error::Closed)??;
+        Ok(self.connection.insert(connection).clone())
+    }
+}
+
+async fn open_first(addresses: Vec<Address>, config: ClientConfig) -> Result<Connection, Error> {
+    let mut last_error = Error::Invalid("no bootstrap server was given".to_owned());
+    for address in &addresses {
+        match Connection::open(address, &config).await {
+            Err(error) if !error.is_authentication_failure() => last_error = error,
+            result => return result,
+        }
+    }
+    Err(last_error)
+}
