@@ -104,8 +104,8 @@ fn explain_rejection(error: &Error, peer: &str) -> String {
             expected,
             presented,
         } => format!(
-            "the {peer}'s certificate is for {}, but it is reached at {}: reissue it with that host \
-             in subjectAltName",
+            "the {peer}'s certificate is for {}, but it is reached at {}: reissue it with that \
+             host in subjectAltName",
             match presented.is_empty() {
                 true => "no host".to_owned(),
                 false => presented.join(", "),

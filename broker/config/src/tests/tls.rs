@@ -43,7 +43,7 @@ fn protocol_map_enables_tls_on_the_peer_listener() {
         StoreSource::File("/tls/keystore.pem".into())
     );
     assert_eq!(
-        tls.truststore.expect("a truststore").source,
+        tls.truststore.clone().expect("a truststore").source,
         StoreSource::File("/tls/ca.pem".into())
     );
     assert_eq!(
@@ -85,7 +85,7 @@ fn certificates_can_be_inline() {
         StoreSource::Text("key\nchain".to_owned())
     );
     assert_eq!(
-        tls.truststore.expect("a truststore").source,
+        tls.truststore.clone().expect("a truststore").source,
         StoreSource::Text("trusted".to_owned())
     );
     let shown = format!("{tls:?}");
