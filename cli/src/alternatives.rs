@@ -1,18 +1,15 @@
 //! Kafka tools that Millrace does not include, and what to use instead.
 
 /// Each tool's name and its alternative.
-const ALTERNATIVES: [(&str, &str); 13] = [
+const ALTERNATIVES: [(&str, &str); 12] = [
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", CONNECT),
     ("connect-plugin-path", CONNECT),
     ("connect-standalone", CONNECT),
     (
-        "kafka-acls",
-        "ACLs are not supported yet, so any client that can reach a listener has full access",
-    ),
-    (
         "kafka-delegation-tokens",
-        "delegation tokens need authentication, which is not supported yet",
+        "delegation tokens are not supported; use SCRAM credentials (kafka-configs --entity-type \
+         users) or OAUTHBEARER",
     ),
     (
         "kafka-console-share-consumer",

@@ -5,6 +5,7 @@
 //! first argument. [`TOOLS`] maps each name to its module. The tools talk to brokers only through
 //! the Kafka protocol.
 
+mod acls;
 mod alternatives;
 mod api_versions;
 mod args;
@@ -66,6 +67,7 @@ macro_rules! tools {
 }
 
 const TOOLS: &[Tool] = tools! {
+    "kafka-acls" => acls::run,
     "kafka-broker-api-versions" => api_versions::run,
     "kafka-client-metrics" => client_metrics::run,
     "kafka-cluster" => cluster_tool::run,

@@ -70,6 +70,10 @@ impl ToolSpec {
     pub fn parse(&self, args: &[String]) -> Result<Args, Failure> {
         let (positionals, parsed) = self.split(args)?;
         match positionals.first() {
+            // The shell may have split a password that contains a space.
+            Some(_) if args.iter().any(|arg| arg.contains("password=")) => Err(Failure::on_stderr(
+                "an argument is not the value of any option; put quotes around values with spaces",
+            )),
             Some(positional) => Err(Failure::on_stderr(format!(
                 "unexpected argument '{positional}': it is not the value of any option"
             ))),

@@ -1,9 +1,10 @@
 //! `kafka-configs`: shows and changes the configs of topics, brokers, groups and (where the cluster
-//! supports them) client metrics subscriptions.
+//! supports them) client metrics subscriptions, as well as quotas and SCRAM credentials.
 
 mod entity;
 mod options;
 mod quotas;
+mod scram;
 
 use crate::args::Args;
 use crate::failure::{CommandError, Failure, describe_error};
@@ -36,22 +37,58 @@ pub async fn run(raw_args: &[String], out: &mut Output) -> Result<(), Failure> {
     };
     let client = connect::client(Some(bootstrap), &properties, "adminclient-1")?;
     let result = match (&entities[..], args.has("alter")) {
-        (entities, alters) if entities[0].kind.has_quotas() => match alters {
-            true => quotas::alter(&client, &args, entities, out).await,
-            false => quotas::describe(&client, entities, out).await,
-        },
+        (entities, true) if entities[0].kind.has_quotas() => {
+            alter_quotas_or_credentials(&client, &args, entities, out).await
+        }
+        (entities, false) if entities[0].kind.has_quotas() => {
+            match quotas::describe(&client, entities, out).await {
+                Ok(()) => scram::describe(&client, entities, out).await,
+                error => error,
+            }
+        }
         (entities, true) => alter(&client, &args, &entities[0], out).await,
         (entities, false) => describe_all(&client, &args, &entities[0], out).await,
     };
     result.map_err(|failure| match failure {
-        // Report an error from the cluster together with the full command line.
+        // Report an error from the cluster together with the command line.
         CommandError::Client(error) => Failure::on_stderr(format!(
             "kafka-configs {} failed\njava.util.concurrent.ExecutionException: {}",
-            raw_args.join(" "),
+            redacted_command_line(raw_args),
             describe_error(&error)
         )),
         CommandError::Local(failure) => failure,
     })
+}
+
+/// Joins the arguments, without the value of `--add-config`, which may contain passwords.
+fn redacted_command_line(args: &[String]) -> String {
+    let mut words = Vec::new();
+    let mut args = args.iter();
+    while let Some(arg) = args.next() {
+        let name = arg.trim_start_matches('-');
+        let is_hidden = name.starts_with("add-config=")
+            || (name == "add-config" && arg != name && args.next().is_some());
+        words.push(if is_hidden {
+            "--add-config [hidden]"
+        } else {
+            arg
+        });
+    }
+    words.join(" ")
+}
+
+async fn alter_quotas_or_credentials(
+    client: &Client,
+    args: &Args,
+    entities: &[Entity],
+    out: &mut Output,
+) -> Result<(), CommandError> {
+    let (set, deleted) = requested_changes(args)?;
+    match scram::changes(entities, &set, &deleted)? {
+        Some((user, changes)) => client.alter_scram_credentials(user, &changes).await?,
+        None => quotas::alter(client, entities, &set, deleted).await?,
+    }
+    print_completed(&entities[0], out)
 }
 
 async fn alter(
@@ -287,6 +324,17 @@ fn format_entry(entry: &ConfigEntry) -> String {
 mod tests {
     use super::*;
     use millrace_client::admin::ConfigSynonym;
+
+    #[test]
+    fn added_configs_are_hidden_in_errors() {
+        for line in ["--add-config a=b --alter", "-add-config=a=b --alter"] {
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert_eq!(
+                redacted_command_line(&args),
+                "--add-config [hidden] --alter"
+            );
+        }
+    }
 
     #[test]
     fn config_is_shown_with_its_synonyms() {

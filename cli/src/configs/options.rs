@@ -6,7 +6,7 @@ use crate::connect;
 use crate::failure::Failure;
 
 pub const SPEC: ToolSpec = ToolSpec {
-    about: "Show or change dynamic configs and client quotas.",
+    about: "Show or change dynamic configs, client quotas and SCRAM credentials.",
     options: &[
         value(
             "bootstrap-server",
@@ -54,7 +54,8 @@ pub const SPEC: ToolSpec = ToolSpec {
             "add-config",
             "key=value,...",
             "With --alter: configs to set. Put brackets around a list value, as in \
-             cleanup.policy=[compact,delete].",
+             cleanup.policy=[compact,delete]. A user's SCRAM credential is written as \
+             SCRAM-SHA-256=[iterations=8192,password=secret].",
         ),
         value(
             "add-config-file",
@@ -171,7 +172,11 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         .filter(|part| !part.is_empty())
     {
         let Some((name, value)) = part.split_once('=') else {
-            return Err(format!("invalid entry '{part}': expected key=value"));
+            // The entry is not quoted, because it may be part of a password.
+            return Err(format!(
+                "entry {} of the list is invalid: expected key=value",
+                pairs.len() + 1
+            ));
         };
         let value = value.trim();
         let value = value

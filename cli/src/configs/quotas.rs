@@ -2,12 +2,11 @@
 //! use separate APIs.
 
 use super::entity::{Entity, EntityType};
-use super::{print_completed, requested_changes};
 use crate::Output;
-use crate::args::Args;
 use crate::failure::{CommandError, Failure};
 use millrace_client::Client;
 use millrace_client::admin::{QuotaChange, QuotaEntity, QuotaMatch};
+use millrace_client::properties::Properties;
 use std::collections::BTreeMap;
 
 const CLIENT_QUOTAS: [&str; 4] = [
@@ -36,11 +35,10 @@ fn protocol_entity_type(kind: EntityType) -> &'static str {
 
 pub async fn alter(
     client: &Client,
-    args: &Args,
     entities: &[Entity],
-    out: &mut Output,
+    set: &Properties,
+    deleted: Vec<String>,
 ) -> Result<(), CommandError> {
-    let (set, deleted) = requested_changes(args)?;
     let kind = entities[0].kind;
     let names = set.iter().map(|(name, _)| name);
     let names: Vec<&str> = names.chain(deleted.iter().map(String::as_str)).collect();
@@ -84,19 +82,10 @@ pub async fn alter(
         }
     }
     changes.extend(deleted.into_iter().map(QuotaChange::Remove));
-    client.alter_quotas(&entity, &changes, false).await?;
-    print_completed(&entities[0], out)
+    Ok(client.alter_quotas(&entity, &changes, false).await?)
 }
 
 fn validate_quota_names(kind: EntityType, names: &[&str]) -> Result<(), Failure> {
-    if let Some(mechanism) = names
-        .iter()
-        .find(|name| kind == EntityType::Users && name.starts_with("SCRAM-"))
-    {
-        return Err(Failure::on_stderr(format!(
-            "cannot set {mechanism}: SCRAM credentials are not supported yet"
-        )));
-    }
     let unknown: Vec<&str> = names
         .iter()
         .filter(|name| !quota_names(kind).contains(name))
@@ -204,6 +193,5 @@ mod tests {
             validate(EntityType::Ips, "connection_creation_rate"),
             Ok(())
         );
-        assert!(validate(EntityType::Users, "SCRAM-SHA-256").is_err());
     }
 }

@@ -4,6 +4,7 @@
 //! `quorum.rs` derives the initial controllers from the options and the config.
 
 mod quorum;
+mod scram;
 #[cfg(test)]
 mod tests;
 
@@ -60,6 +61,13 @@ const SPEC: ToolSpec = ToolSpec {
              valid with controller.quorum.voters. Short form: -I.",
         ),
         value(
+            "add-scram",
+            "mechanism=[name=...,password=...]",
+            "A user with which a new cluster starts, for SCRAM-SHA-256 or SCRAM-SHA-512. The list \
+             can also have iterations, a base64 salt, and a base64 saltedpassword in place of the \
+             password. Give every node the same users. Can be repeated. Short form: -S.",
+        ),
+        value(
             "release-version",
             "release",
             "Ignored: Millrace does not store a release in its directories.",
@@ -107,6 +115,7 @@ fn parse(args: &[String]) -> Result<Args, Failure> {
         "-t" => "--cluster-id".to_owned(),
         "-g" => "--ignore-formatted".to_owned(),
         "-s" => "--standalone".to_owned(),
+        "-S" => "--add-scram".to_owned(),
         "-N" => "--no-initial-controllers".to_owned(),
         "-r" => "--release-version".to_owned(),
         "-f" => "--feature".to_owned(),
@@ -242,6 +251,7 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
     let node_id = node_id(&properties)?;
     let quorum = InitialQuorum::from_args(args, &properties, node_id)?;
     let initial_features = initial_features(args, out)?;
+    let initial_users = scram::initial_users(args)?;
     let mut to_format = Vec::new();
     for directory in &directories.all {
         let path = directory.display();
@@ -280,6 +290,10 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
             false => "data directory",
         };
         writeln!(out, "Formatting {kind} {}.", directory.display())?;
+        // `meta.properties` marks the directory as formatted, so it is written last.
+        if is_metadata_dir {
+            scram::write(directory, &initial_users)?;
+        }
         let known_id = quorum.directory_id.filter(|_| is_metadata_dir);
         let meta = MetaProperties {
             cluster_id: cluster_id.to_owned(),

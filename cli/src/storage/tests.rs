@@ -376,3 +376,23 @@ fn quorum_options_are_mutually_exclusive() {
             exit 1"#]],
     );
 }
+
+#[test]
+fn scram_users_are_stored_once_in_the_metadata_directory() {
+    let node = Node::new("node.id=1\n");
+    let users = |directory: &str| {
+        let users = millrace_sasl::scram::bootstrap::read(&node.dir.path().join(directory));
+        let users = users.expect("a readable file").into_iter();
+        users.map(|user| user.name).collect::<Vec<_>>()
+    };
+    let add = |name: &str| format!("SCRAM-SHA-512=[name={name},password=grist]");
+    assert!(node.run(&format!("-t {ID} -S {}", add(""))).is_err());
+    assert!(!node.dir.path().join("a").exists());
+
+    let line = format!("-t {ID} --add-scram {} -S {}", add("alice"), add("bob"));
+    node.run(&line).expect("formatted");
+    let line = format!("-t {ID} --ignore-formatted -S {}", add("carol"));
+    node.run(&line).expect("skipped");
+    assert_eq!(users("a"), ["alice", "bob"]);
+    assert!(users("b").is_empty());
+}

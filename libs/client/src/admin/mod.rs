@@ -3,6 +3,8 @@
 //! Retriable errors are retried until `api_timeout` expires. Results are per topic, partition or
 //! resource wherever the protocol reports them that way.
 
+mod acl_types;
+mod acls;
 mod cluster;
 mod configs;
 pub(crate) mod group_offsets;
@@ -12,9 +14,14 @@ mod producers;
 mod quorum;
 mod quotas;
 mod replicas;
+mod scram;
 mod topics;
 mod transactions;
 
+pub use acl_types::{
+    AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
+    ResourcePattern,
+};
 pub use cluster::{ClusterDescription, DescribedBroker, LogDir, LogDirReplica};
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ResourceType,
@@ -28,6 +35,7 @@ pub use producers::{AbortMarker, ActiveProducer};
 pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeType, VoterEndpoint};
 pub use quotas::{QuotaChange, QuotaEntity, QuotaMatch};
 pub use replicas::{ElectionType, Reassignment};
+pub use scram::{ScramChange, ScramIterations};
 pub use topics::{NewPartitions, NewTopic, TopicRef};
 pub use transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
 
