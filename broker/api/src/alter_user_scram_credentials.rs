@@ -23,7 +23,7 @@ pub async fn handle(
     request: AlterUserScramCredentialsRequest,
 ) -> Reply<AlterUserScramCredentialsResponse> {
     let (changed, validated) = validate(&request, &ctx.broker.metadata.image().scram);
-    let applied = match changed == ScramChanged::default() {
+    let applied = match changed.upserted.is_empty() && changed.deleted.is_empty() {
         true => Ok(()),
         false => ctx
             .change_metadata(MetadataCommand::ChangeScram(changed), ctx.deadline(0))
@@ -64,7 +64,7 @@ fn validate<'a>(
             *changes = Err(error);
         }
     }
-    let mut all = ScramChanged::default();
+    let mut all = millrace_security::scram::new_change();
     let results = by_user.into_iter().map(|(user, changes)| {
         let result = changes.map(|changes| {
             all.upserted.extend(changes.upserted);

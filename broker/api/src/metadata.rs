@@ -111,11 +111,12 @@ async fn authorize<'a>(
     creates: bool,
 ) -> (Vec<MetadataResponseTopic>, Vec<&'a TopicName>) {
     let mut image = ctx.broker.metadata.image();
-    let is_unknown_id = |topic: &&MetadataRequestTopic| {
-        !topic.topic_id.is_nil() && image.topic_name(&topic.topic_id).is_none()
+    let is_visible = |name| ctx.may(Operation::Describe, ResourceType::Topic, name);
+    let is_denied_id = |topic: &&MetadataRequestTopic| {
+        !topic.topic_id.is_nil() && !image.topic_name(&topic.topic_id).is_some_and(is_visible)
     };
-    if ctx.caller.access.is_restricted() && topics.iter().any(is_unknown_id) {
-        // An unknown ID may be denied, so first rule out that the topic is merely new.
+    if ctx.caller.access.is_restricted() && topics.iter().any(is_denied_id) {
+        // Rule out that an unknown topic is merely new. A hidden one must take just as long.
         ctx.broker.metadata_barrier().await;
         image = ctx.broker.metadata.image();
     }

@@ -3,7 +3,7 @@
 //! The `millrace-settings` crate defines every setting, and `docs/reference/settings.md` is
 //! generated from it. [`BrokerConfig::load`] reads the static configuration. [`TopicSettings`],
 //! [`GroupSettings`] and [`DynamicSettings`] hold values set at runtime. `describe.rs` builds the
-//! DescribeConfigs entries. Only [`SettingsFile::read`] does I/O.
+//! DescribeConfigs entries. Only reading the file and its placeholders does I/O.
 //!
 //! **Invariant:** no setting is silently ignored. An unknown name is rejected, a known setting that
 //! has no effect produces a warning, and a setting that asks for a guarantee Millrace does not
@@ -21,6 +21,7 @@ mod layers;
 mod listeners;
 mod overrides;
 mod per_listener;
+mod providers;
 mod quorum;
 pub mod reference;
 mod sasl;

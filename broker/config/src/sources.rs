@@ -4,6 +4,7 @@
 use super::layers::{ConfigOrigin, StaticValue};
 use super::per_listener::ListenerKey;
 use super::properties::{self, Properties};
+use super::providers::{self, Providers};
 use super::setting::{Setting, Support, Validator};
 use super::suggest::similar_names;
 use super::value::{ConfigType, InvalidValue};
@@ -83,12 +84,25 @@ impl ParsedSources {
     pub fn from(sources: &ConfigSources) -> ParsedSources {
         let mut parsed = ParsedSources::default();
         if let Some(file) = &sources.file {
+            let providers = Providers::new(&file.properties, &sources.environment);
             for entry in file.properties.iter() {
                 let origin = ConfigOrigin::File {
                     path: file.path.clone(),
                     line: entry.line,
                 };
-                parsed.add_by_name(&entry.name, &entry.value, origin);
+                let value = match entry.name.starts_with(providers::PREFIX) {
+                    true => providers::check_definition(&entry.name, &entry.value).map(|()| None),
+                    false => providers.resolve(&entry.value).map(Some),
+                };
+                match value {
+                    Ok(Some(value)) => parsed.add_by_name(&entry.name, &value, origin),
+                    Ok(None) => {}
+                    Err(message) => parsed.errors.push(ConfigProblem {
+                        origin: Some(origin),
+                        setting: entry.name.clone(),
+                        message,
+                    }),
+                }
             }
         }
         parsed.add_environment(&sources.environment);

@@ -37,7 +37,7 @@ pub(super) fn for_clients(
 }
 
 /// Derives the settings for connections between brokers. On an SSL listener, brokers require
-/// certificates from each other, unless `ssl.client.auth` says otherwise and they share a secret.
+/// certificates from each other, if `ssl.client.auth` says so or if they share no secret.
 pub(super) fn for_peers(
     reader: &mut ListenerReader<'_, '_>,
     protocol: SecurityProtocol,
@@ -46,7 +46,7 @@ pub(super) fn for_peers(
     let has_secret = !reader.reader.items(quorum::SECRETS).is_empty();
     let is_mutual = match protocol.uses_sasl() {
         true => is_required && reader.own(CLIENT_AUTH).is_some(),
-        false => is_required || !reader.is_set(CLIENT_AUTH) || !has_secret,
+        false => is_required || !has_secret,
     };
     let client_auth = if is_mutual {
         ClientAuth::Required

@@ -5,7 +5,7 @@ use super::acls::{AclRecord, AclsChanged};
 use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
-use super::scram::{ScramChanged, ScramRecord};
+use super::scram::ScramChanged;
 use super::{BrokerId, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -310,8 +310,8 @@ pub struct MetadataSnapshot {
     pub features: BTreeMap<String, i32>,
     #[prost(message, repeated, tag = "22")]
     pub acls: Vec<AclRecord>,
-    #[prost(message, repeated, tag = "23")]
-    pub scram_credentials: Vec<ScramRecord>,
+    #[prost(message, optional, tag = "23")]
+    pub scram: Option<ScramChanged>,
     #[prost(message, repeated, tag = "24")]
     pub deleted_topics: Vec<DeletedTopicRecord>,
     /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.

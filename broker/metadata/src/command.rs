@@ -5,7 +5,7 @@ use super::change::ObservedProgress;
 use super::features::{FeatureUpdate, SupportedFeatures};
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
-use super::scram::{ScramChanged, ScramRecord};
+use super::scram::ScramChanged;
 use super::{BrokerId, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -107,9 +107,9 @@ pub enum MetadataCommand {
     CreateAcls(Vec<Acl>),
     DeleteAcls(Vec<AclFilter>),
     ChangeScram(ScramChanged),
-    /// Creates the first users of a new cluster. It has no effect once a broker has registered, so
+    /// Creates the cluster's first users. It has no effect if the cluster has ever had one, so
     /// restarting or reformatting a broker never restores a deleted user.
-    BootstrapScram(Vec<ScramRecord>),
+    BootstrapScram(ScramChanged),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

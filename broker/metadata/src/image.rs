@@ -473,7 +473,7 @@ impl MetadataImage {
             version: self.version,
             quotas: quotas::records(&self.quotas),
             acls: self.acls.records(),
-            scram_credentials: self.scram.iter().cloned().collect(),
+            scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
             deleted_topics: self.deleted_topics.records(),
             features: self
                 .features
@@ -518,10 +518,9 @@ impl MetadataImage {
             added: snapshot.acls.clone(),
             removed: Vec::new(),
         })?;
-        image.change_scram(&ScramChanged {
-            upserted: snapshot.scram_credentials.clone(),
-            deleted: Vec::new(),
-        });
+        if let Some(record) = &snapshot.scram {
+            image.change_scram(record);
+        }
         for record in &snapshot.deleted_topics {
             image
                 .deleted_topics

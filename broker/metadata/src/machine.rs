@@ -10,7 +10,7 @@ use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopi
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
 use super::limits::{self, MetadataLimits};
-use super::{BrokerId, PRODUCER_ID_BLOCK, ScramChanged, placement, quotas, unclean_election};
+use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -359,20 +359,13 @@ fn change_for(
                 MetadataOutput::DeletedAcls(matches),
             ))
         }
-        MetadataCommand::ChangeScram(changed) => Ok((
+        MetadataCommand::BootstrapScram(_) if !image.scram.decoy_secret().is_empty() => {
+            Ok((None, MetadataOutput::Done))
+        }
+        MetadataCommand::ChangeScram(changed) | MetadataCommand::BootstrapScram(changed) => Ok((
             Some(ChangeKind::ScramChanged(changed)),
             MetadataOutput::Done,
         )),
-        MetadataCommand::BootstrapScram(upserted) => {
-            let changed = ChangeKind::ScramChanged(ScramChanged {
-                upserted,
-                deleted: Vec::new(),
-            });
-            Ok((
-                image.brokers.is_empty().then_some(changed),
-                MetadataOutput::Done,
-            ))
-        }
     }
 }
 

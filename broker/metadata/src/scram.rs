@@ -36,28 +36,65 @@ impl fmt::Debug for ScramRecord {
 
 /// The metadata record.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+#[prost(skip_debug)]
 pub struct ScramChanged {
     #[prost(message, repeated, tag = "1")]
     pub upserted: Vec<ScramRecord>,
     /// Only the user and the mechanism are set.
     #[prost(message, repeated, tag = "2")]
     pub deleted: Vec<ScramRecord>,
+    /// Random bytes. Only those of the cluster's first change are kept.
+    #[prost(bytes = "vec", tag = "3")]
+    pub decoy_secret: Vec<u8>,
+}
+
+impl fmt::Debug for ScramChanged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ScramChanged")
+            .field("upserted", &self.upserted)
+            .field("deleted", &self.deleted)
+            .finish_non_exhaustive()
+    }
 }
 
 /// All SCRAM credentials, by user and mechanism. A clone shares them.
-#[derive(Clone, Debug, Default)]
-pub struct ScramCredentials(Arc<BTreeMap<(Arc<str>, i32), Arc<ScramRecord>>>);
+#[derive(Clone, Default)]
+pub struct ScramCredentials {
+    records: Arc<BTreeMap<(Arc<str>, i32), Arc<ScramRecord>>>,
+    decoy_secret: Arc<[u8]>,
+}
+
+impl fmt::Debug for ScramCredentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
 
 impl ScramCredentials {
+    /// Returns the secret from which all brokers derive the same made-up salt for an unknown user.
+    /// It is empty if the cluster has never had a credential.
+    pub fn decoy_secret(&self) -> &Arc<[u8]> {
+        &self.decoy_secret
+    }
+
+    /// Returns the change that recreates these credentials.
+    pub(super) fn to_record(&self) -> ScramChanged {
+        ScramChanged {
+            upserted: self.iter().cloned().collect(),
+            deleted: Vec::new(),
+            decoy_secret: self.decoy_secret.to_vec(),
+        }
+    }
+
     pub fn get(&self, user: &str, mechanism: i32) -> Option<&ScramRecord> {
-        self.0
+        self.records
             .get(&(user.into(), mechanism))
             .map(|record| &**record)
     }
 
     /// Returns all credentials, ordered by user.
     pub fn iter(&self) -> impl Iterator<Item = &ScramRecord> {
-        self.0.values().map(|record| &**record)
+        self.records.values().map(|record| &**record)
     }
 
     /// Returns the estimated memory of the affected credentials, without and with the change.
@@ -72,7 +109,10 @@ impl ScramCredentials {
     }
 
     pub(super) fn apply(&mut self, change: &ScramChanged) {
-        let credentials = Arc::make_mut(&mut self.0);
+        if self.decoy_secret.is_empty() {
+            self.decoy_secret = change.decoy_secret.as_slice().into();
+        }
+        let credentials = Arc::make_mut(&mut self.records);
         let key = |record: &ScramRecord| (record.user.as_str().into(), record.mechanism);
         for record in &change.deleted {
             credentials.remove(&key(record));

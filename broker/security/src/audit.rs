@@ -1,8 +1,8 @@
 //! The audit log: structured lines with the target `audit`, in the broker's log.
 //!
-//! Logins and changes are always logged. A client can cause failed logins and denials at will, so
-//! those are rate-limited, and the next line reports how many were `suppressed`. Denials are limited
-//! for each connection, so that one client cannot hide those of another.
+//! Successful logins and changes are always logged. A client can cause failures at will, so those
+//! are rate-limited, and the next line reports how many were `suppressed`. Denials and failed
+//! changes are limited for each connection, so that one client cannot hide those of another.
 
 use crate::{ListenerSecurity, Principal};
 use millrace_common::log_limiter::LogLimiter;
@@ -24,6 +24,7 @@ pub struct AuditLog {
     listener: Arc<ListenerSecurity>,
     address: SocketAddr,
     denials: LogLimiter,
+    failed_changes: LogLimiter,
 }
 
 impl AuditLog {
@@ -32,6 +33,7 @@ impl AuditLog {
             listener,
             address,
             denials: LogLimiter::default(),
+            failed_changes: LogLimiter::default(),
         }
     }
 
@@ -116,6 +118,10 @@ impl AuditLog {
         change: &str,
         error: Option<ErrorCode>,
     ) {
+        let suppressed = error.map(|_| self.failed_changes.try_acquire());
+        if suppressed == Some(None) {
+            return;
+        }
         tracing::info!(
             target: AUDIT_TARGET,
             event = "admin",
@@ -127,6 +133,7 @@ impl AuditLog {
             resource = cut(resource.1),
             change = cut(change),
             outcome = error.map_or("ok", |error| error.name()),
+            suppressed = suppressed.flatten(),
             "administrative change"
         );
     }

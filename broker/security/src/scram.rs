@@ -1,7 +1,18 @@
 //! Conversions between SCRAM credentials and their metadata records.
 
-use millrace_metadata::ScramRecord;
+use millrace_metadata::{ScramChanged, ScramRecord};
 use millrace_sasl::scram::{ScramCredential, ScramMechanism};
+use millrace_wire::uuid;
+
+/// Returns a change of no credentials, with a new random decoy secret.
+pub fn new_change() -> ScramChanged {
+    ScramChanged {
+        decoy_secret: [uuid::random(), uuid::random()]
+            .map(|it| it.into_bytes())
+            .concat(),
+        ..ScramChanged::default()
+    }
+}
 
 pub fn to_record(
     user: &str,

@@ -51,8 +51,7 @@ struct Login {
 struct Credentials {
     listener: Arc<ListenerSecurity>,
     metadata: MetadataHandle,
-    /// The key of a real credential, which is secret and the same on all brokers.
-    decoy_secret: Vec<u8>,
+    decoy_secret: Arc<[u8]>,
 }
 
 impl Credentials {
@@ -92,13 +91,7 @@ impl SaslSession {
             credentials: Credentials {
                 listener: listener.clone(),
                 metadata: metadata.clone(),
-                decoy_secret: metadata
-                    .image()
-                    .scram
-                    .iter()
-                    .next()
-                    .map(|it| it.server_key.clone())
-                    .unwrap_or_default(),
+                decoy_secret: metadata.image().scram.decoy_secret().clone(),
             },
             audit: audit.clone(),
             state: ExchangeState::Idle,

@@ -109,22 +109,26 @@ pub fn requires_certificates(config: &BrokerConfig) -> bool {
     is_mutual && !config.peer_allow_plaintext
 }
 
-/// Returns true if a client on another machine could join as a broker through the listener at
-/// `address`, with the cluster ID that any client can read. With ACLs, certificates do not count as
-/// protection, because the same CA often signs those of clients.
-pub fn is_exposed(config: &BrokerConfig, address: SocketAddr) -> bool {
+/// Returns true if a client could join as a broker, with the cluster ID that any client can read.
+/// With ACLs, certificates do not count as protection, because the same CA often signs those of
+/// clients.
+fn is_unauthenticated(config: &BrokerConfig) -> bool {
     config.peer_secret_files.is_empty()
         && (config.has_authorizer() || !requires_certificates(config))
-        && !address.ip().to_canonical().is_loopback()
 }
 
-/// Returns true if the listener must admit no broker at all, because a process that joined through
-/// it would bypass the security of the client listeners.
-pub fn is_closed(config: &BrokerConfig, address: SocketAddr) -> bool {
+/// Returns true if a client on another machine could join through the listener at `address`.
+pub fn is_exposed(config: &BrokerConfig, address: SocketAddr) -> bool {
+    is_unauthenticated(config) && !address.ip().to_canonical().is_loopback()
+}
+
+/// Returns true if a process could bypass the security of the client listeners by joining as a
+/// broker, even if only from this machine. A standalone broker then admits no other broker.
+pub fn needs_secret(config: &BrokerConfig) -> bool {
     let mut listeners = config.listeners.iter();
     let is_secured =
         config.has_authorizer() || listeners.any(|it| it.protocol != SecurityProtocol::Plaintext);
-    is_secured && is_exposed(config, address) && !config.peer_allow_unauthenticated
+    is_secured && is_unauthenticated(config) && !config.peer_allow_unauthenticated
 }
 
 /// Rejects an exposed listener in a cluster of several brokers, unless the settings allow it.

@@ -471,7 +471,7 @@ async fn start_cluster(
             .all(|controller| controller.id == config.node_id);
     let address = listener.map(|listener| listener.address);
     peer_listener::check_authentication(config, address, !is_standalone)?;
-    let is_closed = address.is_some_and(|address| peer_listener::is_closed(config, address));
+    let is_closed = is_standalone && peer_listener::needs_secret(config);
     let secrets = secrets(config, identity, is_standalone, is_closed)?;
     let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
     peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
@@ -498,7 +498,8 @@ async fn start_cluster(
         tracing::info!(listener = listener.name, %address, "listening for brokers");
         if is_closed {
             tracing::info!("millrace.peer.secret.files is not set, so no other broker can join");
-        } else if peer_listener::is_exposed(config, *address) {
+        } else if peer_listener::needs_secret(config) || peer_listener::is_exposed(config, *address)
+        {
             tracing::warn!(
                 "millrace.peer.secret.files is not set: any process that can reach the \
                  inter-broker listener and knows the cluster ID can join as a broker"
@@ -630,11 +631,13 @@ async fn register(
         ))) => {}
         result => result?,
     }
-    if metadata.image().brokers.is_empty() {
-        let users = initial_users(&config.log_dirs[0])?;
-        if !users.is_empty() {
-            submit_with_retry(metadata, MetadataCommand::BootstrapScram(users)).await?;
-        }
+    let users = initial_users(&config.log_dirs[0])?;
+    if !users.is_empty() {
+        let change = metadata::ScramChanged {
+            upserted: users,
+            ..millrace_security::scram::new_change()
+        };
+        submit_with_retry(metadata, MetadataCommand::BootstrapScram(change)).await?;
     }
     submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await
 }

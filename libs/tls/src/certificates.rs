@@ -179,12 +179,11 @@ impl LoadedCertificates {
         let truststore = truststore.zip(contents.truststore.as_deref());
         let trust = Arc::new(TrustStore::load(truststore, settings.verifies_hostnames)?);
         let (protocols, client_auth) = (&settings.protocols, settings.client_auth);
-        let client_identity = (client_auth != ClientAuth::None).then_some(&identity);
         Ok(LoadedCertificates {
             digest: contents.digest(),
             validity: identity.validity,
             server: config::server(protocols, trust.clone(), &identity, client_auth)?,
-            client: config::client(protocols, trust.clone(), client_identity)?,
+            client: config::client(protocols, trust.clone(), Some(&identity))?,
             authorities: trust,
             settings,
         })

@@ -23,8 +23,7 @@ pub fn client_config(settings: &ClientTlsSettings) -> Result<Arc<ClientConfig>, 
     let truststore = settings.truststore.as_ref();
     let bytes = truststore.map(TrustStoreSettings::read).transpose()?;
     let truststore = truststore.zip(bytes.as_deref());
-    let mut trust = TrustStore::load(truststore, settings.verifies_hostnames)?;
-    trust.accepts_common_name = true;
+    let trust = TrustStore::load(truststore, settings.verifies_hostnames)?;
     client(&settings.protocols, Arc::new(trust), identity.as_ref())
 }
 

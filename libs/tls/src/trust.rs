@@ -54,8 +54,6 @@ pub struct TrustStore {
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
     /// Whether a certificate must match the host at which the peer is reached.
     pub(crate) checks_hosts: bool,
-    /// Whether the common name counts as a host name if `subjectAltName` has no DNS name.
-    pub(crate) accepts_common_name: bool,
 }
 
 #[derive(Debug)]
@@ -120,7 +118,6 @@ impl TrustStore {
             configured: configured.transpose()?,
             algorithms: provider().signature_verification_algorithms,
             checks_hosts,
-            accepts_common_name: false,
         })
     }
 
@@ -226,7 +223,7 @@ impl TrustStore {
         name: &ServerName<'_>,
     ) -> Result<(), Error> {
         let certificate = x509::parse_peer(end_entity)?;
-        let common_name = x509::fallback_host(&certificate).filter(|_| self.accepts_common_name);
+        let common_name = x509::fallback_host(&certificate);
         let presented = match (name, common_name) {
             (ServerName::DnsName(host), Some(pattern)) => {
                 if x509::matches_host(pattern, host.as_ref()) {

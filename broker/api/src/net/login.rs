@@ -212,23 +212,16 @@ impl<'a> Handshake<'a> {
                 )
             }
             ApiKey::SaslHandshake => {
-                let request: SaslHandshakeRequest = decode_request(&mut body, version)?;
-                encode(
-                    api,
-                    version,
-                    id,
-                    &session.handshake(&request.mechanism).await,
-                )
+                // A request's tagged fields can take much memory, so they are dropped before waiting.
+                let mechanism =
+                    decode_request::<SaslHandshakeRequest>(&mut body, version)?.mechanism;
+                encode(api, version, id, &session.handshake(&mechanism).await)
             }
             // The session admits no other API before authentication.
             _ => {
-                let request: SaslAuthenticateRequest = decode_request(&mut body, version)?;
-                encode(
-                    api,
-                    version,
-                    id,
-                    &session.authenticate(&request.auth_bytes).await,
-                )
+                let message =
+                    decode_request::<SaslAuthenticateRequest>(&mut body, version)?.auth_bytes;
+                encode(api, version, id, &session.authenticate(&message).await)
             }
         }
     }

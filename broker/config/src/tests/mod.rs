@@ -5,6 +5,7 @@ mod dynamic;
 mod groups;
 mod load;
 mod names;
+mod providers;
 mod quorum;
 mod reference;
 mod samples;

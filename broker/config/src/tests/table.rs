@@ -13,6 +13,7 @@ const DERIVED: &[&str] = &[
     "controller.listener.names",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
+    "config.providers",
     "connections.max.reauth.ms",
     "inter.broker.listener.name",
     "listener.security.protocol.map",

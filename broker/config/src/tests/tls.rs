@@ -165,7 +165,10 @@ fn brokers_require_certificates_unless_a_secret_replaces_them() {
             .client_auth
     };
     let (none, secret) = ("ssl.client.auth=none", "millrace.peer.secret.files=/secret");
-    assert_eq!(client_auth(&[secret]), ClientAuth::Required);
+    assert_eq!(
+        client_auth(&[secret, "ssl.client.auth=required"]),
+        ClientAuth::Required
+    );
     assert_eq!(client_auth(&[none]), ClientAuth::Required);
-    assert_eq!(client_auth(&[none, secret]), ClientAuth::None);
+    assert_eq!(client_auth(&[secret]), ClientAuth::None);
 }

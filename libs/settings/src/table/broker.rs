@@ -38,9 +38,9 @@ settings! {
         "A Java class that approves or rejects new topics.";
     "alter.config.policy.class.name", Class, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
         "A Java class that approves or rejects configuration changes.";
-    "config.providers", List, "", Any, Low, ClusterWide,
-        Rejected("values are used literally; pass secrets in MILLRACE_* environment variables"),
-        "The providers that resolve placeholders in setting values.";
+    "config.providers", List, "", Any, Low, ReadOnly, Supported,
+        "The providers that resolve placeholders such as ${env:NAME} in the settings file. Kafka's \
+         FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider are supported.";
     "client.quota.callback.class", Class, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
         "A Java class that computes client quotas.";
     "quota.window.num", Int, "11", AtLeast(1), Low, ReadOnly, Supported,
