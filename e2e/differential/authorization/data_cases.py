@@ -60,7 +60,7 @@ def produce(side):
     for name, body in (
         ("idempotent", idempotent),
         ("an unknown partition", produce_request(m, ONE, [UNKNOWN_PARTITION])),
-        ("invalid acks", with_fields(Acks=2)),
+        ("invalid acks", produce_request(m, ONE, Acks=2)),
         ("a corrupt batch", with_fields(records=batch([b"x"], crc=1))),
         ("a transactional id with a plain batch", with_fields(TransactionalId=m.name("hidden"))),
     ):
@@ -90,8 +90,10 @@ def reads(side):
     m.create_topics("granted", "hidden", records=3)
     partitions = (0, UNKNOWN_PARTITION)
     yield from m.one_and_mixed(
-        "Fetch", lambda labels, _: fetch_request(m, labels, partitions), "Topic:Read", also=[12]
+        "Fetch", lambda labels, _: fetch_request(m, labels), "Topic:Read", also=[12]
     )
+    body = fetch_request(m, ONE, [UNKNOWN_PARTITION])
+    yield from m.cases("Fetch", "an unknown partition", body, "Topic:Read")
     for name, replica, needs in (
         ("a follower's replica id", 5, "Cluster:ClusterAction"),
         ("the debugging replica id", -2, "Topic:Read"),

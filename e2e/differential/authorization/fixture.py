@@ -159,6 +159,9 @@ class Fixture:
                 fields[field] = "<member id>"
         if "Records" in fields:
             fields["Records"] = len(fields["Records"] or b"")
+            fields["AbortedTransactions"] = len(fields["AbortedTransactions"] or ())
+        if fields.get("SubscribedTopicNames"):
+            fields["SubscribedTopicNames"].sort()
         return fields
 
 

@@ -7,7 +7,7 @@ import time
 
 from data_cases import codes
 
-from .conversation import Conversation
+from .conversation import Conversation, salted_password
 from .fixture import Fixture, plain_token
 
 AUTHENTICATED = codes("CLUSTER_AUTHORIZATION_FAILED")
@@ -100,7 +100,12 @@ def sasl_states(side):
 
 
 def sasl_sessions(side):
-    Fixture(side, "lifetime")
+    f = Fixture(side, "lifetime")
+    salted = salted_password("SCRAM-SHA-256", "alice-password", b"salt", 4096)
+    alice = {"Name": "alice", "Mechanism": 1}
+    credential = {**alice, "Iterations": 4096, "Salt": b"salt", "SaltedPassword": salted}
+    f.prepare("AlterUserScramCredentials", 0, {"Upsertions": [credential]})
+    f.barrier()
 
     def new():
         return Conversation(side, side.sasl_addresses[1])
@@ -114,7 +119,8 @@ def sasl_sessions(side):
     conversation = new().plain().handshake().authenticate(ALICE + b"x")
     yield case("re-authentication with a wrong password", conversation, FAILED)
     conversation = new().plain().scram("SCRAM-SHA-256", "alice", "alice-password")
-    yield case("re-authentication with another mechanism", conversation, None)
+    yield case("re-authentication with another mechanism", conversation, [])
+    f.prepare("AlterUserScramCredentials", 0, {"Deletions": [alice]})
     conversation = new().plain().handshake("NO-SUCH")
     yield case("re-authentication with an unknown mechanism", conversation, [])
     conversation = new().plain().handshake().request("ListGroups", 0)

@@ -46,7 +46,7 @@ def scram_rights(side):
 def scram_credentials(side):
     f = Fixture(side, "credentials")
     user, other, escaped = f.name("user"), f.name("other"), f.name("a=b,c")
-    valid = upsertion(user)
+    valid, both = upsertion(user), f.name("both")
 
     for name, upsertions, deletions, expected in (
         ("an empty request", [], [], []),
@@ -60,7 +60,7 @@ def scram_credentials(side):
         ),
         ("an empty salted password", [valid | {"SaltedPassword": b""}], [], None),
         ("the same upsertion twice", [valid, valid], [], DUPLICATE),
-        ("two mechanisms for one user", [valid, upsertion(user, SHA512)], [], DUPLICATE),
+        ("two mechanisms for one user", [upsertion(both), upsertion(both, SHA512)], [], DUPLICATE),
         ("an invalid and a valid upsertion", [valid | {"Iterations": 1}, valid], [], UNACCEPTABLE),
         ("the deletion of a missing user", [], [deletion(user)], NOT_FOUND),
         ("a deletion with an empty name", [], [deletion("")], UNACCEPTABLE),
@@ -79,6 +79,8 @@ def scram_credentials(side):
         yield f"{ALTER} v0: {name}", f.compared(f.admin, ALTER, 0, body), expected
         yield f.state(f"{ALTER} v0: {name}, the user afterwards", DESCRIBE, 0, users(user))
 
+    f.send(f.admin, ALTER, 0, {"Deletions": [deletion(both)]})
+    f.send(f.admin, ALTER, 0, {"Deletions": [deletion(both, SHA512)]})
     f.prepare(ALTER, 0, {"Upsertions": [upsertion(other)]})
     f.barrier()
     for name, body, expected in (

@@ -2,9 +2,11 @@
 
 import uuid
 
+from data_cases import codes
+
 from .data_cases import fetch_request, produce_request
 from .group_cases import commit_request, offset_fetch_request
-from .matrix import ANYONE, MIXED, ONE, PRINCIPALS, Matrix, denials
+from .matrix import ANYONE, EVERYTHING, MIXED, ONE, PRINCIPALS, Matrix, denials
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 CREATE = "Topic:Create|Cluster:Create"
@@ -237,3 +239,13 @@ def existence(side):
                 texts.add(repr(response).replace(sent, "<topic>"))
             name = f"{api} v{version}: a hidden and a missing topic, by {kind}"
             yield name, {"RevealsExistence": len(texts) > 1}, None
+
+    # A client keeps using the old id of a recreated topic until an error makes it refresh metadata.
+    m.create_topics("granted")
+    m.prepare("DeleteTopics", 6, {"Topics": m.topics(ONE), **TIMEOUT})
+    m.barrier()
+    for api, _, version, body in requests[:4]:
+        request = body("granted", None)
+        response = m.compared(m.clients[EVERYTHING], api, version, request)
+        name = f"{api} v{version}: the id of a deleted topic, with all rights on its name"
+        yield name, response, codes("UNKNOWN_TOPIC_ID")
