@@ -29,8 +29,8 @@ final class Acls {
 
     /**
      * Lets User:alice write the topic by its name and read it by a prefix. All other ACLs are for
-     * other users. Half of them are prefixed, a tenth deny, and 2% apply to the topic. The rest are
-     * for names that share a prefix with it.
+     * other users. Half of them are prefixed, a tenth deny, and 2% apply to the topic, through its
+     * name and each of its prefixes. The rest are for names that share a prefix with it.
      */
     static void create(Admin admin, String topic, int count) throws Exception {
         String prefix = topic.substring(0, topic.length() / 2);
