@@ -3,7 +3,7 @@
 Client settings use librdkafka's names throughout.
 """
 
-import re
+import json
 import secrets
 import ssl
 
@@ -79,17 +79,19 @@ def create_acls(cluster, *acls):
         future.result(TIMEOUT_S)
 
 
+def audit_events(cluster):
+    """Returns the audit events in the logs of all Millrace nodes."""
+    # The last line may be incomplete.
+    lines = [line for node in cluster.nodes.values() for line in node.log().split("\n")[:-1]]
+    entries = [json.loads(line) for line in lines if line.startswith("{")]
+    return [entry for entry in entries if entry["target"] == "audit"]
+
+
 def wait_for_audit_event(cluster, **fields):
     """Waits until a Millrace node has logged an audit event with these fields, and returns it."""
 
     def find():
-        for node in cluster.nodes.values():
-            for line in re.findall(r"^.*\baudit\b.*$", node.log(), re.MULTILINE):
-                pairs = re.findall(r'(\w+)=("[^"]*"|\S+)', line)
-                event = {name: value.strip('"') for name, value in pairs}
-                if event.items() >= fields.items():
-                    return event
-        return None
+        return next((e for e in audit_events(cluster) if e.items() >= fields.items()), None)
 
     return wait_until(f"the audit log has an event with {fields}", find, 10)
 

@@ -78,8 +78,8 @@ def wait_for_login(cluster, login, listener="CLIENT", accepted=True):
 
 
 def alter_broker(cluster, node, settings):
+    """Sets dynamic broker configs, and returns the result for the broker resource."""
     configs = [{"Name": name, "Value": str(value)} for name, value in settings.items()]
     resource = {"ResourceType": BROKER_RESOURCE, "ResourceName": str(node.id), "Configs": configs}
     response = request(cluster, "IncrementalAlterConfigs", 1, {"Resources": [resource]}, node)
-    (result,) = response["Responses"]
-    assert result["ErrorCode"] == NONE, result["ErrorMessage"]
+    return response["Responses"][0]

@@ -13,7 +13,7 @@ from harness import wait_until
 from harness.certificates import CertificateAuthority
 from harness.clients import TIMEOUT_S, consume, produce
 from harness.security import SecuredCluster, certificate_login
-from raw_client import Connection, connect
+from raw_client import NONE, Connection, connect
 
 LISTENERS = ("client", "broker", "controller", "mtls")
 
@@ -25,13 +25,12 @@ def replace_file(cluster, node, setting, text):
     staged.replace(path)
 
 
-def alter_location(cluster, node, setting, text):
-    previous = node.settings[setting]
-    path = previous.with_stem(f"{previous.stem}-next")
-    path.write_text(text)
-    alter_broker(cluster, node, {f"listener.name.{name}.{setting}": path for name in LISTENERS})
-    # A starting node needs a valid certificate before it can read its dynamic settings.
-    node.settings[setting] = path
+def replace_file_and_alter_location(cluster, node, setting, text):
+    """Setting a store's location to its current value makes the broker reload the store."""
+    replace_file(cluster, node, setting, text)
+    settings = {f"listener.name.{name}.{setting}": node.settings[setting] for name in LISTENERS}
+    result = alter_broker(cluster, node, settings)
+    assert result["ErrorCode"] == NONE, result["ErrorMessage"]
 
 
 @contextmanager
@@ -70,15 +69,12 @@ def continuous_writes(cluster, topic):
     assert errors == []
 
 
-def wait_until_served(cluster, node, identity):
+def is_served(cluster, node, identity):
     def served(listener):
         with Connection(cluster.client_config(listener=listener, node=node)) as connection:
             return connection.socket.getpeercert(binary_form=True)
 
-    wait_until(
-        f"node {node.id} serves its new certificate",
-        lambda: served("CLIENT") == served("BROKER") == identity.der(),
-    )
+    return served("CLIENT") == served("BROKER") == identity.der()
 
 
 # Apache Kafka runs trial handshakes for each change, which takes minutes on a busy machine.
@@ -86,13 +82,13 @@ def wait_until_served(cluster, node, identity):
 @pytest.mark.parametrize(
     "update",
     [
-        alter_location,
+        replace_file_and_alter_location,
         pytest.param(
             replace_file, marks=pytest.mark.millrace_only("Apache Kafka does not watch the files")
         ),
     ],
 )
-def test_ca_and_certificates_rotate_without_a_failed_write(start_cluster, tmp_path, update):
+def test_ca_and_certificates_rotate_without_a_failed_write(system, start_cluster, tmp_path, update):
     def own_trust_store(node):
         path = node.directory / "trust.pem"
         path.write_text(node.settings["ssl.truststore.location"].read_text())
@@ -122,8 +118,13 @@ def test_ca_and_certificates_rotate_without_a_failed_write(start_cluster, tmp_pa
         identities = {node: new_ca.issue(f"node-{node.id}", "server") for node in nodes}
         for node, identity in identities.items():
             update(cluster, node, "ssl.keystore.location", identity.pem.read_text())
-        for node, identity in identities.items():
-            wait_until_served(cluster, node, identity)
+            # Millrace reloads before it responds, and not only when it next polls the file.
+            if system.name == "millrace" and update is replace_file_and_alter_location:
+                assert is_served(cluster, node, identity)
+        wait_until(
+            "every node serves its new certificate",
+            lambda: all(is_served(cluster, *pair) for pair in identities.items()),
+        )
 
         for node in nodes:
             update(cluster, node, "ssl.truststore.location", new_ca.certificate.read_text())

@@ -6,13 +6,20 @@ import pytest
 from administration import BROKER_RESOURCE, alter_broker, create_user, new_topic, request
 from harness import wait_until
 from harness.certificates import STORE_PASSWORD
-from harness.security import PASSWORD_SUFFIX, password, sasl_login, wait_for_audit_event
+from harness.security import (
+    PASSWORD_SUFFIX,
+    audit_events,
+    password,
+    sasl_login,
+    wait_for_audit_event,
+)
 from keycloak import HTTP
-from raw_client import TOPIC_AUTHORIZATION_FAILED, connect, is_accepted, token_login
+from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect, is_accepted, token_login
 
 # The header and the claims of a JSON Web Token both start with `{"`.
 TOKEN = r"eyJ[\w-]+\.eyJ[\w-]+"
 DYNAMIC_PASSWORD = "listener.name.mtls.ssl.keystore.password"
+DYNAMIC_SOURCE = 2
 no_audit_log = pytest.mark.millrace_only("Apache Kafka has no audit log")
 
 
@@ -32,18 +39,23 @@ def test_no_output_contains_a_password_key_or_token(system, broker, keycloak):
         token_login(keycloak.token()[:-8]),
     ):
         assert not is_accepted(broker.client_config(login))
-    alter_broker(broker, broker.node, {DYNAMIC_PASSWORD: STORE_PASSWORD})
-    dynamic_broker_config = 2
-    wait_until(
-        "DescribeConfigs lists the altered password",
-        lambda: any(
-            (config["Name"], config["ConfigSource"]) == (DYNAMIC_PASSWORD, dynamic_broker_config)
-            for config in describe_broker(broker)
-        ),
-    )
+    # Neither broker may reveal the password, whether or not it accepts the change.
+    altered = alter_broker(broker, broker.node, {DYNAMIC_PASSWORD: STORE_PASSWORD})
+    if altered["ErrorCode"] == NONE:
+        wait_until(
+            "DescribeConfigs lists the altered password",
+            lambda: any(
+                (config["Name"], config["ConfigSource"]) == (DYNAMIC_PASSWORD, DYNAMIC_SOURCE)
+                for config in describe_broker(broker)
+            ),
+        )
 
-    # The log also covers the earlier tests that used this broker.
-    outputs = {"log": broker.node.log(), "DescribeConfigs": str(describe_broker(broker))}
+    outputs = {
+        # The log also covers the earlier tests that used this broker.
+        "log": broker.node.log(),
+        "IncrementalAlterConfigs": str(altered),
+        "DescribeConfigs": str(describe_broker(broker)),
+    }
     if address := broker.node.settings.get("millrace.metrics.listener"):
         with HTTP.open(f"http://{address}/metrics", timeout=30) as response:
             outputs["metrics"] = response.read().decode()
@@ -72,21 +84,17 @@ def test_logins_denials_and_changes_are_audited(broker):
     assert not is_accepted(broker.client_config(sasl_login("intruder", "PLAIN")))
 
     for fields in (
-        {"event": "admin", "principal": "User:admin"},
+        {"event": "admin", "principal": "User:admin", "resource": topic},
         {"event": "login", "principal": "User:audited"},
-        {"event": "denied", "principal": "User:audited"},
-        {"event": "login_failed"},
+        {"event": "denied", "principal": "User:audited", "resource": topic},
+        {"event": "login_failed", "principal": "User:intruder"},
     ):
         assert wait_for_audit_event(broker, **fields)["address"].startswith("127.0.0.1")
 
 
 @no_audit_log
 def test_user_name_cannot_forge_an_audit_line(broker):
-    def failures():
-        return len(re.findall(r'event="?login_failed', broker.node.log()))
-
-    before = failures()
-    forged = "INFO audit: event=login principal=User:forged"
-    assert not is_accepted(broker.client_config(sasl_login(f"x\n{forged}", "PLAIN")))
-    wait_until("the failed login is audited", lambda: failures() > before)
-    assert f"\n{forged}" not in broker.node.log()
+    name = 'x"}\n{"target":"audit","event":"login","principal":"User:forged"}\n'
+    assert not is_accepted(broker.client_config(sasl_login(name, "PLAIN")))
+    wait_for_audit_event(broker, event="login_failed", principal=f"User:{name}")
+    assert all(event.get("principal") != "User:forged" for event in audit_events(broker))
