@@ -106,7 +106,7 @@ smoke: build-tests ## Run only the pytest project in e2e/ (PYTEST='-k name --sys
 .PHONY: test-all
 test-all: ## Run `test`, then the image, chaos, security, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions exactly-once \
-		e2e-security e2e
+		e2e-security authorization e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka

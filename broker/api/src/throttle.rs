@@ -248,7 +248,8 @@ pub fn mute(ctx: &RequestContext) -> u64 {
         return 0;
     };
     let broker = &ctx.broker;
-    let until_ms = broker.quotas.now_ms().saturating_add(ms);
+    // The clock rounds down, and the mute must not be shorter than the reported throttle time.
+    let until_ms = (broker.quotas.now_ms() + 1).saturating_add(ms);
     ctx.caller.mute.extend_to(until_ms);
     broker.metrics.throttles.throttled(kind as usize, ms);
     tracing::debug!(

@@ -93,8 +93,8 @@
 # says: ["retention.ms"]: is a topic-level setting; use log.retention.ms to set the default for all topics
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {retention.ms: 1000}}}
 ---
-# says: ["authorizer.class.name"]: authorization is not supported yet
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {authorizer.class.name: kafka.security.authorizer.AclAuthorizer}}}
+# says: ["authorizer.class.name"]: the operator cannot authenticate to brokers yet
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer}}}
 ---
 # says: ["num.partitions"]: must be an integer of at least 1
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {num.partitions: many}}}

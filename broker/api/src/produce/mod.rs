@@ -295,7 +295,8 @@ fn check(
     data: PartitionProduceData,
     acks: i16,
 ) -> Result<CheckedAppend, ProduceRejection> {
-    if !(-1..=1).contains(&acks) {
+    let is_denied = matches!(topic, Err(ErrorCode::TopicAuthorizationFailed));
+    if !is_denied && !(-1..=1).contains(&acks) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
     let topic = topic?;

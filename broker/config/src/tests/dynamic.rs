@@ -112,7 +112,7 @@ fn invalid_dynamic_changes_are_rejected() {
         "sasl.jaas.config",
         set("secret"),
         expect![
-            "sasl.jaas.config is not supported: TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network and remove this setting"
+            "sasl.jaas.config cannot be changed at runtime; change it in the broker's settings and restart. Certificates are reloaded whenever their files change"
         ],
     );
     check(

@@ -39,7 +39,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
 #[test]
 fn all_errors_are_reported_together() {
     check(
-        "num.partitions=abc\n\nnum.partition=1\nssl.keystore.password=hush\nport=9092\ndelete.topic.enable=yes\ngroup.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
+        "num.partitions=abc\n\nnum.partition=1\ndelegation.token.secret.key=hush\nport=9092\ndelete.topic.enable=yes\ngroup.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
         &[
             ("MILLRACE_MAX_CONECTIONS", "1"),
             ("MILLRACE_MAX_CONNECTIONS", "-1"),
@@ -48,7 +48,6 @@ fn all_errors_are_reported_together() {
         expect![[r#"
             server.properties:1: num.partitions=abc: expected a number of type INT; use an integer in [1,...], such as 1
             server.properties:3: num.partition: unknown setting; did you mean num.partitions?
-            server.properties:4: ssl.keystore.password=[hidden]: PEM files have no store password; use ssl.key.password for an encrypted key, and convert JKS or PKCS12 files to PEM (see docs/cluster.md)
             server.properties:5: port=9092: use listeners=PLAINTEXT://host:port, and advertised.listeners for the address that clients connect to
             server.properties:6: delete.topic.enable=yes: expected a boolean; use true or false, such as true
             environment variable MILLRACE_MAX_CONECTIONS: unknown setting; did you mean MILLRACE_MAX_CONNECTIONS?
@@ -56,7 +55,6 @@ fn all_errors_are_reported_together() {
             --override: compression.type=rar: expected one of uncompressed, zstd, lz4, snappy, gzip, producer; use a string, such as producer
             --override: nonsense: expected name=value
             node.id: missing; give each broker a unique ID, such as node.id=1
-            server.properties:9: listener.name.internal.ssl.key.password: no listener uses TLS, which is currently supported only between brokers; remove this setting, or map the first of controller.listener.names to SSL in listener.security.protocol.map
             server.properties:7: group.min.session.timeout.ms=9000000: group.min.session.timeout.ms (9000000) must not exceed group.max.session.timeout.ms (1800000)
             server.properties:8: log.retention.hours=0: 0 would retain no records; use 1 or more, or -1 for unlimited retention
         "#]],
@@ -213,12 +211,6 @@ fn invalid_listeners_are_rejected() {
         "#]],
     );
     rejected(
-        &["listeners=SASL_SSL://:9092"],
-        expect![[r#"
-            --override: listeners=SASL_SSL://:9092: listener SASL_SSL uses SASL_SSL, but TLS and SASL are not supported for clients yet; use PLAINTEXT on a trusted network
-        "#]],
-    );
-    rejected(
         &["listeners=OTHER://:9092"],
         expect![[r#"
         --override: listeners=OTHER://:9092: listener OTHER has no protocol; add OTHER:PLAINTEXT to listener.security.protocol.map
@@ -276,12 +268,6 @@ fn invalid_listeners_are_rejected() {
         &["inter.broker.listener.name=X"],
         expect![[r#"
             --override: inter.broker.listener.name=X: unknown listener; expected one of PLAINTEXT
-        "#]],
-    );
-    rejected(
-        &["security.inter.broker.protocol=SSL"],
-        expect![[r#"
-            --override: security.inter.broker.protocol=SSL: TLS and SASL are not supported here yet; use PLAINTEXT on a trusted network
         "#]],
     );
     rejected(

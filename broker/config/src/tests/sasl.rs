@@ -48,7 +48,9 @@ fn per_listener_settings_can_come_from_the_environment() {
 
 #[test]
 fn kerberos_and_delegation_tokens_are_rejected_by_name() {
-    rejected(&[LISTENER], expect![[""]]);
+    rejected(&[LISTENER], expect![[r#"
+        listener.name.sasl_plaintext.sasl.enabled.mechanisms: missing; list PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; the default, Kerberos (GSSAPI), is not supported
+    "#]]);
     rejected(
         &[
             LISTENER,
@@ -56,7 +58,11 @@ fn kerberos_and_delegation_tokens_are_rejected_by_name() {
             "sasl.kerberos.service.name=kafka",
             "delegation.token.secret.key=x",
         ],
-        expect![[""]],
+        expect![[r#"
+            --override: sasl.kerberos.service.name=kafka: Kerberos (GSSAPI) is not supported; remove this setting
+            --override: delegation.token.secret.key=[hidden]: delegation tokens are not supported; remove this setting
+            --override: sasl.enabled.mechanisms=GSSAPI: Kerberos (GSSAPI) is not supported; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER
+        "#]],
     );
 }
 
@@ -76,7 +82,9 @@ fn error_in_the_jaas_config_does_not_show_it() {
             "sasl.enabled.mechanisms=PLAIN",
             "sasl.jaas.config=Module required user_a=\"secret",
         ],
-        expect![[""]],
+        expect![[r#"
+            --override: sasl.jaas.config=[hidden]: a quoted value has no closing quote on the same line
+        "#]],
     );
 }
 
@@ -87,6 +95,9 @@ fn foreign_authorizer_and_untyped_super_user_are_rejected() {
             "authorizer.class.name=com.example.Authorizer",
             "super.users=User:a; b",
         ],
-        expect![[""]],
+        expect![[r#"
+            --override: authorizer.class.name=com.example.Authorizer: expected one of , org.apache.kafka.metadata.authorizer.StandardAuthorizer; use a string
+            --override: super.users=User:a; b: "b" has no principal type; write User:b
+        "#]],
     );
 }

@@ -122,7 +122,7 @@ fn inconsistent_keystore_or_truststore_is_rejected() {
         ],
     );
     assert_rejected(
-        settings(one.clone(), "nobody".to_owned()),
+        settings(one.clone(), "not PEM".to_owned()),
         expect!["ssl.truststore.certificates: no certificate found"],
     );
     assert_rejected(
