@@ -48,6 +48,7 @@ fn all_errors_are_reported_together() {
         expect![[r#"
             server.properties:1: num.partitions=abc: expected a number of type INT; use an integer in [1,...], such as 1
             server.properties:3: num.partition: unknown setting; did you mean num.partitions?
+            server.properties:4: delegation.token.secret.key=[hidden]: delegation tokens are not supported; remove this setting
             server.properties:5: port=9092: use listeners=PLAINTEXT://host:port, and advertised.listeners for the address that clients connect to
             server.properties:6: delete.topic.enable=yes: expected a boolean; use true or false, such as true
             environment variable MILLRACE_MAX_CONECTIONS: unknown setting; did you mean MILLRACE_MAX_CONNECTIONS?
@@ -70,6 +71,7 @@ fn ignored_setting_produces_a_warning() {
         expect![[r#"
             server.properties:3: log.flush.interval.messages has no effect: every record is synced to disk before it is acknowledged
             server.properties:2: num.network.threads has no effect: thread counts are derived from the number of cores
+            server.properties:4: ssl.client.auth has no effect: no listener has a security protocol that uses it
         "#]],
     );
 }

@@ -48,9 +48,12 @@ fn per_listener_settings_can_come_from_the_environment() {
 
 #[test]
 fn kerberos_and_delegation_tokens_are_rejected_by_name() {
-    rejected(&[LISTENER], expect![[r#"
+    rejected(
+        &[LISTENER],
+        expect![[r#"
         listener.name.sasl_plaintext.sasl.enabled.mechanisms: missing; list PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; the default, Kerberos (GSSAPI), is not supported
-    "#]]);
+    "#]],
+    );
     rejected(
         &[
             LISTENER,
@@ -70,7 +73,10 @@ fn kerberos_and_delegation_tokens_are_rejected_by_name() {
 fn mechanism_without_a_source_of_credentials_is_rejected() {
     rejected(
         &[LISTENER, "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER"],
-        expect![[""]],
+        expect![[r#"
+            listener.name.sasl_plaintext.plain.sasl.jaas.config: missing; PLAIN needs its users, as in org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="password";
+            listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url: missing; OAUTHBEARER needs the URL of the issuer's signing keys, because unsigned tokens are never accepted
+        "#]],
     );
 }
 

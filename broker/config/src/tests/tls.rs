@@ -98,13 +98,19 @@ fn certificates_can_be_inline() {
 
 #[test]
 fn missing_and_conflicting_stores_are_reported() {
-    rejected(&TLS_LISTENERS, expect![[r#"
+    rejected(
+        &TLS_LISTENERS,
+        expect![[r#"
         listener.name.controller.ssl.keystore.location: missing; a TLS listener needs a PEM, PKCS12 or JKS file with this broker's key and certificate
         listener.name.controller.ssl.truststore.location: missing; the listener verifies certificates, so it needs a file with the CAs that sign them
-    "#]]);
-    rejected(&with(&["ssl.keystore.key=key"]), expect![[r#"
+    "#]],
+    );
+    rejected(
+        &with(&["ssl.keystore.key=key"]),
+        expect![[r#"
         --override: ssl.keystore.location=/tls/keystore.pem: conflicts with ssl.keystore.key; use either the file or the inline values
-    "#]]);
+    "#]],
+    );
     rejected(
         &[
             "listeners=SSL://:9093",
